@@ -89,6 +89,7 @@ fn ls_lists_one_level() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn ls_counts_across_pages_without_reading_large_folders() {
     let store = Store::start(&[]);
     let sizes: BTreeMap<_, _> =

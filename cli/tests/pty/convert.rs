@@ -47,6 +47,7 @@ fn help_of_backend_names_every_engine() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_conversion_warns_of_the_quota_if_the_data_grew() {
     let server = filled_member("bolt");
     let data_dir = server.dir.path().join("data");
@@ -74,6 +75,7 @@ fn a_conversion_warns_of_the_quota_if_the_data_grew() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_swap_without_space_leaves_the_member_on_its_engine() {
     for (source, target) in
         [("bolt", "lmdb"), ("bolt", "sled"), ("lmdb", "sled"), ("sled", "lmdb"), ("sled", "bolt")]
@@ -112,6 +114,7 @@ fn a_swap_without_space_leaves_the_member_on_its_engine() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_leftovers_of_a_killed_conversion_do_not_block_the_next() {
     for (source, leftover, target) in [("bolt", "lmdb.tmp/data", "lmdb"), ("lmdb", "tmp-db", "bolt")] {
         let server = filled_member(source);
@@ -151,6 +154,7 @@ fn tools_refuse_an_engine_that_has_lost_entries() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn data_that_were_found_corrupt_are_refused_until_the_finding_is_deleted() {
     let server = filled_member("bolt");
     let dir = server.dir.path();

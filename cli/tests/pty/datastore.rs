@@ -34,6 +34,7 @@ fn hash(server: &Server) -> String {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_snapshot_moves_to_a_database_and_overwrites_nothing() {
     let Some(postgres) = Postgres::any() else { return };
     let dir = tempfile::tempdir().unwrap();
@@ -84,6 +85,7 @@ fn a_snapshot_moves_to_a_database_and_overwrites_nothing() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn documented_kine_migration_keeps_keys_and_forces_relist() {
     let Some(postgres) = Postgres::start() else { return };
     let dir = tempfile::tempdir().unwrap();

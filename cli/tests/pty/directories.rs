@@ -24,6 +24,7 @@ fn serve(dir: &Path, data_dir: &str, flags: &[&str], command: &str) -> String {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn every_spelling_names_the_same_directory() {
     for (setup, spelling) in SPELLINGS {
         let dir = tempfile::tempdir().expect("a folder");
@@ -57,6 +58,7 @@ fn every_spelling_names_the_same_directory() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn unrelated_files_are_kept() {
     let dir = tempfile::tempdir().expect("a folder");
     let dir = dir.path();
@@ -101,6 +103,7 @@ fn unrelated_files_are_kept() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_restore_takes_volumes_inside_the_data_directory() {
     let dir = tempfile::tempdir().expect("a folder");
     let dir = dir.path();

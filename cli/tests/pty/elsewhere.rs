@@ -45,6 +45,7 @@ fn a_mirror_can_be_encrypted() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn cluster_health_queries_each_member() {
     let server = Server::start();
     // The member's advertised address has no listener, or belongs to another server.
@@ -67,6 +68,7 @@ fn cluster_health_queries_each_member() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_largest_prefixes_are_shown_once() {
     let server = Server::start();
     for key in ["a/1", "a/2", "b/1"] {

@@ -31,6 +31,7 @@ fn utl(store: &Store, line: &str) -> (bool, String) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn arbitrary_keys_and_values_come_back_unchanged() {
     let (source, target, case) = (Store::start(&[]), Store::start(&[]), Cell::new(0));
     let bytes = || {
@@ -52,6 +53,7 @@ fn arbitrary_keys_and_values_come_back_unchanged() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn paged_export_reads_a_single_revision() {
     let store = Store::start(&[]);
     // Pages grow over the small values, and then exceed the limit.
@@ -127,6 +129,7 @@ fn truncated_or_padded_snapshot_is_reported() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_member_without_a_quorum_exports_its_own_keys() {
     let store = Store::start(&["--strict-reconfig-check=false"]);
     store.file(line("a", "1") + r#"{"key":"b","value":"","lease":"a","ttl":3600}"#);
@@ -186,6 +189,7 @@ fn a_terminal_shows_progress() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "full tier"]
 fn piped_input_is_not_held_in_memory() {
     const MEGABYTE: usize = 1 << 20;
     let store = Store::start(&[]);

@@ -104,6 +104,7 @@ fn assert_given_away(path: &Path, (uid, gid): (u32, u32), after: &str) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn reading_tools_write_nothing() {
     for (engine, end) in
         ENGINES.into_iter().flat_map(|engine| [(engine, Server::kill as fn(&mut _)), (engine, Server::stop)])
@@ -137,6 +138,7 @@ fn a_running_member_is_not_read() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn writing_tools_keep_owners_modes_and_links() {
     for engine in ENGINES {
         let server = member(engine, Server::stop);
@@ -271,6 +273,7 @@ fn a_saved_snapshot_keeps_link_owner_and_mode() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_restore_onto_a_fresh_volume_belongs_to_its_owner() {
     let server = Server::start();
     let dir = server.dir.path();

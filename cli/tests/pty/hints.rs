@@ -17,6 +17,7 @@ fn screen(dir: &Path, term: &str, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn mistakes_keep_their_error_and_exit_code_and_get_a_hint() {
     let server = Server::start();
     for (line, hint) in [

@@ -37,6 +37,7 @@ fn a_problem_in_the_last_line_changes_nothing() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_missing_permission_changes_nothing() {
     let store = Store::start(&["--bcrypt-cost=4"]);
     store.file(r#"{"key":"/theirs","value":"","lease":"a","ttl":3600}"#);
@@ -101,6 +102,7 @@ fn conflicts_are_diffed_skipped_or_overwritten() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn import_adapts_to_small_limits_and_resumes() {
     let store = Store::start(&["--max-txn-ops=10", "--max-request-bytes=3000"]);
     store.file(many(130));
@@ -196,6 +198,7 @@ fn a_rounded_lease_id_is_not_taken_for_another_lease() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn endless_input_is_refused() {
     let store = Store::start(&[]);
     for (start, piece, message) in [

@@ -20,6 +20,7 @@ fn nobody() -> String {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_timeout_names_address_and_cause() {
     let (nobody, plain, encrypted) = (nobody(), Server::start(), Server::start_encrypted());
     let file =
@@ -47,6 +48,7 @@ fn a_timeout_names_address_and_cause() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn waiting_commands_report_unreachable_endpoint() {
     let (nobody, dir) = (nobody(), tempfile::tempdir().expect("a folder"));
     for command in [&["watch", "k"][..], &["snapshot", "save", "s.db"], &["make-mirror", &nobody], &["top"]] {
@@ -63,6 +65,7 @@ fn bad_permission_type_lists_valid_types() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn tables_and_top_fit_the_window() {
     let server = Server::start();
     let fits =
@@ -77,6 +80,7 @@ fn tables_and_top_fit_the_window() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_servers_log_is_text_on_a_terminal_unless_a_format_is_given() {
     let (url, dir) = (format!("http://{}", nobody()), tempfile::tempdir().expect("a folder"));
     let start = |flag| {

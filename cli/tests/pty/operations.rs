@@ -111,6 +111,7 @@ fn stalling(endpoint: &str, bytes: u64) -> Relay {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_snapshot_that_hangs_ends_with_the_timeout() {
     let server = Server::start();
     let value = "x".repeat(100_000);

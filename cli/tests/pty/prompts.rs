@@ -46,6 +46,7 @@ fn typed(store: &Store, script: &str, prompts: usize) -> Terminal {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_prompt_goes_to_the_terminal() {
     let store = guarded();
     assert!(typed(&store, "ctl export a >f 2>errors", 1).wait().success());

@@ -91,6 +91,7 @@ fn ctl(environment: &[(&str, &str)], line: &str) -> Output {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn etcdctl_goes_through_the_proxy_that_go_would_use() {
     let ((proxy, url), plain, encrypted) = (Proxy::start(), Server::start(), Server::start_encrypted());
     let (to_plain, to_encrypted) = (proxy.hide(plain.endpoint()), proxy.hide(encrypted.endpoint()));
@@ -122,6 +123,7 @@ fn etcdctl_goes_through_the_proxy_that_go_would_use() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn members_discover_and_reach_each_other_through_a_proxy() {
     let ((proxy, url), registry) = (Proxy::start(), Server::start());
     registry.ctl(&["put", "/_etcd/registry/t/_config/size", "2"]);

@@ -118,6 +118,7 @@ fn slow_relay(endpoint: &str) -> Relay {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn only_a_failed_command_warns() {
     let server = Server::start();
     // A login without authentication is refused, and so is the first attempt to enable it without the role.

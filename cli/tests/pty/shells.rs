@@ -72,6 +72,7 @@ fn bash_completes() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn zsh_completes() {
     if !require_program("zsh", &["--version"]) {
         return;

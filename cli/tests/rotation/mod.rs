@@ -77,6 +77,7 @@ async fn meet_again(cluster: &Cluster, tls: &Arc<dyn TlsConnector>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn certificates_and_their_authority_are_replaced_under_load() {
     let dir = TempDir::with_prefix("rotation-").expect("a folder can be made");
     let (old, new) = (Authority::new("old").expect("made"), Authority::new("new").expect("made"));

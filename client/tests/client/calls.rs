@@ -190,6 +190,7 @@ async fn watch_fails_over_when_member_stops() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_lease_is_renewed_until_it_is_gone() {
     let fake = Fake::default();
     fake.script().ttls.extend([1, 1]);

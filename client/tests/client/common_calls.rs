@@ -64,6 +64,7 @@ async fn a_watch_yields_each_event_and_then_its_error() -> Result<(), Error> {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_resumed_watch_yields_nothing_from_before_it_began() -> Result<(), Error> {
     let mut members = Members::start(1).await;
     let etcd = connect(&members).await?;

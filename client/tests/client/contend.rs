@@ -127,11 +127,13 @@ impl World {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn contend() {
     run(&[], None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn on_postgres() {
     let Some(postgres) = Postgres::any() else { return };
     let database = FaultyPostgres::new(postgres);

@@ -30,6 +30,7 @@ async fn stored(client: &Client) -> String {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn only_fencing_stops_a_paused_lock_holder() {
     let members = Members::start(1).await;
     let endpoint = members.endpoints().remove(0);

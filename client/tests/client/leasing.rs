@@ -44,6 +44,7 @@ async fn markers(client: &Client, prefix: &'static str) -> i64 {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn every_kind_of_write_invalidates_the_owner_cache() {
     let members = Members::start(1).await;
     let (owner, writer) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
@@ -78,6 +79,7 @@ async fn every_kind_of_write_invalidates_the_owner_cache() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn reads_that_race_with_a_write_or_are_dropped_leave_nothing_stale() {
     let members = Members::start(1).await;
     let (reader, writer) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
@@ -129,6 +131,7 @@ async fn owner_write_takes_one_revision_and_keeps_ownership() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn the_owners_dropped_and_concurrent_writes_leave_nothing_stale() {
     let members = Members::start(1).await;
     let (owner, other) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
@@ -175,6 +178,7 @@ async fn a_dropped_write_is_fenced_before_its_key_is_cached_again() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn an_owner_that_is_cut_off_stops_answering_before_a_write_passes() {
     let members = Members::start(1).await;
     let link = crate::proxy::Proxy::start(Some(&members.endpoints()[0])).await;
@@ -189,6 +193,7 @@ async fn an_owner_that_is_cut_off_stops_answering_before_a_write_passes() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn keys_with_leases_and_other_users_bypass_the_cache() {
     let members = Members::start(1).await;
     let client = client(members.endpoints()).await;
@@ -237,6 +242,7 @@ async fn a_proxy_and_a_client_take_keys_from_each_other() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_deleted_prefix_releases_all_its_keys_whatever_the_limit_of_operations() {
     for flags in [&[][..], &["--max-txn-ops=8"]] {
         let members = Members::start_with(1, flags).await;

@@ -13,6 +13,7 @@ const MOMENT: Duration = Duration::from_millis(50);
 const TTL_S: i64 = 600;
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn no_write_is_doubled_and_no_lock_is_orphaned() {
     let members = Members::start(1).await;
     let link = Proxy::start(Some(&members.endpoints()[0])).await;

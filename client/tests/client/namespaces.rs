@@ -28,6 +28,7 @@ async fn keys(namespace: &Namespace, request: RangeRequest) -> Vec<Bytes> {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn namespaces_isolate_keys() {
     let members = Members::start(1).await;
     let whole = Client::connect(Config::new(members.endpoints())).await.expect("nothing is connected to yet");

@@ -55,6 +55,7 @@ async fn calls_that_are_refused_together_log_in_once() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn login_fails_over_with_bounded_retries() {
     let (bad, good) = (Fake::default(), Fake::default());
     let (bad_server, good_server) = (bad.start(), good.start());
@@ -89,6 +90,7 @@ async fn learner_refusal_is_returned_only_if_no_voter_is_up() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn retries_on_unavailable_are_bounded() {
     let fake = Fake::default();
     let server = fake.start();
@@ -116,6 +118,7 @@ async fn every_call_keeps_its_timeout() {
 
 /// A member that has taken the stream and says nothing more must not cost the lease, as long as there is another one.
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_lease_is_renewed_elsewhere_when_a_member_is_silent() {
     const CLIENTS: usize = 6;
     let (silent, good) = (Fake::default(), Fake::default());

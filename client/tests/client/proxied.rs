@@ -23,6 +23,7 @@ async fn metric(client: &Client, parts: &[&str]) -> f64 {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn calls_are_counted_by_method_and_code() {
     let members = Members::start(1).await;
     let relay = Relay::start("grpc-proxy", &members.endpoints(), &[]).await;
@@ -42,6 +43,7 @@ async fn calls_are_counted_by_method_and_code() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_watch_outlives_its_token_and_the_connection_to_the_member() {
     let secret = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&secret, "a secret").expect("written");
@@ -73,6 +75,7 @@ async fn a_watch_outlives_its_token_and_the_connection_to_the_member() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn many_watches_are_confirmed_in_order_and_cost_little() {
     let count: i64 = 2000;
     let members = Members::start(1).await;

@@ -93,6 +93,7 @@ async fn raw_streams_and_forwarded_calls_announce_no_retries() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_watch_moves_on_and_leaves_its_last_resort_for_a_member_that_has_recovered() {
     let (client, fakes, _servers) = cluster::<2>().await;
     let mut events = Events::from(

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 /// Unprocessed requests are retried on another member, and requests that may have arrived are not. So every
 /// write succeeds exactly once.
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_rolling_restart_fails_no_write() {
     let mut members = Members::start(3).await;
     let client =

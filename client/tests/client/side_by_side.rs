@@ -31,6 +31,7 @@ async fn next_event_key(watch: &mut Watch) -> bytes::Bytes {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_watch_sees_what_is_written_right_after_it() {
     let members = Members::start(1).await;
     let client = client(&members).await;
@@ -45,6 +46,7 @@ async fn a_watch_sees_what_is_written_right_after_it() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn readers_that_pause_hold_up_nothing() {
     let members = Members::start(1).await;
     let client = client(&members).await;

@@ -42,6 +42,7 @@ async fn relay(mut near: TcpStream, mut far: TcpStream, stalls: Option<mpsc::Rec
 
 /// One test, so that both connections share the wait for a ping.
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_silent_connection_is_replaced_and_a_slow_upload_is_not() {
     let fake = Fake::default();
     fake.script().hold_streams = true;

@@ -88,6 +88,7 @@ async fn a_lease_is_kept_alive_with_a_new_token() {
 
 /// A session ends when its lease must have expired, even while a login hangs.
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_session_ends_with_its_lease_whatever_hangs() {
     let fake = Fake::default();
     fake.script().ttls.extend([2, 2, 2]);

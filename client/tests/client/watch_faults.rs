@@ -165,6 +165,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
+    #[ignore = "full tier"]
     fn no_event_is_lost_or_doubled(
         wishes in prop::collection::vec(wish(), 1..4),
         steps in prop::collection::vec(step(), 0..24),

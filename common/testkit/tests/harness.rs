@@ -45,7 +45,7 @@ fn a_process_that_ignores_sigterm_is_killed_after_the_grace_period() {
 
 #[test]
 #[ignore = "run by the test below"]
-fn parent() {
+fn parent_external() {
     let child = shell("exec sleep 600");
     println!("\nchild {}", child.pid());
     child.wait();
@@ -53,7 +53,7 @@ fn parent() {
 
 #[test]
 fn a_process_dies_with_a_killed_test() {
-    let mut command = helper("parent");
+    let mut command = helper("parent_external");
     command.arg("--nocapture");
     let parent = Process::spawn(command);
     let stat = format!("/proc/{}/stat", parent.wait_for_log("child ").trim_start_matches("child "));
@@ -66,7 +66,7 @@ fn a_process_dies_with_a_killed_test() {
 
 #[test]
 #[ignore = "run by the test below"]
-fn needy() {
+fn needy_external() {
     assert!(require_program("sh", &["-c", ":"]));
     assert!(!require_program("/no/such/program", &["-V"]));
 }
@@ -74,16 +74,17 @@ fn needy() {
 #[test]
 fn a_skip_is_visible_and_fails_where_all_tests_are_required() {
     for (require_all, passes) in [("", true), ("1", false)] {
-        let output = helper("needy").env("OXETCD_REQUIRE_ALL", require_all).output().unwrap();
+        let output = helper("needy_external").env("OXETCD_REQUIRE_ALL", require_all).output().unwrap();
         assert_eq!(output.status.success(), passes, "{output:?}");
         assert_eq!(
             String::from_utf8_lossy(&output.stderr),
-            "SKIPPED needy: cannot run `/no/such/program -V`\n"
+            "SKIPPED needy_external: cannot run `/no/such/program -V`\n"
         );
     }
 }
 
 #[test]
+#[ignore = "full tier"]
 fn postgres_goes_back_in_time_and_fails_over() {
     let Some(primary) = oxetcd_testkit::Postgres::start() else { return };
     primary.sql("CREATE TABLE t AS SELECT 1 AS n");

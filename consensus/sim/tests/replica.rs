@@ -74,6 +74,7 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn every_sabotage_is_caught() {
     for (sabotage, within) in [
         (Sabotage::SkipFsync, 100),
@@ -114,6 +115,7 @@ fn a_leader_that_is_lost_during_a_promotion_gets_a_successor() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn every_shortcut_is_caught() {
     const TWICE: &str = "applied a second time";
     for (shortcut, simulation, harm) in [

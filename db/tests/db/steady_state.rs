@@ -55,6 +55,7 @@ fn overwrite(db: &Db, writer: u64) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn history_stays_bounded_under_16_writers() -> Outcome {
     let duration =
         env::var("OXETCD_RETENTION_S").ok().map(|s| s.parse()).transpose()?.map(Duration::from_secs);

@@ -59,7 +59,7 @@ impl Engine for Broken {
 
 #[test]
 #[ignore = "run by the test below, which reads its output"]
-fn clauses() {
+fn clauses_external() {
     let fault = Fault(env::var(FAULT).unwrap_or_default());
     let clauses: [fn(&Fault); 5] = [
         contract::random_histories_match_the_model,
@@ -75,7 +75,7 @@ fn clauses() {
 fn contract_failure_reports_are_short() {
     for fault in ["keeps deleted keys", "mixes tables", "cuts values", "panics", "empty checkpoints"] {
         let mut test = Command::new(env::current_exe().unwrap());
-        test.args(["broken::clauses", "--ignored"]).envs([(FAULT, fault), ("RUST_BACKTRACE", "0")]);
+        test.args(["broken::clauses_external", "--ignored"]).envs([(FAULT, fault), ("RUST_BACKTRACE", "0")]);
         let output = test.output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         assert!(!output.status.success() && text.contains("in this history"), "{fault}: {text:.2000}");

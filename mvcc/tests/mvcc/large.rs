@@ -13,6 +13,7 @@ fn key(number: u64) -> bytes::Bytes {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_rebuilt_index_and_the_measured_length_are_exact() -> Result<()> {
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
     let (store, _) = Store::open(buffer.clone(), &mut |_, _| {})?;

@@ -57,6 +57,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "full tier"]
     fn comparisons_follow_every_change(
         steps in prop::collection::vec((0..5, 0..KEYS, 1..400usize), 12),
         (start, end) in (0..KEYS / 3, KEYS / 2..KEYS + 9),

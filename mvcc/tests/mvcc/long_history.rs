@@ -53,6 +53,7 @@ fn assert_same_index(store: &Store, judge: &Store) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn unhashed_compaction_deletes_the_oldest_records_first() {
     for rounds in ROUNDS {
         let world = written(rounds);
@@ -75,6 +76,7 @@ fn unhashed_compaction_deletes_the_oldest_records_first() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn records_in_any_order_give_the_same_index() {
     for rounds in ROUNDS {
         let mut world = written(rounds);

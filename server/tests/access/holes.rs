@@ -14,6 +14,7 @@ const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: perm
 /// etcd exposed passwords in its request debugging output. No log line, metric or file may contain a
 /// password; the WAL holds only hashes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn cve_2021_28235_no_password_in_log_or_files() {
     let dir = tempfile::tempdir().expect("a directory");
     let flags = ["--log-level", "debug", "--warning-unary-request-duration", "1ns", "--bcrypt-cost", "4"];
@@ -190,6 +191,7 @@ pub async fn take_away(world: &World, root: &str, how: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn watch_ends_when_permission_is_revoked() {
     for how in 0..4 {
         let world = World::new(&[]).await;
@@ -212,6 +214,7 @@ async fn watch_ends_when_permission_is_revoked() {
 
 /// The permission is revoked while a long response is streaming.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn range_stream_ends_when_permission_is_revoked() {
     let world = World::new(&[]).await;
     let (root, token) = (world.log_in("root").await, world.log_in("part").await);
@@ -241,6 +244,7 @@ async fn range_stream_ends_when_permission_is_revoked() {
 
 /// Revoking a lease requires write permission on all its keys, but expiry does not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn lease_expiry_needs_no_key_permission() {
     let world = World::new(&[]).await;
     let root = world.log_in("root").await;

@@ -54,6 +54,7 @@ async fn promote(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn promote_via_follower_accepts_token_and_certificate() {
     let pki = Pki::new();
     pki.issue(&pki.ca, "root", &subject("root", &[], false, 20));

@@ -65,6 +65,7 @@ impl Read {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn no_read_outlives_its_permission() {
     use Read::*;
     let world = World::new(&[]).await;

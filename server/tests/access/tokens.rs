@@ -87,6 +87,7 @@ fn counts(world: &World, name: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_simple_token_that_is_not_used_expires() {
     // The second token must outlive a login and a write on a busy machine.
     const TTL: Duration = Duration::from_secs(10);
@@ -102,6 +103,7 @@ async fn a_simple_token_that_is_not_used_expires() {
 
 /// The keys of a running server are replaced; half-written ones change nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn keys_are_read_again_when_their_files_change() {
     const RELOADS: &str = "oxetcd_jwt_key_reloads_total";
     const FAILURES: &str = "oxetcd_jwt_key_reload_failures_total";
@@ -168,6 +170,7 @@ async fn a_server_with_the_public_key_alone() {
 
 /// Options that cannot work are refused at the start, in a sentence.
 #[test]
+#[ignore = "full tier"]
 fn invalid_token_options_fail_startup() {
     let key = |name: &str| format!("{}/tests/access/keys/{name}.pem", env!("CARGO_MANIFEST_DIR"));
     let cases = [
@@ -197,6 +200,7 @@ fn invalid_token_options_fail_startup() {
 /// A user's writes race with that user's deletion. Each succeeds or fails with etcd's error, and none succeeds that
 /// began after the deletion was acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn deleted_user_cannot_write() {
     let dir = tempfile::tempdir().expect("a directory");
     let secret = dir.path().join("secret");

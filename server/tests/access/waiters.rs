@@ -65,6 +65,7 @@ async fn revoke(world: &World, id: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn waiters_and_observers_outlive_their_tokens() {
     let secret = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&secret, "a secret").unwrap();
@@ -103,6 +104,7 @@ async fn a_change_of_other_users_does_not_fail_a_hand_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_waiter_that_loses_its_permission_leaves_the_queue() {
     for how in [Some(0), Some(3), None] {
         let world = World::new(&[]).await;

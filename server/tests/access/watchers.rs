@@ -43,6 +43,7 @@ fn cpu_ticks(world: &World) -> u64 {
 
 #[tokio::test]
 #[cfg(target_os = "linux")]
+#[ignore = "full tier"]
 async fn a_watch_costs_the_same_however_many_its_stream_has() {
     let world = World::new(&[]).await;
     let mut watches = Watches::open(&world).await;

@@ -10,6 +10,7 @@ const CONNECTED: &str = "established TCP streaming connection with remote peer";
 const OTHER_CLUSTER: &str = r#""error":"cluster ID mismatch""#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_log_whether_they_belong_to_the_cluster() {
     let mut cluster = Cluster::start(3).await;
     for index in cluster.indices() {
@@ -29,6 +30,7 @@ async fn members_log_whether_they_belong_to_the_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_removed_member_does_not_claim_to_serve() {
     let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
     // Removed while it is down, so that it hears of it from the others.

@@ -94,6 +94,7 @@ async fn list_members_and_log_in(leader: &str, follower: &str, failpoints: &Fail
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn linearizable_calls_wait_for_the_apply_loop() {
     if !require_ours() {
         return;

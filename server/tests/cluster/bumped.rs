@@ -42,6 +42,7 @@ fn remove_marker(data_dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_without_the_marker_raise_no_alarm_and_restore_it() {
     if !require_ours() {
         return;

@@ -48,6 +48,7 @@ struct Chaos {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn cluster_survives_random_faults() {
     let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
     let seed = number("OXETCD_SEED").unwrap_or(1);

@@ -86,6 +86,7 @@ async fn compact(url: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_on_raft_take_every_path() {
     if !require_ours() {
         return;
@@ -139,6 +140,7 @@ async fn members_on_raft_take_every_path() {
 
 #[cfg(feature = "postgres")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_on_a_database_take_every_path() {
     let Some(database) = crate::cluster::postgres::any_database() else { return };
     let (mut cluster, _route) = Cluster::planned_on(&database.url(), &["--datastore-cache-bytes=4096"]).await;

@@ -46,6 +46,7 @@ async fn put(url: &str) -> Result<(), Status> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_damaged_member_does_not_start() {
     if !require_ours() {
         return;
@@ -66,6 +67,7 @@ async fn a_damaged_member_does_not_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_damaged_member_is_found_while_it_runs() {
     if !require_ours() {
         return;
@@ -98,6 +100,7 @@ async fn a_damaged_member_is_found_while_it_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_member_that_missed_the_compaction_of_an_emptied_store_starts() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -118,6 +121,7 @@ async fn a_member_that_missed_the_compaction_of_an_emptied_store_starts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_large_store_is_hashed_only_in_the_background_or_on_request() {
     if !require_ours() {
         return;
@@ -185,6 +189,7 @@ async fn outvoted() -> (Cluster, Index) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn an_outvoted_member_votes_and_serves_only_once_a_majority_confirms_it() {
     if !require_ours() {
         return;
@@ -213,6 +218,7 @@ async fn an_outvoted_member_votes_and_serves_only_once_a_majority_confirms_it() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn no_flag_overrules_a_finding_until_its_file_is_deleted() {
     if !require_ours() {
         return;

@@ -54,6 +54,7 @@ async fn assert_stops(cluster: &mut Cluster, index: Index, kind: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn every_kind_of_read_stops_a_damaged_member() {
     if !require_ours() {
         return;
@@ -64,6 +65,7 @@ async fn every_kind_of_read_stops_a_damaged_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn damaged_leader_stops_and_is_replaced() {
     if !require_ours() {
         return;

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 const POLL: Duration = Duration::from_millis(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
     if !require_ours() {
         return;
@@ -85,6 +86,7 @@ async fn publish_stream_and_lease_forwarding_failpoints_are_hit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn leases_are_renewed_while_the_apply_loop_hangs() {
     const POINT: &str = "beforeApplyOneEntryNormal";
     if !require_ours() {
@@ -123,6 +125,7 @@ async fn leases_are_renewed_while_the_apply_loop_hangs() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
     const POINT: &str = "/beforeApplyOneEntryNormal";
     const MEGABYTES: u64 = 120;

@@ -35,6 +35,7 @@ async fn work(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn no_request_fails_when_the_leader_is_told_to_stop() {
     if !require_ours() {
         return;

@@ -42,6 +42,7 @@ async fn ends(cluster: &mut Cluster, victim: Index, words: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn wiped_member_exits_with_advice_to_rejoin() {
     if !require_ours() {
         return;
@@ -61,6 +62,7 @@ async fn wiped_member_exits_with_advice_to_rejoin() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn member_with_stale_data_dir_exits() {
     if !require_ours() {
         return;
@@ -102,6 +104,7 @@ async fn term(cluster: &mut Cluster, index: Index) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn clone_of_running_member_does_not_start() {
     if !require_ours() {
         return;
@@ -119,6 +122,7 @@ async fn clone_of_running_member_does_not_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_snapshot_restored_into_one_member_of_a_running_cluster_does_not_start() {
     if !require_ours() {
         return;
@@ -142,6 +146,7 @@ async fn a_snapshot_restored_into_one_member_of_a_running_cluster_does_not_start
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_member_restored_into_a_new_cluster_starts_beside_the_old_one() {
     let (mut cluster, restored) = cluster_and_victim().await;
     cluster.put_everywhere("key", "value").await;
@@ -152,6 +157,7 @@ async fn a_member_restored_into_a_new_cluster_starts_beside_the_old_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn the_advice_to_a_wiped_majority_recovers_the_cluster() {
     if !require_ours() {
         return;

@@ -9,6 +9,7 @@ use tokio::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn watch_ends_when_its_client_leaves_within_the_request() {
     const HEAD: &str = "POST /v3/watch HTTP/1.1\r\nHost: localhost\r\n";
     let mut cluster = Cluster::start(1).await;

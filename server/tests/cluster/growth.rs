@@ -10,6 +10,7 @@ use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest};
 const CALLS: u64 = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn cluster_grows_to_five_and_shrinks_to_three() {
     let mut cluster = Cluster::start_with_short_timers(1, &[]).await;
     let mut load = cluster.load();
@@ -32,6 +33,7 @@ async fn cluster_grows_to_five_and_shrinks_to_three() {
 
 /// A sole leader needs no quorum check before a read; once it has peers, it does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_leader_that_was_alone_asks_the_others_before_it_answers_a_read() {
     let mut cluster = Cluster::start_with_short_timers(1, &[LONG_ELECTION_TIMEOUT]).await;
     let founder = cluster.leader().await;
@@ -53,6 +55,7 @@ async fn a_leader_that_was_alone_asks_the_others_before_it_answers_a_read() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_dead_member_is_replaced_by_a_new_one() {
     let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
     let mut load = cluster.load();
@@ -71,6 +74,7 @@ async fn a_dead_member_is_replaced_by_a_new_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_learner_catches_up_and_gets_a_vote() {
     let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
     let mut load = cluster.load();
@@ -91,6 +95,7 @@ async fn a_learner_catches_up_and_gets_a_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn changes_that_would_cost_the_quorum_are_refused() {
     let mut cluster = Cluster::start(3).await;
     let id = cluster.id(0).await;

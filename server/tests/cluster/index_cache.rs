@@ -40,6 +40,7 @@ async fn restarted() -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_key_that_was_revoked_and_compacted_stays_deleted_after_a_kill() {
     if !require_ours() {
         return;
@@ -71,6 +72,7 @@ async fn a_key_that_was_revoked_and_compacted_stays_deleted_after_a_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn damage_stops_the_member_and_its_next_start_reads_everything() {
     if !require_ours() {
         return;
@@ -97,6 +99,7 @@ async fn damage_stops_the_member_and_its_next_start_reads_everything() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_snapshot_has_no_free_pages_that_would_exceed_the_quota_of_etcd() {
     if !require_ours() {
         return;
@@ -116,6 +119,7 @@ async fn a_snapshot_has_no_free_pages_that_would_exceed_the_quota_of_etcd() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_mismatch_with_the_cache_is_remembered_until_the_records_match_again() {
     if !require_ours() {
         return;

@@ -5,6 +5,7 @@ use crate::cluster::harness::cluster::Cluster;
 const CALLS: u64 = 60;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn leadership_moves_to_each_member_in_turn() {
     let mut cluster = Cluster::start_alone(3).await;
     let mut load = cluster.load();
@@ -20,6 +21,7 @@ async fn leadership_moves_to_each_member_in_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_leader_that_is_stopped_has_handed_over_before_it_ends() {
     let mut cluster = Cluster::start_alone(3).await;
     let mut load = cluster.load();

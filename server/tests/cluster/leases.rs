@@ -81,6 +81,7 @@ async fn left(url: &str) -> (i64, i64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_lease_is_kept_alive_through_a_follower_while_leaders_change() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -103,6 +104,7 @@ async fn a_lease_is_kept_alive_through_a_follower_while_leaders_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn paused_ex_leader_expires_no_live_lease() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -125,6 +127,7 @@ async fn paused_ex_leader_expires_no_live_lease() {
 const ENDED: std::ops::Range<i64> = 100..150;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn paused_ex_leader_renews_no_revoked_lease() {
     let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
@@ -170,6 +173,7 @@ async fn paused_ex_leader_renews_no_revoked_lease() {
 const REUSED: std::ops::Range<i64> = 1000..1400;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn regranted_lease_id_ignores_old_expiry() {
     let mut cluster = Cluster::start(1).await;
     let leader = cluster.leader().await;
@@ -202,6 +206,7 @@ async fn regranted_lease_id_ignores_old_expiry() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_removed_leader_renews_nothing() {
     let began = Instant::now();
     let mut cluster = Cluster::start_steady(3, &[]).await;
@@ -225,6 +230,7 @@ async fn a_removed_leader_renews_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_leader_that_stops_last_does_not_wait_until_its_checkpoints_time_out() {
     let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;

@@ -70,6 +70,7 @@ const EVENTS: [Event; 13] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn random_cluster_lifecycle_loses_no_data() {
     if !require_ours() {
         return;

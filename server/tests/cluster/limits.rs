@@ -63,6 +63,7 @@ struct Case {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn sizes_around_each_limit_reach_all_members_or_none() {
     if !require_ours() {
         return;

@@ -25,6 +25,7 @@ async fn start(size: usize) -> (Cluster, Load) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_leader_that_is_cut_off_is_replaced() {
     let (mut cluster, mut load) = start(3).await;
     for fault in [Fault::Silent, Fault::Refused] {
@@ -40,6 +41,7 @@ async fn a_leader_that_is_cut_off_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn leader_that_cannot_send_is_replaced() {
     let (mut cluster, mut load) = start(3).await;
     let leader = cluster.leader().await;
@@ -55,6 +57,7 @@ async fn leader_that_cannot_send_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn leader_that_cannot_receive_steps_down() {
     let (mut cluster, mut load) = start(3).await;
     let leader = cluster.leader().await;
@@ -71,6 +74,7 @@ async fn leader_that_cannot_receive_steps_down() {
 
 /// The leader and one follower are disconnected, but both reach the third member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_follower_without_its_leader_does_not_stop_the_others() {
     let (mut cluster, mut load) = start(3).await;
     for one_way in [false, true] {
@@ -88,6 +92,7 @@ async fn a_follower_without_its_leader_does_not_stop_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn five_members_survive_leader_in_minority() {
     let (mut cluster, mut load) = start(5).await;
     for fault in [Fault::Refused, Fault::Silent] {

@@ -46,6 +46,7 @@ async fn members_become(url: &str, names: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn sole_survivor_serves_and_all_members_are_replaceable() {
     let Some(database) = any_database() else { return };
     let (mut cluster, _route) = Cluster::start_on(&database.url(), 3, &["--enable-v2"]).await;
@@ -76,6 +77,7 @@ async fn sole_survivor_serves_and_all_members_are_replaceable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn stopped_members_leave_the_list_and_removed_ones_can_return() {
     let Some(database) = any_database() else { return };
     let (mut cluster, _route) =
@@ -104,6 +106,7 @@ async fn stopped_members_leave_the_list_and_removed_ones_can_return() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn an_outage_fails_calls_and_ends_no_lease() {
     const TTL_S: i64 = 10;
     let Some(database) = own_database() else { return };
@@ -144,6 +147,7 @@ async fn an_outage_fails_calls_and_ends_no_lease() {
 
 /// As when a worker of Citus is down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_start_waits_for_a_database_that_answers_only_in_part() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();
@@ -166,6 +170,7 @@ pub(crate) fn unknown(error: impl ToString) -> Status {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_database_that_went_back_in_time_halts_the_cluster() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();
@@ -194,6 +199,7 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_wait_while_tables_are_missing_and_halt_on_stale_restore() {
     const WAITS: &str = "exits when the tables are back";
     let Some(database) = own_database() else { return };
@@ -235,6 +241,7 @@ fn check(url: &str, flags: &[&str]) -> (bool, String) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn check_config_tries_the_database_and_creates_nothing() {
     let Some(database) = own_database() else { return };
     let url = database.url();
@@ -259,6 +266,7 @@ fn check_config_tries_the_database_and_creates_nothing() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_member_of_an_existing_cluster_creates_no_empty_one() {
     let (Some(database), dir) = (any_database(), tempfile::tempdir().unwrap()) else { return };
     let endpoint = format!("--datastore-endpoint={}", database.url());

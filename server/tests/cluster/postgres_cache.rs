@@ -73,6 +73,7 @@ async fn assert_previous_values(url: &str, start_revision: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_serve_compact_and_restart_and_the_tables_stay_flat() {
     let Some(database) = require_ours().then(Postgres::any).flatten() else { return };
     let endpoint = database.url();
@@ -106,6 +107,7 @@ async fn members_serve_compact_and_restart_and_the_tables_stay_flat() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn in_an_outage_a_cache_miss_is_unavailable_and_stops_nothing() {
     let Some(database) = require_ours().then(Postgres::start).flatten() else { return };
     let endpoint = database.url();

@@ -59,6 +59,7 @@ const ALL: [Step; 11] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn cluster_survives_random_faults() {
     let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
     let (true, Some(primary)) = (require_ours(), Postgres::any()) else { return };

@@ -37,6 +37,7 @@ pub(crate) async fn readiness_becomes(cluster: &mut Cluster, index: Index, statu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_stale_server_is_not_taken_for_lost_data() {
     let Some(old) = own_database() else { return };
     let (new, endpoint) = (block_in_place(|| old.synchronous_standby()), old.url());
@@ -63,6 +64,7 @@ async fn a_stale_server_is_not_taken_for_lost_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_leave_a_primary_that_cannot_commit() {
     let Some(old) = own_database() else { return };
     let new = block_in_place(|| old.synchronous_standby());
@@ -81,6 +83,7 @@ async fn members_leave_a_primary_that_cannot_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_on_copied_and_original_database_ignore_each_other() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();
@@ -116,6 +119,7 @@ async fn members_on_copied_and_original_database_ignore_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn partitioned_leader_steps_down_and_database_loss_fails_readiness() {
     let Some(database) = any_database() else { return };
     let (mut cluster, _route) = Cluster::start_on(&database.url(), 3, &[]).await;

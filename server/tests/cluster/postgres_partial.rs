@@ -20,6 +20,7 @@ fn sql(database: &Postgres, endpoint: &str, sql: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn leader_without_record_access_steps_down() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();
@@ -43,6 +44,7 @@ async fn leader_without_record_access_steps_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_leader_that_cannot_apply_renews_no_revoked_lease() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();
@@ -82,6 +84,7 @@ async fn a_leader_that_cannot_apply_renews_no_revoked_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn no_member_is_ready_until_a_full_disk_has_room() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();

@@ -37,6 +37,7 @@ async fn a_defragmentation_and_a_stop_leave_the_restored_database_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_snapshot_from_the_leader_leaves_the_restored_database_alone() {
     if !require_ours() {
         return;

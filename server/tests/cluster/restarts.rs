@@ -10,6 +10,7 @@ const MEANWHILE: u64 = 150;
 const AFTERWARDS: u64 = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn each_of_three_is_killed_and_restarted_in_turn() {
     let mut cluster = Cluster::start(3).await;
     let mut load = cluster.load();
@@ -24,6 +25,7 @@ async fn each_of_three_is_killed_and_restarted_in_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn each_of_three_is_stopped_and_restarted_in_turn() {
     let mut cluster = Cluster::start(3).await;
     let mut load = cluster.load();
@@ -38,6 +40,7 @@ async fn each_of_three_is_stopped_and_restarted_in_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn all_of_three_are_killed_at_once_again_and_again() {
     let mut cluster = Cluster::start(3).await;
     let mut load = cluster.load();
@@ -52,6 +55,7 @@ async fn all_of_three_are_killed_at_once_again_and_again() {
 /// All engines store the same records, so their hashes are equal.
 #[cfg(all(feature = "lmdb", feature = "sled"))]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_on_different_engines_agree() {
     if !require_ours() {
         return;
@@ -71,6 +75,7 @@ async fn members_on_different_engines_agree() {
 
 #[cfg(all(feature = "lmdb", feature = "sled"))]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn three_members_go_through_every_engine_one_by_one() {
     if !require_ours() {
         return;
@@ -112,6 +117,7 @@ async fn all_at_once(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn two_of_five_are_killed_the_leader_among_them() {
     let mut cluster = Cluster::start(5).await;
     let mut load = cluster.load();
@@ -132,6 +138,7 @@ async fn two_of_five_are_killed_the_leader_among_them() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_leader_that_hangs_is_replaced_and_comes_back() {
     let mut cluster = Cluster::start(3).await;
     let mut load = cluster.load();
@@ -153,6 +160,7 @@ async fn hang_leader(cluster: &mut Cluster, load: &mut Load) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_learner_that_is_forced_into_a_new_cluster_votes() {
     if !require_ours() {
         return;

@@ -51,6 +51,7 @@ pub(crate) async fn assert_refused(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_member_ahead_of_the_majority_is_refused_with_or_without_hashes() {
     if !require_ours() {
         return;
@@ -67,6 +68,7 @@ async fn a_member_ahead_of_the_majority_is_refused_with_or_without_hashes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn corruption_check_without_peers_is_repeated_before_serving() {
     if !require_ours() {
         return;

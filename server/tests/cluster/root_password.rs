@@ -33,6 +33,7 @@ async fn assert_protected(url: &str, password: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn auth_is_enabled_before_serving_and_password_is_set_once() {
     if !require_ours() {
         return;
@@ -53,6 +54,7 @@ async fn auth_is_enabled_before_serving_and_password_is_set_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn bad_file_is_reported_and_existing_root_gets_the_password() {
     if !require_ours() {
         return;

@@ -23,6 +23,7 @@ async fn serves_a_stale_read(sabotage: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_replica_that_reads_without_its_leader_is_caught() {
     assert!(!serves_a_stale_read("").await);
     assert_eq!(serves_a_stale_read("ReadWithoutLeader").await, is_ours());

@@ -68,6 +68,7 @@ async fn miss(cluster: &mut Cluster, follower: Index, leader: &str, compact: boo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn watchers_resume_after_snapshot_or_report_compaction() {
     let mut cluster = Cluster::start_steady(3, &FLAGS).await;
     let leader = cluster.leader().await;
@@ -106,6 +107,7 @@ fn with_token<T>(token: &str, message: T) -> Request<T> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_token_that_was_revoked_within_a_snapshot_is_refused() {
     if !require_ours() {
         return;

@@ -23,6 +23,7 @@ fn too_many() -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_member_that_was_away_for_long_gets_a_snapshot() {
     let mut cluster = Cluster::start_limited(3, LIMITS, &FLAGS).await;
     let mut load = cluster.load();
@@ -48,6 +49,7 @@ async fn a_member_that_was_away_for_long_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_new_member_begins_with_a_snapshot_and_survives_a_kill() {
     let mut cluster = Cluster::start_limited(1, LIMITS, &FLAGS).await;
     let mut load = cluster.load();
@@ -70,6 +72,7 @@ const FAT_BYTES: usize = 500_000;
 const FAT_VALUES: usize = 40;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn member_survives_repeated_kills_during_snapshot_transfer() {
     let mut cluster = Cluster::start_limited(3, LIMITS, &FLAGS).await;
     let mut load = cluster.load();

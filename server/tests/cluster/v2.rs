@@ -111,6 +111,7 @@ async fn histories(cluster: &mut Cluster) -> Vec<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn the_tree_is_the_same_on_all_members_after_random_histories_with_crashes() {
     let number = |name| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seed = number("OXETCD_SEED").unwrap_or(1);
@@ -148,6 +149,7 @@ async fn the_tree_is_the_same_on_all_members_after_random_histories_with_crashes
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_member_that_was_away_for_long_gets_the_tree_in_a_snapshot() {
     let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
     let leader = cluster.leader().await;

@@ -4,6 +4,7 @@ use crate::console::{Outcome, browser::Browser, member::Member};
 use etcd_client::{Client, ConnectOptions, Permission};
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn users_are_managed_and_see_only_what_they_may() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
@@ -48,6 +49,7 @@ async fn users_are_managed_and_see_only_what_they_may() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn forbidden_actions_have_no_buttons() -> Outcome {
     const BUTTONS: &str = "main button:not([hidden])";
     let Some(page) = Browser::start().await? else { return Ok(()) };

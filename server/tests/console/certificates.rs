@@ -73,6 +73,7 @@ impl Secured {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_certificate_names_the_user_once_authentication_is_on() -> Outcome {
     let secured = Secured::start().await?;
     let Some(page) = secured.browser_of("alice").await? else { return Ok(()) };
@@ -97,6 +98,7 @@ async fn a_certificate_names_the_user_once_authentication_is_on() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn proxy_certificate_authenticates_no_user() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let secured = Secured::start().await?;
@@ -118,6 +120,7 @@ async fn proxy_certificate_authenticates_no_user() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn json_on_grpc_paths_enforces_grpc_auth() -> Outcome {
     const OWN: &str = "-H 'Sec-Fetch-Site: same-origin'";
     if !require_program("curl", &["--http2", "--version"]) {

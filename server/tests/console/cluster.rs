@@ -12,6 +12,7 @@ use etcd_client::{LockOptions, PutOptions};
 use sha2::{Digest, Sha256};
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_member_is_observed_and_maintained() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let mut member = Member::start(&[]).await?;
@@ -52,6 +53,7 @@ async fn a_member_is_observed_and_maintained() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn lag_is_shown_and_the_leader_is_moved() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let peers = [free_url(), free_url()];
@@ -88,6 +90,7 @@ async fn lag_is_shown_and_the_leader_is_moved() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn without_a_quorum_the_members_own_data_is_shown() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let mut member = Member::start(&[]).await?;

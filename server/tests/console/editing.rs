@@ -4,6 +4,7 @@ use crate::console::{Outcome, browser::Browser, member::Member};
 use fantoccini::key::Key;
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_leased_key_never_becomes_permanent_by_itself() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let mut member = Member::start(&[]).await?;
@@ -31,6 +32,7 @@ async fn a_leased_key_never_becomes_permanent_by_itself() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_refused_save_leaves_no_lease() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let mut member = Member::start(&["--max-request-bytes=1000"]).await?;
@@ -44,6 +46,7 @@ async fn a_refused_save_leaves_no_lease() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn values_keep_the_bytes_that_were_not_edited() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -79,6 +82,7 @@ async fn values_keep_the_bytes_that_were_not_edited() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn enter_and_escape_keep_dialog_open() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -114,6 +118,7 @@ async fn enter_and_escape_keep_dialog_open() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn delete_from_history_view_fails_if_key_changed() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -135,6 +140,7 @@ async fn delete_from_history_view_fails_if_key_changed() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn the_focus_stays_with_the_key_after_the_shortcut() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;

@@ -54,6 +54,7 @@ fn judge(Sample { text, base64, expected }: &Sample, way: usize, reading: &Readi
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn etcdctl_reads_the_samples() -> Outcome {
     let member = Member::start(&["--unsafe-no-fsync"]).await?;
     let (program, path) = (oxetcd_testkit::beside("oxetcd-cli", "etcdctl"), member.dir.path().join("file"));
@@ -76,6 +77,7 @@ async fn etcdctl_reads_the_samples() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn console_parses_sample_import_files() -> Outcome {
     const READ: &str = r#"
         const [json, base64, done] = arguments;
@@ -107,6 +109,7 @@ async fn console_parses_sample_import_files() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn import_dialog_asks_for_encoding_and_refuses_rounded_lease_id() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;

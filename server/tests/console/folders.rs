@@ -12,6 +12,7 @@ async fn preview_import(page: &Browser, file: &[u8]) -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn an_export_is_imported_byte_for_byte() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let mut member = Member::start(&[]).await?;
@@ -67,6 +68,7 @@ async fn an_export_is_imported_byte_for_byte() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&["--max-request-bytes=1000"]).await?;
@@ -116,6 +118,7 @@ async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn import_detects_lease_only_differences() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -141,6 +144,7 @@ async fn import_detects_lease_only_differences() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn folders_move_in_batches_and_lose_no_concurrent_write() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&["--max-txn-ops=10"]).await?;
@@ -179,6 +183,7 @@ async fn folders_move_in_batches_and_lose_no_concurrent_write() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_deleted_folder_is_found_and_restored() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;

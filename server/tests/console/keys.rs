@@ -11,6 +11,7 @@ use crate::{
 use fantoccini::key::Key;
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn keys_are_walked_formatted_and_searched() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -45,6 +46,7 @@ async fn keys_are_walked_formatted_and_searched() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn writes_do_not_overwrite_concurrent_changes() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -83,6 +85,7 @@ async fn writes_do_not_overwrite_concurrent_changes() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn old_versions_are_shown_and_restored_until_compacted() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -108,6 +111,7 @@ async fn old_versions_are_shown_and_restored_until_compacted() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn stored_markup_and_bytes_render_as_text() -> Outcome {
     const NAME: &str = "<img src=x onerror=window.ran=1>";
     const SCRIPT: &str = "<script>window.ran=1</script>";
@@ -141,6 +145,7 @@ async fn stored_markup_and_bytes_render_as_text() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn live_changes_survive_a_pause_and_a_killed_member() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let flags = ["--listen-client-urls", &free_url()];
@@ -172,6 +177,7 @@ async fn live_changes_survive_a_pause_and_a_killed_member() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn browser_back_restores_previous_view() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -199,6 +205,7 @@ async fn browser_back_restores_previous_view() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn root_leads_to_the_console_where_outer_spaces_are_visible() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;

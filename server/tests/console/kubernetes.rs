@@ -16,6 +16,7 @@ fn object(kind: &str, word: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn objects_are_yaml_and_secrets_are_hidden_until_asked() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
@@ -71,6 +72,7 @@ async fn objects_are_yaml_and_secrets_are_hidden_until_asked() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_custom_resource_in_json_is_an_object_too() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;

@@ -40,6 +40,7 @@ impl Nginx {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn console_works_under_proxy_subpath_with_basic_auth() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let mut member = Member::start(&["--bcrypt-cost=4", "--cors=https://listed.example:443"]).await?;
@@ -70,6 +71,7 @@ async fn console_works_under_proxy_subpath_with_basic_auth() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_damaged_snapshot_is_not_saved() -> Outcome {
     const PATH: &str = "/v3/maintenance/snapshot";
     let Some(page) = Browser::start().await? else { return Ok(()) };

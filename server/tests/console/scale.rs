@@ -29,6 +29,7 @@ async fn load(member: &Member, keys: usize) -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_hundred_thousand_keys_are_loaded_in_pages() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;

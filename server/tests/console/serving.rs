@@ -7,6 +7,7 @@ use crate::{
 use oxetcd_tls::{Authority, Subject};
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn console_is_served_only_with_gateway_enabled() -> Outcome {
     for (flags, status) in
         [(&[][..], 200), (&["--enable-console=false"], 404), (&["--enable-grpc-gateway=false"], 404)]
@@ -40,6 +41,7 @@ async fn unlisted_cors_origins_cannot_write() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn console_works_over_tls_and_honours_client_cert_auth() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let (dir, authority) = (tempfile::tempdir()?, Authority::new("test")?);

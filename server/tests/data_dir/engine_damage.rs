@@ -34,6 +34,7 @@ fn copy(from: &Path) -> tempfile::TempDir {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn after_a_failed_start_repairing_the_file_brings_everything_back() {
     let mut rng = fastrand::Rng::with_seed(
         std::env::var("OXETCD_SEED").map_or(1, |seed| seed.parse().expect("a seed")),
@@ -71,6 +72,7 @@ async fn after_a_failed_start_repairing_the_file_brings_everything_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn a_damaged_export_blocks_neither_the_start_nor_a_conversion() {
     for engine in engines().into_iter().skip(1) {
         let dir = tempfile::tempdir().expect("a folder");
@@ -89,6 +91,7 @@ async fn a_damaged_export_blocks_neither_the_start_nor_a_conversion() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn a_damaged_database_that_the_engine_cannot_replace_is_kept() {
     for engine in engines().into_iter().skip(1) {
         let (dir, aside) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
@@ -111,6 +114,7 @@ async fn a_damaged_database_that_the_engine_cannot_replace_is_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn a_start_that_fails_after_an_import_stays_on_bolt() {
     let dir = tempfile::tempdir().expect("a folder");
     let state = killed_member(dir.path(), "bolt").await;
@@ -125,6 +129,7 @@ async fn a_start_that_fails_after_an_import_stays_on_bolt() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn logged_advice_recovers_damaged_engine_after_clean_stop() {
     for engine in engines().into_iter().skip(1) {
         let dir = tempfile::tempdir().expect("a folder");

@@ -34,6 +34,7 @@ async fn a_new_member_keeps_its_data_in_etcds_file_under_bbolts_lock() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn conversion_between_all_engines_keeps_data() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut server = Server::start(dir.path(), &FLAGS);
@@ -68,6 +69,7 @@ fn engine_mismatch_is_refused_with_convert_hint() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn nospace_ends_after_delete_compact_defrag_and_disarm() -> Result<(), Box<dyn std::error::Error>> {
     let mut rng = fastrand::Rng::with_seed(1);
     for engine in engines() {

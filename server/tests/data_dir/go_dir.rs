@@ -11,6 +11,7 @@ const LMDB: &str = "--backend=lmdb";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn the_database_is_installed_and_exported_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let (state, _) = go_data_dir(dir.path(), &[LMDB]).await;
@@ -27,6 +28,7 @@ async fn the_database_is_installed_and_exported_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn start_uses_newer_of_lmdb_and_exported_db() {
     let dir = tempfile::tempdir().expect("a folder");
     go_data_dir(dir.path(), &[LMDB]).await;
@@ -60,6 +62,7 @@ async fn start_uses_newer_of_lmdb_and_exported_db() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn a_damaged_database_is_named() {
     let dir = tempfile::tempdir().expect("a folder");
     go_data_dir(dir.path(), &[]).await;
@@ -72,6 +75,7 @@ async fn a_damaged_database_is_named() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn every_clean_stop_leaves_a_database_unless_told_not_to() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = snap(dir.path()).join("db");

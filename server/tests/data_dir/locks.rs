@@ -48,6 +48,7 @@ fn all_files(dir: &Path) -> Vec<(PathBuf, u64, std::time::SystemTime)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(target_os = "linux")]
+#[ignore = "full tier"]
 async fn a_data_dir_in_use_is_left_alone() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);

@@ -34,6 +34,7 @@ fn newest_segment(dir: &Path) -> (File, u64) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn after_a_clean_stop_a_sole_member_loses_nothing() {
     for seed in 0..16 {
         let (dir, mut random) = (tempfile::tempdir().unwrap(), fastrand::Rng::with_seed(seed));
@@ -79,6 +80,7 @@ fn a_log_that_ends_before_the_database_is_refused() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn an_empty_newest_segment_is_continued() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
@@ -92,6 +94,7 @@ fn an_empty_newest_segment_is_continued() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn corrupt_wal_tail_is_refused_with_advice_for_each_engine() {
     for (engine, advice) in
         [("bolt", "etcdutl snapshot restore"), ("memory", "memory engine has no database")]

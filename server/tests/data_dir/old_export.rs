@@ -54,6 +54,7 @@ async fn assert_restore_fails_and_conversion_works(dir: &Path, state: &State) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn a_crash_leaves_no_outdated_database_to_restore() {
     for (before, engine) in folder_engines().flat_map(|engine| [("bolt", engine), (engine, engine)]) {
         let (dir, path) = stopped(before);
@@ -64,6 +65,7 @@ async fn a_crash_leaves_no_outdated_database_to_restore() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_refused_start_keeps_the_database() {
     for (before, engine) in folder_engines().flat_map(|engine| [("bolt", engine), (engine, engine)]) {
         let (dir, path) = stopped(before);
@@ -118,6 +120,7 @@ fn a_database_is_redundant_only_if_the_engine_has_its_entries() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_next_export_has_the_owner_and_mode_of_the_removed_one() {
     for engine in folder_engines() {
         let (dir, path) = stopped(engine);
@@ -135,6 +138,7 @@ fn the_next_export_has_the_owner_and_mode_of_the_removed_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn a_linked_database_is_emptied_and_its_hard_links_stay_intact() {
     for engine in folder_engines() {
         let (dir, path) = stopped(engine);
@@ -152,6 +156,7 @@ async fn a_linked_database_is_emptied_and_its_hard_links_stay_intact() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_mounted_database_is_emptied() {
     for engine in folder_engines() {
         let (dir, path) = stopped(engine);
@@ -172,6 +177,7 @@ fn a_mounted_database_is_emptied() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn a_start_frees_the_database_before_it_installs_a_snapshot_unless_it_has_just_imported_it() {
     for (before, engine) in folder_engines().flat_map(|engine| [("bolt", engine), (engine, engine)]) {
         // The log and a received database are ahead of the engine and its export.

@@ -30,6 +30,7 @@ fn old_member() -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn data_dir_with_3_4_peers_is_refused_unchanged() {
     let dir = tempfile::tempdir().expect("a folder");
     let first = dir.path().join("first");

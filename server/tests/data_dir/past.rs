@@ -41,6 +41,7 @@ fn metrics(server: &Server) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn stale_pre_restore_voters_are_ignored_or_repaired() {
     for is_etcds in [true, false] {
         let dir = tempfile::tempdir().unwrap();
@@ -57,6 +58,7 @@ async fn stale_pre_restore_voters_are_ignored_or_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn a_refusal_leaves_every_file_as_it_was_also_with_autopilot() {
     let dir = tempfile::tempdir().unwrap();
     go_data_dir(dir.path(), &[]).await;
@@ -75,6 +77,7 @@ async fn a_refusal_leaves_every_file_as_it_was_also_with_autopilot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn unresolved_membership_mismatch_is_reported_while_serving() {
     let dir = tempfile::tempdir().unwrap();
     let (state, _) = go_data_dir(dir.path(), &[]).await;
@@ -94,6 +97,7 @@ async fn unresolved_membership_mismatch_is_reported_while_serving() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn our_tools_and_engines_do_not_trigger_takeover_checks() {
     let dir = tempfile::tempdir().unwrap();
     let (state, _) = go_data_dir(dir.path(), &[]).await;
@@ -132,6 +136,7 @@ fn drop_first_entries(dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn snap_file_of_newest_wal_snapshot_survives_shutdown() {
     let dir = tempfile::tempdir().unwrap();
     // The last commit of a stopping member saves a snapshot that the log no longer records.

@@ -36,29 +36,34 @@ async fn is_installed(backend: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn bolt_installs_received_snapshot() {
     is_installed("bolt").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn lmdb_installs_received_snapshot() {
     is_installed("lmdb").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "sled")]
+#[ignore = "full tier"]
 async fn sled_installs_received_snapshot() {
     is_installed("sled").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn memory_is_filled_from_the_received_snapshot_at_every_start() {
     is_installed("memory").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn a_missing_or_damaged_snapshot_is_named() {
     let dir = tempfile::tempdir().expect("a folder");
     let (state, index) = go_data_dir(dir.path(), &[]).await;

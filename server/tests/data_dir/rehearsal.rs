@@ -127,6 +127,7 @@ fn put(server: &Server) -> Value {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn rehearsal_reports_what_would_be_served_and_is_never_ready_untried() {
     let site = Site::new();
     let (server, flags) =
@@ -158,6 +159,7 @@ fn rehearsal_reports_what_would_be_served_and_is_never_ready_untried() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn rehearsal_writes_only_to_its_scratch_directory_and_causes_no_election() {
     trace_under_writes(server_program());
 }
@@ -232,6 +234,7 @@ fn only_reads(line: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn both_checks_refuse_the_stopped_directories_that_a_start_refuses() {
     let site = Site::new();
     let dir = site.path("members");

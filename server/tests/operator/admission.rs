@@ -57,6 +57,7 @@ async fn overload<T>(client: &Client, vital: impl AsyncFnOnce() -> T) -> (bool, 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn revoke_and_compact_pass_under_overload() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);

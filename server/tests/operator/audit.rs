@@ -67,6 +67,7 @@ async fn every_call_leaves_a_line_without_secrets() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn an_audit_log_that_cannot_be_written_delays_nobody() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--audit-log=/dev/full"]);
@@ -138,6 +139,7 @@ async fn every_kind_of_read_counts_once_for_its_prefix() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn a_streamed_range_is_timed_by_its_pages() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);

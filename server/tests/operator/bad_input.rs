@@ -45,6 +45,7 @@ fn refused(dir: &Path, extra: &[&str]) -> String {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_torn_tail_of_the_log_is_repaired() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
@@ -69,6 +70,7 @@ async fn a_torn_tail_of_the_log_is_repaired() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_flipped_byte_in_the_log_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
@@ -89,6 +91,7 @@ async fn a_flipped_byte_in_the_log_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_log_and_an_engine_of_different_members_are_refused() {
     let (one, other) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     let server = Server::start(one.path(), &["--initial-cluster-token", "one"]);
@@ -128,6 +131,7 @@ fn uncreatable_data_dir_is_reported() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_directory_in_use_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let _server = Server::start(dir.path(), &[]);
@@ -153,6 +157,7 @@ fn a_port_out_of_range_is_named() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn initial_cluster_matters_only_on_first_start() {
     let dir = tempfile::tempdir().expect("a directory");
     let other = ["--initial-cluster", "other=http://127.0.0.1:1"];
@@ -181,6 +186,7 @@ fn unknown_flags_and_backends_are_refused() {
 
 /// A file-size limit stands in for a full disk: it needs no mount, and fails the same calls.
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_full_disk_stops_the_member_and_loses_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
     // The log's segments fit; the engine's file does not for long.

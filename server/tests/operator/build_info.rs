@@ -17,6 +17,7 @@ fn version_output_names_the_build() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn first_log_line_and_metric_name_the_build() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);

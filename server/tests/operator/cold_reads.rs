@@ -76,12 +76,14 @@ async fn cold_reads_move_to_the_background(backend: &str) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn cold_reads_of_bolt_move_to_the_background() {
     cold_reads_move_to_the_background("bolt").await;
 }
 
 #[cfg(feature = "lmdb")]
 #[tokio::test]
+#[ignore = "full tier"]
 async fn cold_reads_of_lmdb_move_to_the_background() {
     cold_reads_move_to_the_background("lmdb").await;
 }

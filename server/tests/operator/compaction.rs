@@ -44,6 +44,7 @@ async fn a_compaction_that_pauses_does_not_keep_a_member_from_stopping()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn scattered_deletions_are_compacted_on_a_full_disk() -> Result<(), Box<dyn std::error::Error>> {
     for engine in crate::support::engines().into_iter().filter(|engine| ["bolt", "lmdb"].contains(engine)) {
         let (dir, wal) = (tempfile::tempdir()?, tempfile::tempdir()?);

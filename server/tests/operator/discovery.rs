@@ -30,6 +30,7 @@ fn start(arguments: Vec<String>) -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn members_find_each_other_and_one_too_many_is_refused() -> Outcome {
     let dir = tempfile::tempdir()?;
     let service = Server::start(&dir.path().join("service"), &[]);

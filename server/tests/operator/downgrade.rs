@@ -43,6 +43,7 @@ async fn info(client: &mut Client) -> Result<(bool, String), Error> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn downgrade_survives_restart_and_can_be_cancelled() -> Outcome {
     use DowngradeOptions::Cancel;
     let validate = |version: &str| DowngradeOptions::Validate(version.to_owned());
@@ -84,6 +85,7 @@ async fn downgrade_survives_restart_and_can_be_cancelled() -> Outcome {
 
 /// etcd 3.6 panics when it replays the entry that set the cluster version to 3.7.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn after_a_downgrade_no_entry_with_the_newer_version_is_replayed() -> Outcome {
     let dir = tempfile::tempdir()?;
     // The stop then comes before the commit loop's next turn.
@@ -118,6 +120,7 @@ async fn kept_at(dir: &std::path::Path, version: &'static str) -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn a_cluster_kept_at_3_6_goes_to_3_5_and_back_to_3_6() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = kept_at(dir.path(), "3.6.0").await;

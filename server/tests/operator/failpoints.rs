@@ -32,6 +32,7 @@ async fn work(client: &mut Client, acknowledged: &mut Vec<String>) -> Result<(),
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_crash_at_any_point_keeps_what_was_acknowledged() -> Result<(), Error> {
     let (dir, mut acknowledged) = (tempfile::tempdir()?, Vec::new());
     let (mut server, mut control) = start(dir.path());
@@ -102,6 +103,7 @@ async fn a_failed_defragmentation_leaves_no_copy_and_the_member_serves_on() -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn defrag_finishes_and_updates_metrics_after_client_cancels() -> Result<(), Error> {
     let dir = tempfile::tempdir()?;
     let (server, control) = start(dir.path());
@@ -122,6 +124,7 @@ async fn defrag_finishes_and_updates_metrics_after_client_cancels() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn a_sole_member_whose_log_hangs_is_alive_but_not_healthy() -> Result<(), Error> {
     let dir = tempfile::tempdir()?;
     let (server, control) = start(dir.path());

@@ -249,6 +249,7 @@ fn a_large_response_is_sent_while_it_is_translated() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn responses_that_are_written_in_pieces_keep_the_order_of_fields() -> Result<(), Box<dyn std::error::Error>> {
     use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
     let (dir, pool) = (tempfile::tempdir()?, DescriptorPool::decode(oxetcd_api::DESCRIPTORS)?);

@@ -162,6 +162,7 @@ fn a_response_to_head_has_no_body() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_hundred_thousand_renewals_at_once_are_answered() {
     const COUNT: usize = 100_000;
     on_member_and_proxy(|mut connection| {
@@ -176,6 +177,7 @@ fn a_hundred_thousand_renewals_at_once_are_answered() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn twenty_thousand_cancelled_calls_leave_the_others_alone() {
     on_member_and_proxy(|mut connection| {
         // Behind the proxy this stream also shares the upstream connection.
@@ -219,6 +221,7 @@ fn refusals_are_logged_and_counted() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_keepalive_timeout_of_zero_turns_pings_off() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let interval = "--grpc-keepalive-interval=1s";

@@ -10,6 +10,7 @@ use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 const KEYS: usize = 20;
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn previous_values_need_the_read_permission_and_arrive_whole() -> Result<(), Error> {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--bcrypt-cost=4"]);

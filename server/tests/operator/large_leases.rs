@@ -11,6 +11,7 @@ fn key(number: usize) -> String {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn large_leases_are_listed_and_revoked_with_prev_kv() -> Result<(), etcd_client::Error> {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--unsafe-no-fsync"]);

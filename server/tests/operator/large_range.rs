@@ -50,6 +50,7 @@ async fn check(body: Body, keys: usize) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn large_range_uses_little_memory_and_does_not_block_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--snapshot-count=10"]);
@@ -105,6 +106,7 @@ fn descending(target: SortTarget, limit: i64) -> RangeRequest {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn sorts_and_transactions_take_little_memory_too() {
     const KEYS: usize = 1600;
     let dir = tempfile::tempdir().unwrap();
@@ -130,6 +132,7 @@ async fn sorts_and_transactions_take_little_memory_too() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn large_ranges_of_a_writing_transaction_see_only_the_changes_before_them() {
     let dir = tempfile::tempdir().unwrap();
     let (_server, mut kv) = filled(dir.path(), 100).await;

@@ -14,6 +14,7 @@ fn sorted(target: SortTarget) -> RangeRequest {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn unread_sorted_ranges_hold_little_memory_and_complete() {
     let (_dir, server) = start(0).await;
     let mut kv = KvClient::new(connect(&server).await);
@@ -39,6 +40,7 @@ async fn unread_sorted_ranges_hold_little_memory_and_complete() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn sort_over_memory_limit_is_refused_before_any_write() {
     let (_dir, server) = start(49).await;
     let mut kv = KvClient::new(connect(&server).await).max_decoding_message_size(usize::MAX);

@@ -130,6 +130,7 @@ async fn save_snapshot(channel: Channel, path: &Path) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn data_at_the_limits_survives_restart_and_restore() -> Outcome {
     let dir = tempfile::tempdir()?;
     let data = dir.path().join("data");

@@ -41,6 +41,7 @@ async fn log_level_is_changed_over_http() -> Outcome {
 
 /// A pipe holds 64 KiB. After that a writer blocks until the pipe is read, which never happens here.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn blocked_log_output_does_not_block_server() -> Outcome {
     let dir = tempfile::tempdir()?;
     let pipe = dir.path().join("pipe");

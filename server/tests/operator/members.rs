@@ -87,6 +87,7 @@ async fn learners_are_limited_to_one_and_need_not_be_up() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn join_without_member_add_is_refused() -> Outcome {
     let (dir, joining) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let server = Server::start(dir.path(), &[]);
@@ -124,6 +125,7 @@ async fn cluster_version_is_decided_before_serving() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn force_new_cluster_recovers_from_lost_quorum() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = alone(&dir);

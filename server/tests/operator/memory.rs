@@ -89,6 +89,7 @@ fn v2_put(key: usize, declared_bytes: usize, sent_bytes: usize) -> String {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn large_responses_of_other_methods_wait() {
     for (method, message) in [
         ("Lease/LeaseTimeToLive", LeaseTimeToLiveRequest { id: 1, keys: true }.encode_to_vec()),
@@ -116,6 +117,7 @@ async fn large_responses_of_elections_wait() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn large_requests_of_other_methods_wait() {
     for method in ["/etcdserverpb.Auth/UserAdd", "/v3lockpb.Lock/Lock"] {
         let (_dir, server) = start(0).await;
@@ -130,6 +132,7 @@ async fn large_requests_of_other_methods_wait() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn http_requests_and_v2_listings_wait() {
     let chunk = format!("{MIB:x}\r\n{}", " ".repeat(MIB / 2));
     let chunked =
@@ -146,6 +149,7 @@ async fn http_requests_and_v2_listings_wait() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn large_events_of_v2_watches_wait() {
     let (_dir, server) = start(0).await;
     send(&server, &v2_put(0, MIB, MIB)).await.read_to_end(&mut Vec::new()).await.unwrap();
@@ -155,6 +159,7 @@ async fn large_events_of_v2_watches_wait() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn events_of_v2_watches_do_not_wait_for_other_responses() {
     let (_dir, server) = start(0).await;
     send(&server, &v2_put(0, MIB, MIB)).await.read_to_end(&mut Vec::new()).await.unwrap();
@@ -174,6 +179,7 @@ async fn events_of_v2_watches_do_not_wait_for_other_responses() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn the_parts_of_a_scattered_list_stay_within_the_budget() {
     const KEYS: usize = 24_000;
     for ordered_keys in [0, 3000] {
@@ -200,6 +206,7 @@ async fn the_parts_of_a_scattered_list_stay_within_the_budget() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_list_does_not_wait_for_other_readers_of_short_records() {
     let (_dir, server) = start(0).await;
     let mut kv = KvClient::new(connect(&server).await).max_decoding_message_size(usize::MAX);
@@ -218,6 +225,7 @@ async fn a_list_does_not_wait_for_other_readers_of_short_records() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn compressed_requests_wait_and_keep_their_limit() {
     let (_dir, server) = start(0).await;
     let send = async |frames: stream::BoxStream<'static, Bytes>| {
@@ -245,6 +253,7 @@ async fn compressed_requests_wait_and_keep_their_limit() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn the_responses_of_writes_overdraw_the_budget_by_a_few_at_most() {
     let writing = TxnRequest::default().and_then(PutRequest::new("a", ""));
     let touch = PutRequest { prev_kv: true, ignore_value: true, ..PutRequest::new("v", "") };
@@ -267,6 +276,7 @@ async fn the_responses_of_writes_overdraw_the_budget_by_a_few_at_most() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn stuck_websockets_are_closed_to_free_their_memory() {
     let (_dir, server) = start(3).await;
     let mut sockets = Vec::new();
@@ -286,6 +296,7 @@ async fn stuck_websockets_are_closed_to_free_their_memory() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn stalled_watchers_holding_distinct_large_events_are_evicted() {
     const WATCHERS: i64 = 20;
     let (_dir, server) = start(WATCHERS as usize).await;
@@ -304,6 +315,7 @@ async fn stalled_watchers_holding_distinct_large_events_are_evicted() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn unread_records_of_writes_hold_little_memory() {
     let (_dir, server) = start(0).await;
     let mut kv = KvClient::new(connect(&server).await);
@@ -325,6 +337,7 @@ async fn unread_records_of_writes_hold_little_memory() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_write_whose_response_waits_for_memory_is_applied_once_and_reads_its_own_revision() {
     let (_dir, server) = start(3).await;
     let kv = KvClient::new(connect(&server).await);

@@ -193,6 +193,7 @@ fn send(endpoint: &str, count: usize, seed: u64) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn ten_thousand_mutated_requests_are_answered_and_leave_nothing_behind() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);

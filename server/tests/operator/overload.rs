@@ -52,6 +52,7 @@ fn held_back(server: &Server, client: &str, reason: &str) -> Option<u64> {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn stuck_readers_and_large_writers_stay_within_the_budget_and_starve_nobody() {
     const CLIENTS: usize = 100;
     let dir = tempfile::tempdir().unwrap();
@@ -91,6 +92,7 @@ async fn stuck_readers_and_large_writers_stay_within_the_budget_and_starve_nobod
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn small_puts_that_keep_a_large_value_take_bounded_memory() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--memory-budget-bytes=67108864", "--unsafe-no-fsync"]);
@@ -106,6 +108,7 @@ async fn small_puts_that_keep_a_large_value_take_bounded_memory() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn throttled_user_appears_in_log_but_not_metrics() -> Result<(), etcd_client::Error> {
     use etcd_client::{Client, ConnectOptions};
     let dir = tempfile::tempdir()?;
@@ -145,6 +148,7 @@ async fn idle_client_does_not_throttle_a_writer() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn short_scans_do_not_wait_for_long_scans() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--unsafe-no-fsync"]);

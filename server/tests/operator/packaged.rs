@@ -37,6 +37,7 @@ fn default_data_dir_is_refused_beside_existing_data() -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn named_member_is_refused_beside_its_data_in_default_etcd() -> Outcome {
     for engine in crate::support::engines().into_iter().chain(["memory"]) {
         let dir = tempfile::tempdir()?;
@@ -79,6 +80,7 @@ fn variables_and_flags_override_container_defaults() -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn container_defaults_refuse_client_tls_without_a_listen_url() -> Outcome {
     let check = |flags: &[&str]| {
         let command = ["check-config", "--container-defaults", "--data-dir=missing"];

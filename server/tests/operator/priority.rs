@@ -68,6 +68,7 @@ fn background_nice(server: &Server) -> Option<i32> {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn background_priority_is_relative_to_the_operators() {
     if !fs::read_to_string("/proc/self/status").unwrap().contains("Seccomp:\t0") {
         return skip("runs under a seccomp filter");

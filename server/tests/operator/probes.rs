@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn reads_that_hang_turn_readiness_red_and_liveness_stays_green() -> Outcome {
     let dir = tempfile::tempdir()?;
     let mine = "http://127.0.0.1:2380";
@@ -45,6 +46,7 @@ async fn reads_that_hang_turn_readiness_red_and_liveness_stays_green() -> Outcom
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn liveness_stays_green_beside_a_defragmentation_many_writes_and_endless_scans() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);

@@ -134,6 +134,7 @@ async fn a_proxy_answers_every_service() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn proxy_coalesces_watchers_without_losing_events() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);

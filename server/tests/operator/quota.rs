@@ -30,6 +30,7 @@ async fn alarm_is_raised(client: &mut Client) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn writes_resume_after_freeing_space_and_disarm() -> Outcome {
     let dir = tempfile::tempdir()?;
     let extra = ["--quota-backend-bytes", QUOTA_BYTES, "--backend-batch-interval", "1ms"];
@@ -75,6 +76,7 @@ async fn writes_resume_after_freeing_space_and_disarm() -> Outcome {
 
 /// The three commands of docs/operations.md, and a write right behind them.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn write_right_after_nospace_disarm_succeeds() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--quota-backend-bytes", QUOTA_BYTES]);
@@ -94,6 +96,7 @@ async fn write_right_after_nospace_disarm_succeeds() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn with_auto_disarm_deleting_and_compacting_is_enough() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--quota-backend-bytes", QUOTA_BYTES, "--auto-disarm-nospace"]);
@@ -123,6 +126,7 @@ async fn with_auto_disarm_deleting_and_compacting_is_enough() -> Outcome {
 
 /// The recipe of docs/operations.md, when the deleted records share their pages with kept ones.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn nospace_recovery_frees_fragmented_pages_on_every_engine() -> Outcome {
     let built = [("bolt", true), ("lmdb", cfg!(feature = "lmdb")), ("sled", cfg!(feature = "sled"))];
     for (backend, _) in built.into_iter().filter(|(_, is_built)| *is_built) {

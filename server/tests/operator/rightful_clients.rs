@@ -23,6 +23,7 @@ use tonic::body::Body;
 use tower::ServiceExt;
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn paused_large_responses_complete_and_do_not_block_compaction() {
     let delete = DeleteRangeRequest { prev_kv: true, ..DeleteRangeRequest::prefix("k") };
     let (_dir, server) = start(16).await;
@@ -38,6 +39,7 @@ async fn paused_large_responses_complete_and_do_not_block_compaction() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_write_with_a_previous_value_does_not_wait_for_itself() {
     let dir = tempfile::tempdir().unwrap();
     let server =
@@ -50,6 +52,7 @@ async fn a_write_with_a_previous_value_does_not_wait_for_itself() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn small_calls_pass_on_a_connection_whose_uploads_fill_the_memory() {
     let (_dir, server) = start(0).await;
     let channel = connect(&server).await;
@@ -71,6 +74,7 @@ async fn small_calls_pass_on_a_connection_whose_uploads_fill_the_memory() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn unread_json_responses_count_against_budget() {
     let (_dir, server) = start(1).await;
     let request =
@@ -83,6 +87,7 @@ async fn unread_json_responses_count_against_budget() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn an_event_that_many_watchers_share_fills_no_memory() {
     let (_dir, server) = start(0).await;
     let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
@@ -109,6 +114,7 @@ async fn a_page_of_a_range_stream_ends_at_the_request_limit() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn unread_range_streams_do_not_starve_other_connections() {
     let (_dir, server) = start(0).await;
     let mut kv = KvClient::new(connect(&server).await);
@@ -126,6 +132,7 @@ async fn unread_range_streams_do_not_starve_other_connections() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn cancelled_writes_hold_their_memory_while_their_entries_do() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--strict-reconfig-check=false", "--election-timeout=30000"]);
@@ -140,6 +147,7 @@ async fn cancelled_writes_hold_their_memory_while_their_entries_do() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn stalled_snapshots_are_reset_without_closing_connection() {
     let check = async |is_busy: bool| {
         let (_dir, server) = start(3).await;

@@ -56,6 +56,7 @@ fn member(dir: &Path, number: usize, ports: &[u16], state: &str) -> Process {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_cluster_forms_grows_and_reconnects() {
     let dir = tempfile::tempdir().unwrap();
     if std::env::var_os(INSIDE).is_none() {

@@ -83,6 +83,7 @@ async fn http_and_grpc_are_served_on_separate_ports() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn zero_disables_stream_limit_and_pings() -> Outcome {
     let dir = tempfile::tempdir()?;
     let zeros = ["--max-concurrent-streams=0", "--grpc-keepalive-interval=0s", "--grpc-keepalive-timeout=0s"];
@@ -257,6 +258,7 @@ async fn long_headers_are_accepted() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn idle_peer_and_metrics_connections_do_not_block_new_ones() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server =
@@ -289,6 +291,7 @@ async fn idle_peer_and_metrics_connections_do_not_block_new_ones() -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn half_a_body_on_the_peer_port_times_out() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);

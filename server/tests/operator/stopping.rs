@@ -8,6 +8,7 @@ use prost::Message;
 use std::net::TcpListener;
 
 #[test]
+#[ignore = "full tier"]
 fn a_member_that_still_waits_for_others_can_be_stopped() {
     for signal in [Signal::TERM, Signal::INT] {
         let dir = tempfile::tempdir().expect("a directory");
@@ -25,6 +26,7 @@ fn a_member_that_still_waits_for_others_can_be_stopped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn shutdown_checkpoints_leases_unless_gate_is_explicitly_off() {
     for (gates, is_written) in [("AllAlpha=false", true), ("LeaseCheckpoint=false", false)] {
         let dir = tempfile::tempdir().unwrap();

@@ -87,6 +87,7 @@ async fn watches() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn leases() -> Outcome {
     let (_dir, _server, mut client) = start().await?;
     let lease = client.lease_grant(1, None).await?;

@@ -136,6 +136,7 @@ async fn calls_have_etcds_child_spans() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn spans_are_exported_to_the_collector() -> Outcome {
     let dir = tempfile::tempdir()?;
     let (server, mut spans) = traced_member(&dir)?;
@@ -160,6 +161,7 @@ async fn spans_are_exported_to_the_collector() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn unreachable_collector_does_not_block_requests() -> Outcome {
     let dir = tempfile::tempdir()?;
     let flags = [

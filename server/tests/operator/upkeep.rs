@@ -80,6 +80,7 @@ fn restore(snapshot: &Path, data_dir: &Path) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn snapshot_under_writes_is_consistent() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(&dir.path().join("first"), &[]);
@@ -121,6 +122,7 @@ async fn snapshot_under_writes_is_consistent() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn defragmenting_beside_writers_loses_nothing() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--backend-batch-interval", "5ms"]);

@@ -59,6 +59,7 @@ async fn over_http(server: &Server) -> Outcome<BufReader<TcpStream>> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
+#[ignore = "full tier"]
 async fn idle_streams_keep_no_buffer_of_a_large_event() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
@@ -83,6 +84,7 @@ async fn idle_streams_keep_no_buffer_of_a_large_event() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn a_watcher_that_is_stuck_in_the_history_is_paused_and_resumed_by_the_proxy() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
@@ -113,6 +115,7 @@ async fn a_watcher_that_is_stuck_in_the_history_is_paused_and_resumed_by_the_pro
 
 /// More than the proxy keeps, so they leave their group, catch up from the member, and return.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
 async fn stuck_watchers_of_a_proxy_lose_nothing() -> Outcome {
     const WRITES: i64 = 50;
     let dir = tempfile::tempdir()?;

@@ -65,6 +65,7 @@ async fn read_all(
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn prev_kv_responses_and_paused_watcher_memory_are_bounded() {
     let (_dir, server, mut kv) = filled().await;
     let paused = watch(&server, false).await;
@@ -84,6 +85,7 @@ async fn prev_kv_responses_and_paused_watcher_memory_are_bounded() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_large_revision_stays_one_message_and_delays_no_call() {
     let (_dir, server, mut kv) = filled().await;
     let live = watch(&server, false).await;
@@ -114,6 +116,7 @@ async fn a_large_revision_stays_one_message_and_delays_no_call() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn fragments_keep_their_values_through_a_compaction_and_do_not_hold_it_back() {
     let (_dir, server, mut kv) = filled().await;
     let mut responses = watch(&server, true).await;
@@ -126,6 +129,7 @@ async fn fragments_keep_their_values_through_a_compaction_and_do_not_hold_it_bac
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn watchers_stalled_on_large_values_do_not_block_another() {
     let (_dir, server, mut kv) = filled().await;
     let long: Vec<u8> = (0..MIB).map(|at| (at % 251) as u8).collect();

@@ -76,6 +76,7 @@ fn fill_up(path: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_full_disk_loses_nothing() {
     // Space for two WAL segments, a margin, and the ballast that is freed at the end.
     let disk = match Disk::new(220_000_000 + FREED_BYTES) {
@@ -108,6 +109,7 @@ async fn a_full_disk_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn disk_that_hangs_only_delays_writes() {
     let disk = match Disk::new(BYTES) {
         Ok(disk) => disk,
@@ -164,17 +166,20 @@ async fn a_failed_sync_is_not_built_on(engine: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn lmdb_does_not_build_on_a_failed_sync() {
     a_failed_sync_is_not_built_on("lmdb").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "sled")]
+#[ignore = "full tier"]
 async fn sled_does_not_build_on_a_failed_sync() {
     a_failed_sync_is_not_built_on("sled").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn bolt_does_not_build_on_a_failed_sync() {
     a_failed_sync_is_not_built_on("bolt").await;
 }

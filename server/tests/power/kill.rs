@@ -145,22 +145,26 @@ async fn nothing_is_lost(backend: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn lmdb_loses_nothing() {
     nothing_is_lost("lmdb").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "sled")]
+#[ignore = "full tier"]
 async fn sled_loses_nothing() {
     nothing_is_lost("sled").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn memory_loses_nothing() {
     nothing_is_lost("memory").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn bolt_loses_nothing() {
     nothing_is_lost("bolt").await;
 }

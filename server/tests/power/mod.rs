@@ -87,17 +87,20 @@ async fn nothing_is_lost(engine: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 async fn lmdb_survives_power_cuts() {
     nothing_is_lost("lmdb").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg(feature = "sled")]
+#[ignore = "full tier"]
 async fn sled_survives_power_cuts() {
     nothing_is_lost("sled").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn bolt_survives_power_cuts() {
     nothing_is_lost("bolt").await;
 }

@@ -93,6 +93,7 @@ fn bolt_takes_deletions_in_pieces_instead_of_the_last_free_space() {
 
 #[test]
 #[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
 fn lmdb_compaction_leaves_the_free_space() {
     let Some(disk) = ext4() else { return };
     let server = Server::start(&disk.path().join("data"), &["--backend=lmdb", "--max-txn-ops=1000"]);
@@ -105,6 +106,7 @@ fn lmdb_compaction_leaves_the_free_space() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn file_system_without_a_size_is_not_full() {
     let dir = tempfile::tempdir().unwrap();
     let on_ramfs =

@@ -141,10 +141,17 @@ macro_rules! engine_contract {
             a_directory_has_one_user
         );
 
-        #[test]
-        #[ignore = "other tests run it in a process of its own"]
         fn child() {
             $crate::contract::child(&$subject);
+        }
+
+        // A run of all ignored tests leaves this one out with `--skip _external`.
+        mod contract_external {
+            #[test]
+            #[ignore = "other tests run it in a process of its own"]
+            fn child() {
+                super::child();
+            }
         }
     };
     ($subject:expr, durable, strict) => {
@@ -181,7 +188,8 @@ macro_rules! engine_contract {
         $(
             #[test]
             fn $test() {
-                $crate::contract::$test(&$subject, &$crate::contract::Child::new(module_path!()));
+                let child = $crate::contract::Child::new(concat!(module_path!(), "::contract_external"));
+                $crate::contract::$test(&$subject, &child);
             }
         )*
     };

@@ -64,6 +64,7 @@ macro_rules! tests {
             }
 
             #[test]
+            #[ignore = "full tier"]
             fn mutations_do_no_harm() {
                 fuzz(stringify!($target), targets::$target::run, $count);
             }

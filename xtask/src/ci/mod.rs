@@ -28,7 +28,7 @@ pub(crate) struct Options {
     /// Run one step at a time, for example to rule out load as the cause of a failure.
     #[arg(long)]
     serial: bool,
-    /// A test command to run as the first step; .ci/run passes `cargo test --workspace`.
+    /// A test command to run as the first step; .ci/run passes the full tier.
     #[arg(last = true, conflicts_with = "only")]
     test_command: Vec<OsString>,
 }

@@ -14,6 +14,7 @@ mod safety_rules;
 mod sources;
 mod style;
 mod tables;
+mod tiers;
 mod unit_tests;
 mod variables;
 
@@ -44,6 +45,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
         boundaries::check(&folders, &sources),
         deprecated::check(&sources),
         unit_tests::check(crates.iter().flat_map(|one| &one.untested), &sources),
+        tiers::check(&sources),
         safety_rules::check(root, &sources)?,
         variables::check(
             &fs::read_to_string(root.join(variables::PAGE)).context(variables::PAGE)?,
@@ -58,6 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "full tier"]
     fn this_checkout_is_tidy() {
         if !oxetcd_testkit::require_program("git", &["rev-parse", "--git-dir"]) {
             return;

@@ -4,17 +4,15 @@
 //! backticks; a row has them in its last cell. A name that several tests share needs a part of its file's path in
 //! front, as in `node/tests/sim::seeds`.
 
-use super::sources::Sources;
+use super::{
+    sources::Sources,
+    tiers::{Test, tests_in},
+};
 use anyhow::{Context, Result};
 use std::{fs, path::Path};
 
 /// How the headings of sections with rules begin.
 const HEADINGS: [&str; 2] = ["Why it is safe", "Invariants"];
-
-struct Test<'a> {
-    file: &'a str,
-    name: &'a str,
-}
 
 struct Rule {
     line: usize,
@@ -36,23 +34,6 @@ pub(super) fn check(root: &Path, sources: &Sources) -> Result<Vec<String>> {
     Ok(violations)
 }
 
-/// The tests that run by default. They are found in the text, because some are inside macros.
-fn tests_in<'a>(file: &'a str, text: &'a str) -> Vec<Test<'a>> {
-    let mut tests = Vec::new();
-    let mut attributes = Vec::new();
-    for line in text.lines().map(str::trim) {
-        attributes.extend(line.strip_prefix("#[").and_then(|rest| rest.split(['(', ']', ' ']).next()));
-        if let Some(signature) = line.trim_start_matches("async ").strip_prefix("fn ") {
-            let is_test = attributes.contains(&"test") || attributes.contains(&"tokio::test");
-            if is_test && !attributes.contains(&"ignore") {
-                tests.extend(signature.split_once('(').map(|(name, _)| Test { file, name }));
-            }
-            attributes.clear();
-        }
-    }
-    tests
-}
-
 fn check_page(page: &str, tests: &[Test<'_>]) -> Vec<String> {
     let mut violations = Vec::new();
     for Rule { line, text } in rules(page) {
@@ -66,8 +47,12 @@ fn check_page(page: &str, tests: &[Test<'_>]) -> Vec<String> {
         }
         for written in names {
             let (path, name) = written.rsplit_once("::").unwrap_or(("", written));
-            match tests.iter().filter(|test| test.name == name && test.file.contains(path)).count() {
-                0 => violations.push(format!("{line}: no test `{written}` runs by default")),
+            match tests
+                .iter()
+                .filter(|test| test.is_in_a_tier() && test.name == name && test.file.contains(path))
+                .count()
+            {
+                0 => violations.push(format!("{line}: no test `{written}` runs in `cargo test-all`")),
                 1 => {}
                 _ => {
                     violations.push(format!("{line}: `{written}` is ambiguous: write `part/of/path::{name}`"))

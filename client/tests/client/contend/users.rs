@@ -36,6 +36,7 @@ const USERS: [&str; 3] = ["ada", "bob", "eve"];
 const CLIENTS: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn through_the_services() {
     let seed: u64 = setting("OXETCD_SEED").unwrap_or(1);
     println!("OXETCD_SEED={seed}");

@@ -95,6 +95,7 @@ async fn handshake(options: &TlsOptions) -> Result<String, String> {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn every_key_signs_certificates_with_every_digest() {
     let Some(pki) = Pki::new() else { return };
     for key in KEYS {
@@ -115,6 +116,7 @@ async fn every_key_signs_certificates_with_every_digest() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn every_key_type_completes_a_handshake_with_openssl() {
     let Some(pki) = Pki::new() else { return };
     pki.authority("p256");

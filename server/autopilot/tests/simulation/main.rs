@@ -46,6 +46,7 @@ fn seeds() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn each_safety_rule_is_needed() {
     // Each search starts near a seed known to fail, because some violations take thousands of seeds.
     for (sabotage, violation, first) in [

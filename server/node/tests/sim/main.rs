@@ -98,6 +98,7 @@ fn an_engine_that_does_not_sync_is_caught() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_renewal_without_a_quorum_is_caught() {
     is_caught(|| cluster(Some(Flaw::RenewWithoutQuorum)).0.steps(LONG), "deposed leader");
 }

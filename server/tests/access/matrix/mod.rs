@@ -140,6 +140,7 @@ fn matrix_covers_every_grpc_method() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn simple_tokens() {
     let world = World::new(&[]).await;
     let everybody = shown::simple(&world).await;
@@ -147,6 +148,7 @@ async fn simple_tokens() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn signed_tokens() {
     let signer = Signer::hmac();
     let world = World::new(&signer.flags()).await;
@@ -156,6 +158,7 @@ async fn signed_tokens() {
 
 /// Claims do not depend on the signing method, so a subset of the cases is enough.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn tokens_signed_with_pairs_of_keys() {
     for method in ["RS256", "PS256", "ES256", "ES384", "ES512", "EdDSA"] {
         let signer = Signer::paired(method);
@@ -167,6 +170,7 @@ async fn tokens_signed_with_pairs_of_keys() {
 
 /// Certificate users need no password, and a user without one cannot log in by password.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn certificates() {
     let world = World::with_certificates().await;
     let no_password = "auth: authentication failed, password was given for no password user";

@@ -62,6 +62,7 @@ fn may_have_effect(row: &Row) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn every_route_is_recorded_with_its_user_and_keys() {
     let (mut audited, mut rpc) = (Audited::start().await, String::new());
     audited.world.client(Caller::Root, &audited.world.http, "").send(POST, "/v3/auth/status", "{}").await;
@@ -88,6 +89,7 @@ async fn every_route_is_recorded_with_its_user_and_keys() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_write_is_recorded_when_its_client_leaves_first() {
     let calls = [
         (Protocol::Grpc, "/etcdserverpb.KV/Put"),

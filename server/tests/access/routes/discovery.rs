@@ -65,6 +65,7 @@ fn every_grpc_method_is_in_the_table() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn every_http_route_is_in_the_table() {
     let mut paths = BTreeSet::new();
     for (dir, prefixes) in SOURCES {

@@ -252,11 +252,13 @@ async fn check(mut world: World, applies: impl Fn(&Row) -> bool) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn route_access_matches_table() {
     check(World::start(false, &[]).await, |_| true).await;
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn route_access_matches_table_with_separate_http_port() {
     let world = World::start(true, &[]).await;
     let http_at_grpc = Client::plain(&world.grpc.plain);
@@ -275,6 +277,7 @@ async fn route_access_matches_table_with_separate_http_port() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn certificate_auth_needs_same_or_listed_origin() {
     let world = World::start(false, &["--cors=https://listed.example:443"]).await;
     let own = format!("https://{}", world.http.tls);

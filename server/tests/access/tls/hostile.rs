@@ -155,6 +155,7 @@ fn resident_kib(pid: u32) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn survives_ten_thousand_malformed_connections() {
     let pki = Pki::new();
     let server = Server::start(&data_dir(&pki), &strs(&[pki.client_flags(), pki.peer_flags()].concat()));

@@ -105,6 +105,7 @@ async fn socket_files_and_metrics() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn versions_and_cipher_suites() {
     let pki = Pki::new();
     let suite = |name: &str| TlsOptions {

@@ -20,6 +20,7 @@ const FAILED: &str = "oxetcd_tls_reload_failures_total";
 const KEPT: &str = "failed to reload TLS files; keeping the previous ones";
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn half_written_files_keep_previous_tls_config() {
     let pki = Pki::new();
     let server = Server::start(&data_dir(&pki), &strs(&pki.client_flags()));

@@ -61,6 +61,7 @@ async fn stream_opened_before_auth_enable_uses_certificate_user() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn common_name_authenticates_user() {
     let pki = Pki::new();
     pki.issue(&pki.ca, "root", &subject("root", &[], false, 20));

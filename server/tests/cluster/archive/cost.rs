@@ -23,6 +23,7 @@ fn read_bytes(archive: &Archive, revision: i64) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "full tier"]
 async fn replayed_compactions_do_not_read_the_store() {
     if !Path::new("/proc/self/io").exists() {
         return skip("the system does not count a process's reads");

@@ -4,6 +4,7 @@ use super::{AGE, Archive, metric, put, stop, until};
 use std::fs;
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn every_unusable_object_is_named_with_the_last_reachable_revision() {
     let archive = Archive::new();
     let server = archive.start("data", &["--archive-interval=1ms"]);
@@ -50,6 +51,7 @@ async fn every_unusable_object_is_named_with_the_last_reachable_revision() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_damaged_base_is_bypassed_through_the_one_before() {
     let archive = Archive::new();
     let server = archive.start("data", &["--archive-base-interval=1ms"]);
@@ -69,6 +71,7 @@ async fn a_damaged_base_is_bypassed_through_the_one_before() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn retention_deletes_only_what_its_own_history_no_longer_needs() {
     let archive = Archive::new();
     let stranger = archive.start("stranger", &[]);
@@ -100,6 +103,7 @@ async fn retention_deletes_only_what_its_own_history_no_longer_needs() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_deleted_base_shows_in_the_metrics_of_an_idle_member_and_is_replaced() {
     let archive = Archive::new();
     let server = archive.start("data", &[]);
@@ -112,6 +116,7 @@ async fn a_deleted_base_shows_in_the_metrics_of_an_idle_member_and_is_replaced()
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn emptied_objects_count_as_lost_also_if_the_member_was_stopped_meanwhile() {
     for (folder, is_stopped) in [("/base/", false), ("/log/", false), ("/base/", true)] {
         let archive = Archive::new();

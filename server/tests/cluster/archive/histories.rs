@@ -6,6 +6,7 @@ use oxetcd_testkit::server_program;
 use std::{fs, process::Command};
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn diverged_clusters_get_separate_histories() {
     let archive = Archive::new();
     let live = async |name: &str, flags: &[&str], values: &[&str]| {
@@ -44,6 +45,7 @@ async fn diverged_clusters_get_separate_histories() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn time_between_histories_needs_history_flag() {
     let archive = Archive::new();
     let live = async |name: &str| {
@@ -81,6 +83,7 @@ async fn stranger_with_the_same_keys(flags: &[&str]) {
 
 #[tokio::test]
 #[expect(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
+#[ignore = "full tier"]
 async fn other_cluster_with_same_keys_and_longer_log_gets_own_history() {
     stranger_with_the_same_keys(&[]).await;
     let recipient = age::x25519::Identity::generate().to_public();
@@ -88,6 +91,7 @@ async fn other_cluster_with_same_keys_and_longer_log_gets_own_history() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn an_outage_is_caught_up_unless_the_member_crashes_during_it() {
     let archive = Archive::new();
     let server = archive.start("data", &[]);
@@ -124,6 +128,7 @@ async fn an_outage_is_caught_up_unless_the_member_crashes_during_it() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_restore_reports_a_time_that_the_log_does_not_cover() {
     let archive = Archive::new();
     let server = archive.start("data", &[]);
@@ -144,6 +149,7 @@ async fn a_restore_reports_a_time_that_the_log_does_not_cover() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn clean_restarts_during_an_outage_leave_no_gap() {
     for has_begun in [false, true] {
         let archive = Archive::new();
@@ -167,6 +173,7 @@ async fn clean_restarts_during_an_outage_leave_no_gap() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn the_saved_tail_stays_until_it_is_archived_or_archiving_ends() {
     let archive = Archive::new();
     let file = archive.path("data/member/snap/archive.tail");
@@ -190,6 +197,7 @@ async fn the_saved_tail_stays_until_it_is_archived_or_archiving_ends() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn suggested_bump_exceeds_all_revisions_on_repeated_restore() {
     let mut seen = 0;
     let (first, second) = (Archive::new(), Archive::new());
@@ -216,6 +224,7 @@ async fn suggested_bump_exceeds_all_revisions_on_repeated_restore() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_long_outage_leaves_a_gap_instead_of_filling_memory() {
     let archive = Archive::new();
     let server = archive.start("data", &[]);

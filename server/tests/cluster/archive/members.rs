@@ -24,6 +24,7 @@ async fn settle(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn leader_changes_leave_no_gap() {
     let archive = Archive::new();
     let mut cluster = Cluster::start_with(&program(), 3, &words(&archive.flags(&[]))).await;
@@ -64,6 +65,7 @@ async fn leader_changes_leave_no_gap() {
 
 /// As when the leader is an official member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_follower_uploads_if_the_leader_does_not() {
     let archive = Archive::new();
     let flags = archive.flags(&[]);
@@ -76,6 +78,7 @@ async fn a_follower_uploads_if_the_leader_does_not() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_on_postgres_archive_too() {
     let Some(database) = tokio::task::block_in_place(oxetcd_testkit::Postgres::any) else { return };
     let archive = Archive::new();
@@ -99,6 +102,7 @@ async fn members_on_postgres_archive_too() {
 
 /// The only member with an archive is cut off, and catches up by a snapshot or by the log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn partitioned_follower_backfills_archive_with_uncertain_times() {
     // Whatever --snapshot-count is, the leader trims its log to the catch-up entries every few hundred entries.
     for (kept, by_snapshot) in [(2, true), (1_000_000, false)] {

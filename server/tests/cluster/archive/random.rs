@@ -65,6 +65,7 @@ async fn burst(url: &str, rng: &mut Rng, answers: &mut Answers) -> Result<(), Bo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn restores_match_recorded_cluster_state() {
     let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
     let (seed, restores) =

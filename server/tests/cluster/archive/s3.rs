@@ -61,6 +61,7 @@ fn serve(archive: &mut Archive) -> Process {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn s3_holds_an_archive_and_its_hanging_delays_no_write() {
     if !require_program("weed", &["version"]) || !require_program("curl", &["--version"]) {
         return;

@@ -16,6 +16,7 @@ fn new_key(archive: &Archive, name: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_member_without_its_recipients_serves_and_adds_nothing() {
     let archive = Archive::new();
     let server = archive.start("data", &[&new_key(&archive, "key")]);
@@ -35,6 +36,7 @@ async fn a_member_without_its_recipients_serves_and_adds_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn after_a_change_of_recipients_the_new_key_alone_restores_the_newest_state() {
     let archive = Archive::new();
     for name in ["old", "new"] {
@@ -48,6 +50,7 @@ async fn after_a_change_of_recipients_the_new_key_alone_restores_the_newest_stat
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn segments_hold_no_tokens() -> Result<(), Box<dyn std::error::Error>> {
     let archive = Archive::new();
     let server = archive.start("data", &["--bcrypt-cost=4"]);

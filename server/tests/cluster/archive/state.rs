@@ -31,6 +31,7 @@ fn records(path: &Path) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_restore_equals_a_saved_snapshot_in_every_table() -> Outcome {
     for engine in ["bolt", "lmdb", "sled", "memory"] {
         let archive = Archive::new();
@@ -64,6 +65,7 @@ async fn a_restore_equals_a_saved_snapshot_in_every_table() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_lease_keeps_the_minimum_ttl_of_its_cluster() -> Outcome {
     let archive = Archive::new();
     let server = archive.start("data", &["--election-timeout=40000", "--heartbeat-interval=4000"]);
@@ -80,6 +82,7 @@ async fn a_lease_keeps_the_minimum_ttl_of_its_cluster() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_restore_to_a_time_has_exactly_the_writes_before_it() {
     let (archive, before) = (Archive::new(), Timestamp::now());
     let mut times = Vec::new();
@@ -124,6 +127,7 @@ async fn entries_that_change_nothing_cause_no_upload() -> Outcome {
 
 #[tokio::test]
 #[expect(deprecated, reason = "X25519 is the kind of key that age-keygen makes by default")]
+#[ignore = "full tier"]
 async fn only_the_secret_key_reads_an_encrypted_archive() -> Outcome {
     use age::{secrecy::ExposeSecret, x25519::Identity};
     let (archive, key) = (Archive::new(), Identity::generate());

@@ -127,6 +127,7 @@ fn mocked(scheme: &str) -> (Archive, Arc<Mutex<Bucket>>) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn members_and_restores_list_only_the_log_that_they_need() {
     let (archive, bucket) = mocked("s3");
     let server = archive.start("data", &["--archive-base-interval=1ms", "--archive-interval=10ms"]);
@@ -152,6 +153,7 @@ async fn members_and_restores_list_only_the_log_that_they_need() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn uploads_have_a_checksum_if_the_bucket_requires_one() {
     for is_locked in [false, true] {
         let (archive, bucket) = mocked("s3");
@@ -175,6 +177,7 @@ async fn uploads_have_a_checksum_if_the_bucket_requires_one() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn store_that_omits_uploads_from_listings_is_unhealthy() {
     let (archive, bucket) = mocked("http");
     let (code, output) = check_config(&archive, &[]);
@@ -188,6 +191,7 @@ async fn store_that_omits_uploads_from_listings_is_unhealthy() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_member_with_nothing_to_upload_does_not_wait_for_a_hung_store() {
     let (archive, bucket) = mocked("s3");
     let server = archive.start("data", &[]);

@@ -17,6 +17,7 @@ async fn assert_not_founded(cluster: &mut Cluster, reason: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_cluster_is_founded_only_when_every_founder_is_empty_and_willing() {
     const SILENT: &str = "a new one needs all founders: start m2,";
     if !require_ours() {
@@ -53,6 +54,7 @@ async fn a_cluster_is_founded_only_when_every_founder_is_empty_and_willing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_sole_founder_grows_by_dns_and_rejoins_after_a_wipe() {
     if !require_ours() {
         return;
@@ -80,6 +82,7 @@ async fn a_sole_founder_grows_by_dns_and_rejoins_after_a_wipe() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn restores_start_no_second_cluster() {
     if !require_ours() {
         return;
@@ -112,6 +115,7 @@ async fn restores_start_no_second_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn clones_of_a_waiting_founder_get_ids_of_their_own() {
     if !require_ours() {
         return;

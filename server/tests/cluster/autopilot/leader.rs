@@ -11,6 +11,7 @@ use oxetcd_testkit::{free_address, http::http, poll};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn leader_with_slow_disk_steps_down_despite_priority() {
     const SLOW: Index = 2;
     if !require_ours() {
@@ -44,6 +45,7 @@ async fn leader_with_slow_disk_steps_down_despite_priority() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_decision_on_an_outdated_member_list_is_dropped() {
     const DECIDED: &str = "beforeAutopilotAction";
     if !require_ours() {

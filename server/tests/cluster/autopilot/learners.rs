@@ -34,6 +34,7 @@ async fn assert_only_examined(cluster: &mut Cluster, voter: Index, learner: Inde
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_learner_serves_only_probes_until_it_is_promoted() {
     if !require_ours() {
         return;
@@ -49,6 +50,7 @@ async fn a_learner_serves_only_probes_until_it_is_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn doctor_examines_waiting_learner_over_tls() {
     if !require_ours() {
         return;
@@ -74,6 +76,7 @@ async fn a_learner_that_no_autopilot_promotes_serves_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn leader_warns_when_permanent_learner_fills_max_learners() {
     if !require_ours() {
         return;

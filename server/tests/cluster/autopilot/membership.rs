@@ -11,6 +11,7 @@ use crate::cluster::harness::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn all_members_move_at_once() {
     if !require_ours() {
         return;
@@ -29,6 +30,7 @@ async fn all_members_move_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_silent_voter_is_removed_only_for_a_learner_that_has_caught_up() {
     if !require_ours() {
         return;
@@ -52,6 +54,7 @@ async fn a_silent_voter_is_removed_only_for_a_learner_that_has_caught_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_silent_voter_is_removed_after_its_successor_was_promoted() {
     if !require_ours() {
         return;
@@ -65,6 +68,7 @@ async fn a_silent_voter_is_removed_after_its_successor_was_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn moved_member_is_unready_until_peer_urls_are_updated() {
     if !require_ours() {
         return;
@@ -88,6 +92,7 @@ async fn moved_member_is_unready_until_peer_urls_are_updated() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn sole_member_is_ready_despite_stale_peer_urls() {
     if !require_ours() {
         return;
@@ -123,6 +128,7 @@ async fn type_in(url: &str, line: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn auth_without_peer_auth_leaves_membership_changes_to_operator() {
     if !require_ours() {
         return;

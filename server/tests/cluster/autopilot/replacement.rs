@@ -24,6 +24,7 @@ async fn by_role(cluster: &mut Cluster) -> [Index; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn without_a_quorum_members_wait_and_name_the_command() {
     if !require_ours() {
         return;
@@ -57,6 +58,7 @@ async fn without_a_quorum_members_wait_and_name_the_command() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_waiting_member_opens_a_volume_that_is_mounted_late() {
     if !require_ours() {
         return;
@@ -81,6 +83,7 @@ async fn a_waiting_member_opens_a_volume_that_is_mounted_late() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_rolled_back_member_is_replaced() {
     if !require_ours() {
         return;
@@ -111,6 +114,7 @@ async fn a_rolled_back_member_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn damaged_member_with_separate_wal_dir_is_replaced() {
     if !require_ours() {
         return;
@@ -141,6 +145,7 @@ async fn damaged_member_with_separate_wal_dir_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_member_ahead_of_the_majority_stops_with_its_data_in_place() {
     if !require_ours() {
         return;
@@ -159,6 +164,7 @@ async fn a_member_ahead_of_the_majority_stops_with_its_data_in_place() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn three_set_aside_copies_block_start_until_deleted() {
     if !require_ours() {
         return;
@@ -180,6 +186,7 @@ async fn three_set_aside_copies_block_start_until_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn repaired_member_restores_quorum_and_stale_volume_is_replaced() {
     if !require_ours() {
         return;

@@ -4,6 +4,7 @@ use super::data::member_dir;
 use crate::cluster::harness::cluster::{Cluster, require_ours};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn founders_do_not_join_a_foreign_cluster_on_reused_addresses() {
     if !require_ours() {
         return;

@@ -45,6 +45,7 @@ enum Mishap {
 const MISHAPS: [Mishap; 3] = [Mishap::Wiped, Mishap::Damaged, Mishap::Moved];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn unattended_churn_and_repairs_lose_no_data() {
     if !require_ours() {
         return;

@@ -129,6 +129,7 @@ impl Life {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn every_event_stays_within_the_predicted_memory() {
     if !require_ours() {
         return;

@@ -8,6 +8,7 @@ use std::{fs, process::Command};
 use tempfile::TempDir;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn certificates_expire() {
     if !require_program("openssl", &["version"]) {
         return;
@@ -63,6 +64,7 @@ async fn certificates_expire() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn users_with_and_without_a_quorum() {
     if !require_ours() {
         return;
@@ -90,6 +92,7 @@ async fn users_with_and_without_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn unreachable_urls_and_metrics_are_unknown() {
     let mut cluster = Cluster::start(3).await;
     let (url, hidden) = (cluster.member(0).url(), cluster.member(2).url());

@@ -64,6 +64,7 @@ pub(super) async fn the_quota_fills(program: &Path, metric: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn history_fills_the_quota() {
     if require_ours() {
         the_quota_fills(&program(), "etcd_mvcc_db_total_size_in_use_in_bytes").await;
@@ -71,6 +72,7 @@ async fn history_fills_the_quota() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_corrupt_member() {
     if !require_ours() {
         return;
@@ -91,6 +93,7 @@ async fn a_corrupt_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn an_archive_that_cannot_be_written() {
     if !require_ours() {
         return;

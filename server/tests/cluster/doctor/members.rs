@@ -14,6 +14,7 @@ use crate::cluster::{
 use std::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_new_cluster_is_healthy_and_nothing_is_logged() {
     // The disk of a busy machine may truly be slow.
     let mut cluster = Cluster::start_alone_with(3, &["--unsafe-no-fsync"]).await;
@@ -67,11 +68,13 @@ async fn members_stop(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn stopped_members_and_a_lost_quorum() {
     members_stop(&mut Cluster::start(3).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_frozen_member_and_one_that_is_cut_off() {
     let mut cluster = Cluster::start(3).await;
     let doctor = Doctor::at(&format!("{},{}", cluster.member(2).url(), cluster.member(0).url()));
@@ -95,6 +98,7 @@ async fn a_frozen_member_and_one_that_is_cut_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn two_followers_that_cannot_reach_each_other() {
     let mut cluster = Cluster::start(3).await;
     let doctor = Doctor::at(&cluster.member(0).url());
@@ -108,6 +112,7 @@ async fn two_followers_that_cannot_reach_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_missing_voter_is_replaced_by_the_learner() {
     let mut cluster = Cluster::start_with_short_timers(2, &[]).await;
     let doctor = Doctor::at(&cluster.member(0).url());
@@ -121,6 +126,7 @@ async fn a_missing_voter_is_replaced_by_the_learner() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn reports_unstarted_learner_forgotten_learner_and_even_voters() {
     let mut cluster = Cluster::start_with_short_timers(1, &[]).await;
     let doctor = Doctor::at(&cluster.member(0).url());
@@ -137,6 +143,7 @@ async fn reports_unstarted_learner_forgotten_learner_and_even_voters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn endpoints_of_two_clusters() {
     let mut cluster = Cluster::planned(2).await;
     for index in [0, 1] {
@@ -153,6 +160,7 @@ async fn endpoints_of_two_clusters() {
 
 #[cfg(feature = "postgres")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_on_a_database_do_not_vote() {
     let Some(database) = crate::cluster::postgres::any_database() else { return };
     let (mut cluster, _route) = Cluster::start_on(&database.url(), 2, &[]).await;

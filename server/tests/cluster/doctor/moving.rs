@@ -13,6 +13,7 @@ use crate::cluster::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn different_values_and_a_closed_way_back() {
     if !require_ours() {
         return;

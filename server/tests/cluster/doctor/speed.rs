@@ -27,6 +27,7 @@ async fn with_failpoints() -> (Cluster, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_member_that_does_not_apply() {
     if !require_ours() {
         return;
@@ -41,6 +42,7 @@ async fn a_member_that_does_not_apply() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_slow_disk() {
     if !require_ours() {
         return;
@@ -63,6 +65,7 @@ async fn a_slow_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn disks_that_hang() {
     if !require_ours() {
         return;
@@ -123,6 +126,7 @@ async fn delay_pipe(Pipe { mut from, mut to }: Pipe, delay: &watch::Receiver<Dur
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_slow_network() {
     let (mut cluster, delay) = (Cluster::planned(2).await, watch::Sender::new(Duration::from_millis(110)));
     let mut initial = Vec::new();
@@ -151,6 +155,7 @@ async fn a_slow_network() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn frequent_elections() {
     let mut cluster = Cluster::start(3).await;
     let doctor = Doctor::at(&cluster.member(0).url()).minding(&["frequent-elections"]);
@@ -167,6 +172,7 @@ async fn frequent_elections() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_watcher_that_does_not_read() {
     if !require_ours() {
         return;

@@ -31,6 +31,7 @@ async fn a_forced_member_beside_the_majority() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn reports_split_brain_with_auth_enabled() {
     let mut cluster = Cluster::start_with(&program(), 3, &["--bcrypt-cost=4"]).await;
     let url = cluster.member(0).url();
@@ -51,6 +52,7 @@ async fn reports_split_brain_with_auth_enabled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn separate_clusters_with_one_id() {
     let mut cluster = Cluster::planned(2).await;
     let (peer_url, client_url) = (cluster.member(0).peer_url(), cluster.member(0).url());
@@ -72,6 +74,7 @@ async fn separate_clusters_with_one_id() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn members_that_were_restored_from_different_backups() {
     if !require_ours() {
         return;
@@ -98,6 +101,7 @@ async fn members_that_were_restored_from_different_backups() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_restarted_member_waits_for_its_quorum() {
     if !require_ours() {
         return;

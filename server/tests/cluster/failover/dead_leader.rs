@@ -21,6 +21,7 @@ async fn dead_leader_is_replaced_before_the_election_timeout() {
 
 /// Without a pre-vote, a follower that is wrong about the leader would depose it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn without_pre_vote_followers_wait_for_the_election_timeout() {
     /// Ten heartbeats and redials. A slow machine only makes the test weaker.
     const WATCHED: Duration = Duration::from_secs(1);
@@ -52,6 +53,7 @@ async fn calls_that_require_a_leader_are_admitted_during_an_early_election() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn calls_that_require_a_leader_are_refused_when_none_is_elected() {
     let mut cluster = start(&[], Member::bypass_proxy).await;
     cluster.kill(1);

@@ -11,6 +11,7 @@ use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
 use tokio::task::JoinHandle;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn repeatable_calls_start_again_at_the_successor() {
     let mut cluster = start(&[NO_TIMEOUTS], |_| {}).await;
     let [leader, follower, successor] = roles(&mut cluster).await;
@@ -60,6 +61,7 @@ async fn lost_write_is_proposed_again_and_applied_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn write_that_committed_unnoticed_is_not_proposed_again() {
     let mut cluster = start(&[NO_TIMEOUTS], |_| {}).await;
     let [leader, follower, successor] = roles(&mut cluster).await;
@@ -73,6 +75,7 @@ async fn write_that_committed_unnoticed_is_not_proposed_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn write_at_a_deposed_leader_is_proposed_again_and_applied_once() {
     let mut cluster = start(&[NO_TIMEOUTS], |_| {}).await;
     let [leader, followers @ ..] = roles(&mut cluster).await;

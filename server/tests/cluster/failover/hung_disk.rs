@@ -44,6 +44,7 @@ pub(super) async fn final_version(url: &str, key: &str) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn only_an_unsent_write_of_clientv3_gets_a_repeatable_error() {
     let (mut cluster, failpoints) = sole_member().await;
     let url = cluster.member(0).url();
@@ -97,6 +98,7 @@ async fn queued_writes_are_dropped_when_their_clients_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn linearizable_read_times_out_while_the_disk_hangs() {
     let (mut cluster, controls) = start_controlled(&["--feature-gates=RedirectClients=false"]).await;
     let [healthy, sick, _] = super::roles(&mut cluster).await;

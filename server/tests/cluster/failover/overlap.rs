@@ -29,6 +29,7 @@ fn set(control: &str, point: &str, term: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn committed_write_does_not_wait_for_the_next_sync() {
     let (mut cluster, control) = start_with_failpoints().await;
     let [leader, ..] = roles(&mut cluster).await;
@@ -94,6 +95,7 @@ async fn renewals_of_one_stream_are_concurrent_and_answered_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn forwarded_lease_calls_wait_for_a_slow_leader() {
     let (mut cluster, control) = start_with_failpoints().await;
     let [_, follower, _] = roles(&mut cluster).await;

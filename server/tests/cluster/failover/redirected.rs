@@ -98,6 +98,7 @@ async fn until_redirecting(member: &Member, is_on: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_hung_leader_redirects_only_the_writes_that_it_has_not_appended() {
     let (mut cluster, controls) = start_controlled(&[]).await;
     let [sick, healthy, other] = roles(&mut cluster).await;
@@ -128,6 +129,7 @@ async fn a_hung_leader_redirects_only_the_writes_that_it_has_not_appended() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_hung_follower_redirects_logins_and_new_tokens_but_forwards_renewals() {
     let (mut cluster, controls) = start_controlled(&["--bcrypt-cost=4"]).await;
     let [healthy, sick, _] = roles(&mut cluster).await;
@@ -152,6 +154,7 @@ async fn a_hung_follower_redirects_logins_and_new_tokens_but_forwards_renewals()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn an_isolated_member_redirects_watches_so_that_they_can_resume() {
     let (mut cluster, _) = start_controlled(&[]).await;
     let [healthy, sick, _] = roles(&mut cluster).await;

@@ -99,6 +99,7 @@ async fn fail_leaders(mut cluster: Cluster, failures: &[Failure]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn kills_and_freezes_keep_puts_and_leases() {
     fail_leaders(start(&[], Member::bypass_proxy).await, &[Failure::Kill, Failure::Freeze]).await;
 }
@@ -128,12 +129,14 @@ async fn kills_and_freezes_beside_two_other_members_external() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn firewall_before_a_live_leader_keeps_puts_and_leases() {
     fail_leaders(start(&[], |_| {}).await, &[Failure::Firewall]).await;
 }
 
 /// Nothing is written while a link is broken, so the follower's log is long enough to win an election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn broken_links_of_one_follower_cause_no_election() {
     let seconds = setting("OXETCD_LINKS_S");
     // The long form has the default timeouts, and faults that outlast them. A starved machine can fail it.

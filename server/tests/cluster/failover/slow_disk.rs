@@ -42,6 +42,7 @@ async fn assert_leader_stays(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn each_slow_leader_hands_over_but_not_to_its_predecessor() {
     let (mut cluster, controls) = start_controlled(&[NO_TIMEOUTS]).await;
     let first = depose(&mut cluster, &controls).await;
@@ -51,6 +52,7 @@ async fn each_slow_leader_hands_over_but_not_to_its_predecessor() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_leader_that_was_moved_by_hand_stays_even_without_its_predecessor() {
     let (mut cluster, controls) = start_controlled(&[NO_TIMEOUTS]).await;
     let [former, chosen, _] = roles(&mut cluster).await;
@@ -73,6 +75,7 @@ async fn a_leader_that_was_moved_by_hand_stays_even_without_its_predecessor() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_slow_leader_stays_if_the_other_disks_are_slow_or_hang() {
     let controls = [(); 3].map(|()| Failpoints::new());
     let mut cluster = start(&[NO_TIMEOUTS], |member| {
@@ -99,6 +102,7 @@ async fn a_slow_leader_stays_if_the_other_disks_are_slow_or_hang() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn without_its_gate_a_slow_leader_stays() {
     let (mut cluster, controls) =
         start_controlled(&[NO_TIMEOUTS, "--feature-gates=SlowDiskHandover=false"]).await;
@@ -107,6 +111,7 @@ async fn without_its_gate_a_slow_leader_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn renewals_wait_for_no_sync() {
     const RENEWALS: usize = 200;
     let (mut cluster, controls) = start_controlled(&[NO_TIMEOUTS]).await;

@@ -14,6 +14,7 @@ use std::fs;
 macro_rules! rows {
     ($($name:ident: $origin:ident, $fate:ident, $scope:ident;)*) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        #[ignore = "full tier"]
         async fn $name() {
             check(Origin::$origin, Fate::$fate, Scope::$scope).await;
         }

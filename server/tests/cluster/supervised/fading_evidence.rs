@@ -13,6 +13,7 @@ use crate::cluster::{
 use std::fs;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_leader_that_the_survivor_does_not_know_overwrites_nothing() {
     if !require_ours() {
         return;
@@ -32,6 +33,7 @@ async fn a_leader_that_the_survivor_does_not_know_overwrites_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_dispute_outlasts_the_compaction_of_its_evidence() {
     if !require_ours() {
         return;
@@ -50,6 +52,7 @@ async fn a_dispute_outlasts_the_compaction_of_its_evidence() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn equal_hashes_settle_a_dispute_but_not_a_conflict_of_logs() {
     if !require_ours() {
         return;
@@ -67,6 +70,7 @@ async fn equal_hashes_settle_a_dispute_but_not_a_conflict_of_logs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_wiped_founder_that_has_served_alone_stays_out() {
     if !require_ours() {
         return;
@@ -94,6 +98,7 @@ async fn a_wiped_founder_that_has_served_alone_stays_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_lagging_member_settles_a_dispute_with_a_damaged_one() {
     if !require_ours() {
         return;

@@ -31,6 +31,7 @@ async fn recovered() -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_forgotten_force_flag_is_ignored_while_the_cluster_has_a_quorum() {
     if !require_ours() {
         return;
@@ -52,6 +53,7 @@ async fn a_forgotten_force_flag_is_ignored_while_the_cluster_has_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_start_without_the_force_flag_makes_its_next_use_a_first_one() {
     let mut cluster = recovered().await;
     cluster.member(0).flags.pop();
@@ -61,6 +63,7 @@ async fn a_start_without_the_force_flag_makes_its_next_use_a_first_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_forgotten_force_flag_lifts_no_refusal() {
     if !require_ours() {
         return;

@@ -11,6 +11,7 @@ use crate::cluster::{
 use std::fs;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_restored_founder_serves_once_all_old_members_have_stopped() {
     if !require_ours() {
         return;
@@ -31,6 +32,7 @@ async fn a_restored_founder_serves_once_all_old_members_have_stopped() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_wiped_founder_founds_anew_as_its_message_says() {
     if !require_ours() {
         return;
@@ -47,6 +49,7 @@ async fn a_wiped_founder_founds_anew_as_its_message_says() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_cluster_is_wiped_or_restored_one_member_at_a_time() {
     if !require_ours() {
         return;

@@ -21,6 +21,7 @@ fn compact(server: &Server) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn member_with_separate_http_ports_is_ready_and_a_large_one_is_hashed_only_on_request() {
     let site = Site::new();
     let [client, pages] = [(); 2].map(|()| format!("http://{}", free_address()));
@@ -41,6 +42,7 @@ fn member_with_separate_http_ports_is_ready_and_a_large_one_is_hashed_only_on_re
 }
 
 #[test]
+#[ignore = "full tier"]
 fn cluster_with_a_learner_is_ready_unless_that_is_down() {
     let site = Site::new();
     let (voter, flags) = site.start(server_program(), 1, &[]).remove(0);
@@ -66,6 +68,7 @@ fn cluster_with_a_learner_is_ready_unless_that_is_down() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn compaction_during_the_rehearsal_is_a_note() {
     let site = Site::new();
     let (server, flags) = site.start(server_program(), 1, &[]).remove(0);

@@ -38,6 +38,7 @@ fn start_in_container(site: &Site, size: &str, member: &Command, env: &[(&str, &
 }
 
 #[test]
+#[ignore = "full tier"]
 fn pid_takes_settings_files_and_certificates_from_a_container() {
     let site = Site::new();
     let ca = Authority::new("ca").unwrap();
@@ -73,6 +74,7 @@ fn pid_takes_settings_files_and_certificates_from_a_container() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn database_is_not_fetched_from_a_nearly_full_disk() {
     let site = Site::new();
     let Some(server) = start_in_container(&site, "127m", member("http").arg("--wal-dir=../wal"), &[]) else {
@@ -82,6 +84,7 @@ fn database_is_not_fetched_from_a_nearly_full_disk() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn data_that_a_restart_would_not_find_are_a_risk() {
     let site = Site::new();
     let (server, flags) = site.start(server_program(), 1, &[]).remove(0);
@@ -103,6 +106,7 @@ fn data_that_a_restart_would_not_find_are_a_risk() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn data_outside_a_containers_volumes_are_a_risk() {
     let script = r#"touch .dockerenv && mkdir on-volume && mount --bind on-volume on-volume &&
         for dir in /*/; do mkdir ".$dir" && mount --rbind "$dir" ".$dir"; done; exec unshare --root=. "$@""#;

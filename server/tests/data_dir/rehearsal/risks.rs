@@ -18,6 +18,7 @@ fn stopped(site: &Site, prepare: impl FnOnce(&Server)) -> [String; 1] {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn own_certificates_are_verified_where_others_would_verify_them() {
     let site = Site::new();
     let learner =
@@ -59,6 +60,7 @@ fn own_certificates_are_verified_where_others_would_verify_them() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn settings_that_contradict_the_members_record_are_risks() {
     let site = Site::new();
     let (server, flags) = site.start(server_program(), 1, &[]).remove(0);
@@ -87,6 +89,7 @@ fn settings_that_contradict_the_members_record_are_risks() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn v2_advice_names_the_variable_or_the_configuration_file() {
     let site = Site::new();
     let report = site.report(site.command(&stopped(&site, |_| {})).env("ETCD_ENABLE_V2", "true")).to_string();
@@ -104,6 +107,7 @@ fn v2_advice_names_the_variable_or_the_configuration_file() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn hash_is_compared_at_the_compacted_revision() {
     let site = Site::new();
     let (server, flags) = site.start(server_program(), 1, &[]).remove(0);
@@ -123,6 +127,7 @@ fn hash_is_compared_at_the_compacted_revision() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn database_is_not_fetched_near_the_quota_or_from_another_engine() {
     let site = Site::new();
     let (server, flags) = site.start(server_program(), 1, &["--quota-backend-bytes=1000000"]).remove(0);

@@ -66,6 +66,7 @@ fn goes_on_elsewhere(flags: &[&str]) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn backup_starts_as_a_new_cluster() {
     // With snapshots, so that part of the log is gone; and with all of it.
     goes_on_elsewhere(&["--snapshot-count", "20", "--snapshot-catchup-entries", "5"]);

@@ -76,6 +76,7 @@ fn conditions_of_writes_and_deletions() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn ttl_expiry_deletes_key_and_notifies_watcher() {
     let dir = tempfile::tempdir().expect("a directory");
     let server = server(dir.path());

@@ -153,6 +153,7 @@ impl Lagging {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn votes_appends_and_a_received_snapshot() {
     for engine in engines() {
         let lagging = Lagging::new(engine);

@@ -102,6 +102,7 @@ fn judge(image: WriteImage, engine: &str, promises: &[Promise]) -> Verdict {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn first_start_commits_segment_cuts_and_raft_snapshots() {
     for engine in engines() {
         let root = new_root();
@@ -129,6 +130,7 @@ fn first_start_commits_segment_cuts_and_raft_snapshots() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn compaction_defragmentation_and_the_index_cache() {
     for engine in engines() {
         let (root, _) = stopped_member(engine);
@@ -163,6 +165,7 @@ fn compaction_defragmentation_and_the_index_cache() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn takeover_from_etcd_and_the_way_back() {
     for engine in engines() {
         let (root, state) = stopped_member("bolt");
@@ -185,6 +188,7 @@ fn erase_signatures(database: &Path) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn repair_of_a_torn_log() {
     if !engines().contains(&"bolt") {
         return;

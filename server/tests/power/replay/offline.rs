@@ -50,6 +50,7 @@ fn check_replacement<'a>(command: impl Fn(&Path) -> Command + 'a) -> Cuts<'a> {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn snapshot_save_and_archive_restore() {
     if !engines().contains(&"bolt") {
         return;
@@ -69,6 +70,7 @@ fn snapshot_save_and_archive_restore() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn snapshot_restore() {
     for engine in engines() {
         let (source, state) = stopped_member("bolt");
@@ -117,6 +119,7 @@ fn check_rewrite<T: PartialEq>(name: &str, engine: &str, args: &[&str], outcome:
 }
 
 #[test]
+#[ignore = "full tier"]
 fn conversion() {
     let all = crate::support::engines();
     let recorded = engines();
@@ -134,6 +137,7 @@ fn conversion() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn offline_defragmentation_and_migration() {
     if engines().contains(&"bolt") {
         for args in [&["defrag"][..], &["migrate", "--target-version=3.6", "--force"]] {

@@ -30,6 +30,7 @@ async fn commit_is_waiting(postgres: &Arc<Postgres>) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn calls_resume_after_a_crash_and_name_a_full_disk() {
     let Some(postgres) = Postgres::start() else { return };
     let url = postgres.url();
@@ -54,6 +55,7 @@ async fn calls_resume_after_a_crash_and_name_a_full_disk() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn commits_wait_for_the_standby_and_a_cancelled_wait_is_no_success() {
     let Some(postgres) = Postgres::start().map(Arc::new) else { return };
     postgres
@@ -77,6 +79,7 @@ async fn commits_wait_for_the_standby_and_a_cancelled_wait_is_no_success() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn all_connections_leave_a_former_primary() {
     let Some(primary) = Postgres::start().map(Arc::new) else { return };
     let standby = primary.synchronous_standby();
@@ -107,6 +110,7 @@ async fn all_connections_leave_a_former_primary() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
     let Some(old) = Postgres::start() else { return };
     let new = old.synchronous_standby();
@@ -127,6 +131,7 @@ async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn start_skips_frozen_address_and_finds_newest_primary() {
     let Some(old) = Postgres::start() else { return };
     let (new, frozen) = (old.synchronous_standby(), TcpListener::bind("127.0.0.1:0").unwrap());
@@ -139,6 +144,7 @@ async fn start_skips_frozen_address_and_finds_newest_primary() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn stale_server_behind_pooler_returns_errors() {
     let Some(old) = Postgres::start() else { return };
     let (new, Some(pooler)) = (old.synchronous_standby(), Pooler::start(&old)) else { return };
@@ -175,6 +181,7 @@ fn stalling_proxy(port: u16, limit: u64) -> Relay {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_leader_that_is_paused_in_mid_statement_loses_its_locks() {
     let Some(postgres) = Postgres::start() else { return };
     let url = postgres.url();

@@ -15,6 +15,7 @@ async fn wait_for(postgres: &Arc<Postgres>, query: String) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn an_abandoned_query_is_cancelled_but_not_through_a_pooler() {
     let Some(postgres) = Postgres::start().map(Arc::new) else { return };
     let Some(pooler) = Pooler::start(&postgres) else { return };
@@ -38,6 +39,7 @@ async fn an_abandoned_query_is_cancelled_but_not_through_a_pooler() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn reconnect_keeps_connection_when_server_is_at_its_limit() {
     let Some(postgres) = Postgres::start() else { return };
     let log = open(&postgres.url()).await.log();
@@ -50,6 +52,7 @@ async fn reconnect_keeps_connection_when_server_is_at_its_limit() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_statement_that_timed_out_is_repeated_smaller() {
     const ROWS: usize = 20;
     let Some(postgres) = Postgres::start() else { return };
@@ -97,6 +100,7 @@ async fn a_statement_that_timed_out_is_repeated_smaller() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn everything_works_under_a_publication_of_all_tables() {
     let Some(postgres) = Postgres::start() else { return };
     postgres.sql("ALTER SYSTEM SET wal_level = logical");

@@ -66,6 +66,7 @@ async fn the_contract_holds_and_one_claim_wins() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn halt_mark_is_written_only_if_log_lost_known_entries() {
     let Some(postgres) = Postgres::any() else { return };
     let log = open(&postgres.url()).await.log();
@@ -106,6 +107,7 @@ async fn race(url: &str) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn the_head_is_read_and_moved_by_prepared_statements() {
     let Some(postgres) = Postgres::start() else { return };
     postgres.sql("ALTER ROLE etcd SET log_statement = 'all'");
@@ -120,6 +122,7 @@ async fn the_head_is_read_and_moved_by_prepared_statements() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn pgbouncer_and_a_serializable_default_change_nothing() {
     let Some(postgres) = Postgres::start() else { return };
     postgres.sql("ALTER ROLE etcd SET default_transaction_isolation = serializable");

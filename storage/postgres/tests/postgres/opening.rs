@@ -11,6 +11,7 @@ async fn assert_refused(url: &str, severity: Severity, cause: &str) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn members_that_start_at_once_create_one_cluster() {
     let Some(postgres) = Postgres::any() else { return };
     let (url, other) = (postgres.url(), postgres.url());
@@ -29,6 +30,7 @@ async fn members_that_start_at_once_create_one_cluster() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_hosted_primary_may_withhold_its_timeline_and_its_standbys() {
     let Some(postgres) = Postgres::start() else { return };
     let replace = |name: &str, returns: &str, body: &str| {
@@ -49,6 +51,7 @@ async fn a_hosted_primary_may_withhold_its_timeline_and_its_standbys() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn open_errors_name_their_cause() {
     let Some(postgres) = Postgres::start() else { return };
     assert_refused(&Postgres::url_at(&[free_port()]), Transient, "Connection refused").await;
@@ -100,6 +103,7 @@ async fn open_errors_name_their_cause() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn a_schema_that_was_replaced_is_neither_read_nor_written() {
     let Some(postgres) = Postgres::any() else { return };
     let url = postgres.url();

@@ -14,12 +14,14 @@ pub(crate) async fn contract(url: impl Fn() -> String) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn the_contract_holds() {
     let Some(postgres) = Postgres::any() else { return };
     contract(|| postgres.url()).await;
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn large_flushes_are_stored_whole_uncompressed_and_sharded_on_citus() {
     let Some(postgres) = Postgres::any() else { return };
     let url = postgres.url();
@@ -51,6 +53,7 @@ async fn large_flushes_are_stored_whole_uncompressed_and_sharded_on_citus() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn writes_of_entries_missing_from_log_are_refused() {
     let Some(postgres) = Postgres::any() else { return };
     let database = open(&postgres.url()).await;

@@ -17,6 +17,7 @@ fn write_private(path: &Path, content: impl AsRef<[u8]>) {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn the_password_comes_from_the_url_a_variable_or_a_file() {
     let Some(postgres) = Postgres::start() else { return };
     let (home, port) = (tempfile::tempdir().unwrap(), postgres.port());
@@ -73,6 +74,7 @@ fn serve_tls(postgres: &Postgres, authority: &Authority, subject: &Subject, rule
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn each_sslmode_verifies_what_libpq_verifies() {
     let Some(postgres) = Postgres::start() else { return };
     let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("ours").unwrap());
@@ -125,6 +127,7 @@ async fn each_sslmode_verifies_what_libpq_verifies() {
 }
 
 #[tokio::test]
+#[ignore = "full tier"]
 async fn channel_binding_hashes_the_certificate_as_the_server_does() {
     let (Some(postgres), dir) = (Postgres::start(), tempfile::tempdir().unwrap()) else { return };
     let openssl =

@@ -355,6 +355,7 @@ fn invariants_hold_for_all_seeds() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn disabling_any_rule_causes_a_violation() {
     let rules = [
         Rule::KeepLiveChains,

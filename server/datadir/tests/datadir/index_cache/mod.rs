@@ -199,6 +199,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
+    #[ignore = "full tier"]
     fn cached_index_matches_full_scan(runs in vec((vec(op(), 0..30), event()), 1..7)) {
         let dir = tempfile::tempdir().unwrap();
         let mut past = Past::default();
