@@ -21,6 +21,17 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
+/// Creates the directory at the absolute `path` and its missing parents, and syncs their names.
+fn create_durably(path: &Path) -> io::Result<()> {
+    let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
+    fs::create_dir_all(path)?;
+    path.ancestors().skip(1).take(missing).try_for_each(|parent| match File::open(parent) {
+        // A directory without read permission cannot be opened for syncing.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
+        opened => opened?.sync_all(),
+    })
+}
+
 /// An exclusive lock on an engine's directory, through its file `lock`. Dropping it also runs [`inherit_owner`].
 #[derive(Debug)]
 pub struct LockedDir {
@@ -35,7 +46,7 @@ impl LockedDir {
     /// [`Error::Locked`] while it is locked, by this process or another; I/O errors.
     pub fn lock(path: &Path) -> Result<Self> {
         let path = &std::path::absolute(path).map_err(|error| from_io(&error, path))?;
-        fs::create_dir_all(path).map_err(|error| from_io(&error, path))?;
+        create_durably(path).map_err(|error| from_io(&error, path))?;
         let lock_path = path.join("lock");
         let failed = |error| from_io(&error, &lock_path);
         let lock =

@@ -18,9 +18,7 @@ use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, local::LocalFileSystem, path::Path};
 use parking_lot::Mutex;
 use std::{
-    fs::DirBuilder,
     io,
-    os::unix::fs::DirBuilderExt,
     path::PathBuf,
     sync::{
         Arc,
@@ -242,11 +240,11 @@ impl Store {
         self.prefix.parts().chain(Path::from(name).parts()).collect()
     }
 
-    /// Creates a missing folder for its owner alone, because backups hold secrets.
+    /// Durably creates a missing folder, for its owner alone, because backups hold secrets.
     fn prepare(&self) -> Result<(), Error> {
         let Some(folder) = &self.folder else { return Ok(()) };
         let root = folder.join(ROOT);
-        self.file_call(move || DirBuilder::new().recursive(true).mode(0o700).create(root))
+        self.file_call(move || oxetcd_datadir::make_dir(&root))
     }
 
     /// Uploads an object. If that fails and the other writer succeeds, later uploads try that one first.
