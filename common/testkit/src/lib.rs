@@ -8,6 +8,7 @@
 //! * [`free_port`], [`http`] and [`http2`] provide ports and raw protocol clients.
 //! * [`relay`] injects network faults, and [`poll`] waits for a condition.
 //! * [`usage`] measures CPU time and memory, and [`Scrape`] reads metrics.
+//! * [`syncs`] traces the order of writes, renames and syncs.
 //!
 //! Only tests and `xtask` may depend on this crate.
 
@@ -26,6 +27,7 @@ mod skip;
 mod slots;
 mod spawn;
 mod stale;
+pub mod syncs;
 pub mod usage;
 
 pub use member::{Member, initial_cluster, set_initial_cluster, start_cluster};

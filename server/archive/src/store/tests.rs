@@ -1,10 +1,11 @@
-//! The time limits of a store, and how far it lists.
+//! The time limits of a store, how far it lists, and its syncs.
 
 use super::*;
 use object_store::{
     memory::InMemory,
     throttle::{ThrottleConfig, ThrottledStore},
 };
+use oxetcd_testkit::syncs::{Trace, step};
 
 #[test]
 fn a_listing_may_take_longer_than_the_timeout_unless_it_stalls() {
@@ -75,4 +76,20 @@ fn every_call_to_a_folder_that_hangs_times_out() {
         store.delete_names(vec!["log/1".into()]),
     ];
     assert!(results.iter().all(|result| matches!(result, Err(Error::Timeout { .. }))), "{results:?}");
+}
+
+#[test]
+fn an_object_in_a_new_folder_is_synced_with_all_its_directories() {
+    let trace = Trace::of(|root| {
+        step("put");
+        Ok(Store::open(&root.join("new").to_string_lossy())?
+            .put(&format!("{ROOT}/log/1"), "content".into())?)
+    });
+    let Some(trace) = trace else { return };
+    trace.assert_ends_with("put", &["create new", "sync new", "sync ."]);
+    trace.assert_ends_with("put", &["create */log", &format!("sync new/{ROOT}")]);
+    trace.assert_ends_with(
+        "put",
+        &["write *", &format!("sync new/{ROOT}/log/*"), "rename * */log/1", "sync */log"],
+    );
 }

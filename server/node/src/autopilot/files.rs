@@ -178,3 +178,25 @@ fn names(dir: &Path) -> Result<Vec<String>, FatalError> {
 fn failed(path: &Path) -> impl Fn(io::Error) -> FatalError {
     move |source| DataError::Autopilot { path: path.to_owned(), source }.into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oxetcd_testkit::syncs::{Trace, step};
+
+    #[test]
+    fn the_record_and_data_that_are_set_aside_are_synced() {
+        let trace = Trace::of(|root| {
+            let files = MemberFiles::of(&Config::parse_flags([format!("--data-dir={}", root.display())])?);
+            make_dir(&files.snap_dir)?;
+            step("save");
+            files.save(&Record::default())?;
+            step("set aside");
+            files.set_aside()?;
+            Ok(())
+        });
+        let Some(trace) = trace else { return };
+        trace.assert_ends_with("save", &["write *.tmp", "sync *.tmp", "rename * *.json", "sync member"]);
+        trace.assert_ends_with("set aside", &["rename * */snap", "sync */set-aside-1", "sync member"]);
+    }
+}

@@ -104,3 +104,19 @@ fn remove_gradually(path: &Path) -> io::Result<()> {
     oxetcd_datadir::remove(path)?;
     oxetcd_datadir::sync_name(path)
 }
+
+#[cfg(test)]
+mod tests {
+    use oxetcd_testkit::syncs::{Trace, step};
+
+    #[test]
+    fn the_removal_of_an_installed_database_is_synced() {
+        let trace = Trace::of(|root| {
+            std::fs::write(root.join("received"), "data")?;
+            step("remove");
+            Ok(super::remove_gradually(&root.join("received"))?)
+        });
+        let Some(trace) = trace else { return };
+        trace.assert_starts_with("remove", &["remove received", "sync ."]);
+    }
+}

@@ -82,6 +82,8 @@ async fn commits_wait_for_the_standby_and_a_cancelled_wait_is_no_success() {
 #[ignore = "full tier"]
 async fn all_connections_leave_a_former_primary() {
     let Some(primary) = Postgres::start().map(Arc::new) else { return };
+    // The search for the primary must not take a local commit for a confirmed one.
+    primary.sql("ALTER ROLE etcd SET synchronous_commit = local");
     let standby = primary.synchronous_standby();
     assert_fails(Database::open(&settings(&standby.url())).await, Refused, "read-only standby");
     let database = open(&Postgres::url_at(&[standby.port(), primary.port()])).await;

@@ -1,5 +1,6 @@
 //! Tests against a real PostgreSQL. Those that use `Postgres::any` run on `OXETCD_TEST_POSTGRES_URL` if it is set.
 
+mod durability;
 mod faults;
 mod limits;
 mod log;

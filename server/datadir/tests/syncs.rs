@@ -1,0 +1,66 @@
+//! The syncs that make the files of a data directory durable. The tests start child processes, and so are a program of their own.
+
+use oxetcd_datadir::{Finding, Marker, make_dir, replace_file};
+use oxetcd_testkit::syncs::{Trace, step};
+use std::io::Write as _;
+
+#[test]
+fn directories_markers_and_replaced_files_are_synced() {
+    let trace = Trace::of(|root| {
+        let snap = root.join("member/snap");
+        step("directories");
+        make_dir(&snap)?;
+        step("store marker");
+        Marker::Diverged.store(&snap)?;
+        step("clear marker");
+        Marker::Diverged.clear(&snap)?;
+        step("store finding");
+        Finding::Outvoted.store(&snap)?;
+        step("clear finding");
+        Finding::Outvoted.clear(&snap)?;
+        step("replace");
+        Ok(replace_file(&snap.join("db"), |mut file| Ok(file.write_all(b"content")?))?)
+    });
+    let Some(trace) = trace else { return };
+    trace.assert_ends_with("directories", &["create member/snap", "sync member", "sync ."]);
+    for kind in ["marker", "finding"] {
+        trace.assert_ends_with(
+            &format!("store {kind}"),
+            &["create *", "sync member/snap/*", "sync member/snap"],
+        );
+        trace.assert_ends_with(&format!("clear {kind}"), &["remove *", "sync member/snap"]);
+    }
+    trace.assert_ends_with(
+        "replace",
+        &["write *", "sync member/snap/*", "rename * member/snap/db", "sync member/snap"],
+    );
+}
+
+#[test]
+#[cfg(feature = "lmdb")]
+fn an_engine_is_synced_before_it_gets_its_name_and_before_an_old_export_is_removed() {
+    use oxetcd_datadir::{DatadirError, EngineHome, EngineOptions, OldExport};
+    use oxetcd_storage::{Batch, Durability, Engine, Table};
+
+    let put =
+        |engine: &dyn Engine| engine.commit(Batch::new().put(Table::Meta, "key", ""), Durability::Buffered);
+    let trace = Trace::of(|root| {
+        put(&oxetcd_storage_bolt::Bolt::open(root.join("db"))?)?;
+        let home = EngineHome::for_engine("lmdb", root, EngineOptions { max_bytes: None })?;
+        step("build");
+        let opened = home.build(1, |engine| put(engine).map_err(DatadirError::Storage))?;
+        step("remove export");
+        put(&*opened.engine)?;
+        OldExport::find(&home, &*opened.engine)?.expect("the file has no keys").remove();
+        step("discard");
+        drop(opened);
+        Ok(home.discard(&home.generations()?[0])?)
+    });
+    let Some(trace) = trace else { return };
+    trace.assert_ends_with(
+        "build",
+        &["write lmdb.tmp/*.mdb", "sync lmdb.tmp/*.mdb", "rename lmdb.tmp *", "sync ."],
+    );
+    trace.assert_ends_with("remove export", &["write *.mdb", "sync *.mdb", "remove db", "sync ."]);
+    trace.assert_starts_with("discard", &["rename * lmdb.tmp", "sync .", "remove lmdb.tmp*"]);
+}

@@ -1,0 +1,63 @@
+//! The syncs that make bolt's commits and files durable. The tests start child processes, and so are a program of their own.
+
+use oxetcd_storage::{Batch, Durability, Engine, Result, Table};
+use oxetcd_storage_bolt::Bolt;
+use oxetcd_testkit::syncs::{Trace, step};
+use std::{fs, os::unix::fs::symlink};
+
+fn put(engine: &dyn Engine, durability: Durability) -> Result<()> {
+    engine.commit(Batch::new().put(Table::Key, "key", "value"), durability)
+}
+
+#[test]
+fn commits_sync_their_pages_before_their_meta_page() {
+    let trace = Trace::of(|root| {
+        let engine = Bolt::open(root.join("db"))?;
+        put(&engine, Durability::Synced)?;
+        step("buffered, then empty");
+        put(&engine, Durability::Buffered)?;
+        engine.commit(&Batch::new(), Durability::Synced)?;
+        step("synced");
+        put(&engine, Durability::Synced)?;
+        step("close");
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    for commit in ["buffered, then empty", "synced"] {
+        trace.assert_ends_with(commit, &["write db", "sync db"].repeat(2));
+    }
+}
+
+#[test]
+fn a_file_is_synced_before_its_rename_and_its_name_afterwards_also_behind_a_link() {
+    let trace = Trace::of(|root| {
+        let path = root.join("db");
+        fs::create_dir(root.join("volume"))?;
+        symlink(root.join("volume/db"), &path)?;
+        put(&Bolt::open(root.join("received"))?, Durability::Synced)?;
+        step("create");
+        let engine = Bolt::open(&path)?;
+        put(&engine, Durability::Synced)?;
+        step("defragment");
+        engine.defragment()?;
+        step("restore");
+        fs::remove_file(root.join("volume/db"))?;
+        put(&engine, Durability::Synced)?;
+        drop(engine);
+        step("reopen");
+        Bolt::open(&path)?;
+        step("adopt");
+        Bolt::adopt(&root.join("received"), &path)?;
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    let rename = "rename * volume/db";
+    for name in ["create", "defragment", "restore"] {
+        trace.assert_ends_with(
+            name,
+            &["write volume/tmp-db*", "sync volume/tmp-db*", rename, "sync volume", "sync ."],
+        );
+    }
+    trace.assert_ends_with("reopen", &["sync volume", "sync .", "sync volume/db"]);
+    trace.assert_ends_with("adopt", &["sync received", rename, "sync volume", "sync ."]);
+}
