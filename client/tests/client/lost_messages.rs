@@ -5,7 +5,10 @@ use crate::{
     proxy::{Direction, Fault, Position, Proxy},
 };
 use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
-use oxetcd_client::concurrency::{Mutex, Session};
+use oxetcd_client::{
+    concurrency::{Mutex, Session},
+    leasing::Leasing,
+};
 use std::time::Duration;
 
 const MOMENT: Duration = Duration::from_millis(50);
@@ -38,5 +41,31 @@ async fn no_write_is_doubled_and_no_lock_is_orphaned() {
                 assert!((i64::from(written)..=1).contains(&writes), "{name}: {writes} writes");
             }
         }
+    }
+}
+
+#[tokio::test]
+async fn a_leasing_write_whose_response_is_lost_is_not_doubled() {
+    let members = Members::start(1).await;
+    let link = Proxy::start(Some(&members.endpoints()[0])).await;
+    let reader = client(members.endpoints()).await;
+    let keys = Leasing::new(client(vec![link.address()]).await, "owners/", TTL_S).expect("a prefix");
+    // The fault may hit a message of the owner's watch instead, so there are several rounds.
+    for (round, is_owned) in [true, false].repeat(2).into_iter().enumerate() {
+        let owned = format!("owned {round}");
+        soon(async {
+            while !keys.owns(&owned) {
+                keys.range(RangeRequest::key(owned.clone())).await.expect("a read");
+                tokio::time::sleep(MOMENT).await;
+            }
+        })
+        .await;
+        let key = if is_owned { owned } else { format!("free {round}") };
+        link.fail_at(Direction::Answers, Position::Message(0), Fault::Cut);
+        soon(keys.put(PutRequest::new(key.clone(), ""))).await.ok();
+        assert!(!link.cancel_fault(), "nothing was lost");
+        let found = reader.range(RangeRequest::key(key)).await.expect("a read");
+        assert!(found.kvs.iter().all(|kv| kv.version == 1), "{found:?}");
+        soon(keys.range(RangeRequest::prefix("any"))).await.expect("the client has reconnected");
     }
 }

@@ -19,6 +19,7 @@ mod proxied;
 mod proxy;
 mod refusals;
 mod relay;
+mod resends;
 mod restarts;
 mod side_by_side;
 mod silence;

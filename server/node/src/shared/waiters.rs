@@ -177,3 +177,31 @@ impl Waiters {
         self.open.lock().get(&id).is_some_and(|waiter| !waiter.is_cancelled())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    /// A client repeats a request that was withdrawn.
+    #[test]
+    fn only_a_request_that_cannot_commit_is_withdrawn() {
+        for is_timeout in [false, true] {
+            let waiters = Waiters::default();
+            let ids @ [queued, returned, sent, resent, unmarked, failed] = [1, 2, 3, 4, 5, 6];
+            let _answers = ids.map(|id| waiters.register(id, true, id == unmarked));
+            waiters.mark_sent(&mut [returned, sent, resent, failed].into_iter());
+            waiters.mark_unsent(returned);
+            waiters.mark_unsent(resent);
+            waiters.mark_sent(&mut [resent].into_iter());
+            waiters.lose(failed, Lost::LeaderFailed);
+            if is_timeout {
+                waiters.expire(Instant::now() + Duration::from_secs(1), |_| Lost::TimedOut);
+            }
+            let is_withdrawn = |id: &u64| waiters.withdraw(*id) || waiters.was_withdrawn(*id);
+            let withdrawn: Vec<_> = ids.into_iter().filter(is_withdrawn).collect();
+            assert_eq!(withdrawn, [queued, returned]);
+            assert_eq!(waiters.mark_sent(&mut withdrawn.iter().copied()), withdrawn, "the log drops them");
+        }
+    }
+}

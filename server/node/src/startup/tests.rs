@@ -144,6 +144,19 @@ async fn dropped_proposals_do_not_block_other_writes() -> Outcome {
     .await
 }
 
+/// The log on a database is such a log. A client would repeat a withdrawn write.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_proposal_is_withdrawn_from_a_log_that_does_not_mark_them() -> Outcome {
+    with_member(async |node, log| {
+        log.drops_large.store(true, Ordering::Relaxed);
+        let put = Some(PutRequest::new("key", vec![0; 2000]));
+        let proposal = node.0.submit(InternalRaftRequest { put, ..Default::default() })?;
+        assert!(node.0.waiters.has(proposal.id) && !node.0.waiters.withdraw(proposal.id));
+        Ok(())
+    })
+    .await
+}
+
 /// Starts a member, runs `test`, and stops it.
 pub(crate) async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Outcome) -> Outcome {
     let dir = tempfile::tempdir()?;

@@ -6,3 +6,4 @@ mod backup;
 mod keys;
 mod lives;
 mod members;
+mod resends;
