@@ -1,6 +1,7 @@
 //! `etcd check-move`, and what `etcd check-config` says of data. `cargo xtask mixed` compares the rehearsal with real moves.
 
 mod cluster;
+mod doctor;
 mod pid;
 mod risks;
 

@@ -69,3 +69,24 @@ impl PeerGate {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oxetcd_consensus::raftpb::MessageType;
+
+    /// Without votes an outvoted member cannot lead, and so sends no snapshot of its data.
+    #[test]
+    fn a_closed_gate_passes_no_vote_even_from_an_admitted_peer() {
+        let (inbox, _rounds) = Inbox::new();
+        let (gate, _senders) = PeerGate::new(inbox.clone(), Duration::from_secs(3600), true);
+        let kind = MessageType::MsgVoteResp;
+        let vote = Message { r#type: Some(kind.into()), from: Some(2), ..Message::default() };
+        gate.decide(2, true);
+        gate.receive(vote.clone());
+        assert_eq!(inbox.len(), 0);
+        gate.set_closed(false);
+        gate.receive(vote);
+        assert_eq!(inbox.len(), 1);
+    }
+}
