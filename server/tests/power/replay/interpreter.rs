@@ -73,13 +73,18 @@ impl Interpreter {
         let line = |call: &Call| if call.name == "close" || is_send(call) { call.began } else { call.ended };
         calls.sort_by_cached_key(line);
         let mut points = BTreeMap::new();
+        let mut previous: Vec<u8> = Vec::new();
         for call in &calls {
             points.insert(line(call), self.history.events.len());
             if is_send(call) {
                 let sent = call.written();
-                let is_sent = |next: &Response| sent.windows(next.bytes.len()).any(|part| part == next.bytes);
-                if responses.front().is_some_and(is_sent) {
-                    self.acknowledge(&responses.pop_front().unwrap().name);
+                let is_sent = |bytes: &[u8]| sent.windows(bytes.len()).any(|part| part == bytes);
+                // A refused vote may be sent again, and begins with the bytes of a granted one.
+                let is_repetition = |next: &Response| previous.len() > next.bytes.len() && is_sent(&previous);
+                if responses.front().is_some_and(|next| is_sent(&next.bytes) && !is_repetition(next)) {
+                    let response = responses.pop_front().unwrap();
+                    self.acknowledge(&response.name);
+                    previous = response.bytes;
                 }
             } else {
                 let (_, began) = points.range(call.began..).next().expect("the call itself is there");
