@@ -50,6 +50,9 @@ impl Keys {
         for private in private.iter().chain(&["key", "pkcs8", "mislabelled", "spaced"]) {
             let token = self.jwt(method, private, "empty").and_then(|jwt| jwt.sign("alice", 5, 0));
             let token = token.unwrap_or_else(|error| panic!("{method} {private}: {error}"));
+            // Well-formed claims, which only the signature's check can refuse.
+            let claims = token.split('.').nth(1).expect("three parts");
+            let forged = token.replace(claims, &BASE64.encode(r#"{"username":"root","revision":5}"#));
             for public in public.iter().chain(&["pkix", "certificate", "mislabelled.pub"]) {
                 let jwt = self
                     .jwt(method, "empty", public)
@@ -60,6 +63,7 @@ impl Keys {
                     "{method} {private} {public}"
                 );
                 assert_eq!(jwt.verify(&token.replacen(".e", ".f", 1), 1), None);
+                assert_eq!(jwt.verify(&forged, 1), None, "{method} {private} {public}");
                 assert_eq!(jwt.sign("alice", 5, 0), Err(JwtError::VerifyOnly));
             }
         }

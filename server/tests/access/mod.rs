@@ -8,6 +8,7 @@ mod holes;
 mod late;
 mod lowering;
 mod matrix;
+mod own_rights;
 mod pki;
 mod promotion;
 mod races;

@@ -35,6 +35,7 @@ mod packaged;
 mod peers;
 mod priority;
 mod probes;
+mod proxied_watches;
 mod proxies;
 mod quota;
 mod readiness;

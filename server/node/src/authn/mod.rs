@@ -138,3 +138,28 @@ impl Logins {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn simple_tokens_end_with_their_user_with_auth_and_with_a_snapshot_of_other_users() {
+        let config = Config::parse_flags(["--auth-token=simple".to_owned()]).unwrap();
+        let survivors = |event: fn(&Logins)| {
+            let logins = Logins::from_config(&config).unwrap();
+            logins.replaced(1);
+            let tokens = [("alice", "a.1"), ("alice", "a.2"), ("bob", "b.3")];
+            for (user, token) in tokens {
+                logins.applied(AuthChange::Login { user: user.into(), token: token.into() }, 1, 0);
+            }
+            event(&logins);
+            tokens.map(|(_, token)| logins.caller(token, 0).is_some())
+        };
+        assert_eq!(survivors(|it| it.applied(AuthChange::Rights, 2, 0)), [true; 3]);
+        assert_eq!(survivors(|it| it.applied(AuthChange::User("alice".into()), 2, 0)), [false, false, true]);
+        assert_eq!(survivors(|it| it.applied(AuthChange::Disabled, 2, 0)), [false; 3]);
+        assert_eq!(survivors(|it| it.replaced(1)), [true; 3]);
+        assert_eq!(survivors(|it| it.replaced(2)), [false; 3]);
+    }
+}

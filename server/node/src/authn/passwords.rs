@@ -164,4 +164,20 @@ mod tests {
             assert_eq!(passwords.is_cached("alice", &hash, &passwords.digest(given)), is_correct);
         }
     }
+
+    #[tokio::test]
+    async fn a_cached_login_admits_no_other_password_and_ends_with_its_hash() {
+        let passwords = Passwords::new(4);
+        let [old, new] = ["old", "new"].map(|text| password::hash(text, 4).unwrap().into_bytes());
+        assert!(passwords.verify("alice", "old", old.clone()).await.unwrap());
+        assert!(!passwords.verify("alice", "wrong", old).await.unwrap());
+        assert!(!passwords.verify("alice", "old", new).await.unwrap());
+    }
+
+    #[test]
+    fn digests_are_compared_in_every_byte() {
+        for changed in 0..32 {
+            assert!(!constant_time_eq(&[0; 32], &std::array::from_fn(|at| u8::from(at == changed))));
+        }
+    }
 }

@@ -46,3 +46,26 @@ impl fmt::Debug for Credentials {
         formatter.debug_struct("Credentials").field("certificate", &self.certificate).finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn credentials(has_cert: bool, header: &str, value: &[u8]) -> Credentials {
+        let identity = Arc::new(Identity { has_cert, common_name: None });
+        let request = Request::builder().extension(identity).header(header, value);
+        Credentials::from_request(&request.body(()).unwrap())
+    }
+
+    #[test]
+    fn a_certificate_counts_unless_a_gateway_presents_it() {
+        assert!(credentials(true, "accept", b"*/*").certificate.is_some());
+        assert!(credentials(true, "grpcgateway-accept", b"*/*").certificate.is_none());
+        assert!(credentials(false, "accept", b"*/*").certificate.is_none());
+    }
+
+    #[test]
+    fn a_token_that_is_not_text_is_invalid_rather_than_missing() {
+        assert_eq!(credentials(true, "token", b"\xff").token.as_deref(), Some(""));
+    }
+}

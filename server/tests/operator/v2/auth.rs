@@ -89,3 +89,53 @@ async fn v2_api_does_not_bypass_v3_auth() -> Result<(), etcd_client::Error> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_needs_the_password_and_the_permission_of_each_api() -> Result<(), etcd_client::Error> {
+    const WRONG_ANN: &str = "Authorization: Basic YW5uOnB4";
+    const WRONG_ROOT: &str = "Authorization: Basic cm9vdDpwdw==";
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &["--bcrypt-cost", "4"]);
+    let keys = ["/dir", "/v2", "/both"];
+    for (path, body) in [
+        ("keys/dir/secret", Value::Null),
+        ("auth/users/root", json!({"user": "root", "password": "secret"})),
+        ("auth/roles/some", json!({"role": "some", "permissions": {"kv": {"read": keys, "write": keys}}})),
+        ("auth/users/ann", json!({"user": "ann", "password": "pw", "roles": ["some"]})),
+        ("auth/enable", Value::Null),
+    ] {
+        assert!(status(&server, "", "PUT", &format!("/v2/{path}"), &body) < 300, "{path}");
+    }
+    let check = |who, method, path, expected| {
+        let found = status(&server, who, method, &format!("/v2/{path}"), &Value::Null);
+        assert_eq!(found, expected, "{who}: {method} {path}");
+    };
+    check("", "GET", "keys/dir", 200);
+    check(WRONG_ANN, "GET", "keys/dir", 401);
+    check(ANN, "GET", "keys/dir", 200);
+    for method in ["GET", "HEAD", "DELETE"] {
+        check(ANN, method, "keys/dir?recursive=true", 401);
+    }
+    check(ANN, "GET", "keys/other?wait=true", 401);
+    for who in ["", ANN, WRONG_ROOT] {
+        check(who, "DELETE", "auth/enable", 401);
+        check(who, "DELETE", "members/1", 401);
+    }
+
+    let mut client = etcd_client::Client::connect([server.url()], None).await?;
+    for (name, password) in [("root", "secret"), ("ann", "pw")] {
+        client.user_add(name, password, None).await?;
+        client.role_add(name).await?;
+        client.user_grant_role(name, name).await?;
+    }
+    client.role_grant_permission("ann", etcd_client::Permission::read("/v2")).await?;
+    for key in ["/v3", "/both"] {
+        client.role_grant_permission("ann", etcd_client::Permission::write(key)).await?;
+    }
+    client.auth_enable().await?;
+    check(ANN, "PUT", "keys/both", 201);
+    check(ANN, "PUT", "keys/v2", 401);
+    check(ANN, "PUT", "keys/v3", 401);
+    check(WRONG_ROOT, "PUT", "keys/both", 401);
+    Ok(())
+}

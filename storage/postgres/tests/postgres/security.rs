@@ -93,7 +93,9 @@ async fn each_sslmode_verifies_what_libpq_verifies() {
     };
     let by_name =
         |name: &str| format!("sslmode=verify-full&sslrootcert={ours}&hostaddr=127.0.0.1&host={name}");
-    assert_fails(with("sslmode=require").await, Refused, "server does not support TLS");
+    for mode in ["sslmode=require", &format!("sslmode=verify-ca&sslrootcert={ours}"), &by_name("db.test")] {
+        assert_fails(with(mode).await, Refused, "server does not support TLS");
+    }
     assert_fails(with("channel_binding=require").await, Refused, "channel binding");
 
     serve_tls(&postgres, &authority, &subject("cn.test", &["db.test"]), "hostssl all all all scram-sha-256");
@@ -108,6 +110,10 @@ async fn each_sslmode_verifies_what_libpq_verifies() {
             Refused,
             "unknown authority",
         );
+    }
+    for roots in ["sslmode=verify-full", "sslrootcert=system"] {
+        let parameters = format!("{roots}&hostaddr=127.0.0.1&host=db.test");
+        assert_fails(with(&parameters).await, Refused, "unknown authority");
     }
     assert_fails(with(&by_name("cn.test")).await, Refused, "valid for db.test, not cn.test");
     let crl = file("root.crl", authority.revoke(&[7]).unwrap());
