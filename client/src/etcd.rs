@@ -101,6 +101,7 @@ impl Etcd {
     /// Starts a watch, and returns once a member has confirmed it, so that it sees every later change.
     ///
     /// A [timeout](Client::with_timeout) limits only that wait. A [deadline](Client::with_deadline) ends the watch too.
+    /// With either, each watch has a stream of its own, which counts against a member's `--max-concurrent-streams`.
     ///
     /// # Errors
     /// When the watch is refused. A start revision that was compacted is the first item of the [`Events`] instead.

@@ -78,7 +78,7 @@ impl Syncer {
         Ok(Some(page.kvs).filter(|kvs| !kvs.is_empty()))
     }
 
-    /// Every change after [`revision`](Syncer::revision).
+    /// Every change after [`revision`](Syncer::revision). Like a [`Client::watch`](crate::Client::watch), it ends at the client's time limit.
     pub fn updates(&self) -> Watch {
         let start_revision = self.revision.saturating_add(1);
         self.keys

@@ -17,7 +17,7 @@
 //! # }
 //! ```
 
-use crate::{Error, Namespace, Watch};
+use crate::{Error, Namespace, Watch, options::Limit};
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchCreateRequest},
@@ -87,9 +87,17 @@ impl Registry {
         Ok(self.read().await?.0)
     }
 
-    /// Watches the set of instances.
+    /// Watches the set of instances. A [timeout](crate::Client::with_timeout) limits its reads, and not the wait for a change.
     pub fn follow(&self) -> Follower {
         Follower { registry: self.clone(), instances: Instances::new(), watch: None }
+    }
+
+    fn watch(&self, request: WatchCreateRequest) -> Watch {
+        let client = self.keys.client();
+        match client.options.limit {
+            Limit::Timeout(_) => self.keys.with_client(client.without_limit()).watch(request),
+            Limit::None | Limit::Deadline(_) => self.keys.watch(request),
+        }
     }
 
     async fn read(&self) -> Result<(Instances, i64), Error> {
@@ -130,7 +138,7 @@ impl Follower {
         }
         let (instances, revision) = self.registry.read().await?;
         let request = WatchCreateRequest { start_revision: revision + 1, ..WatchCreateRequest::prefix("") };
-        (self.instances, self.watch) = (instances, Some(self.registry.keys.watch(request)));
+        (self.instances, self.watch) = (instances, Some(self.registry.watch(request)));
         Ok(&self.instances)
     }
 }

@@ -68,6 +68,21 @@ async fn registry_tracks_added_and_removed_instances() {
 }
 
 #[tokio::test]
+#[cfg(feature = "naming")]
+#[ignore = "full tier"]
+async fn a_follower_outlasts_its_clients_timeout() {
+    use oxetcd_client::naming::{Instance, Registry};
+    let (members, timeout) = (Members::start(1).await, std::time::Duration::from_secs(3));
+    let client = client(members.endpoints()).await;
+    let mut follower = Registry::new(client.with_timeout(timeout), "search").follow();
+    assert!(follower.next().await.expect("a read").is_empty());
+    let quiet = tokio::time::timeout(timeout * 3 / 2, follower.next()).await;
+    assert!(quiet.is_err(), "{quiet:?}");
+    Registry::new(client, "search").add("one", &Instance::new("a:1"), 0).await.expect("a write");
+    assert_eq!(soon(follower.next()).await.expect("a change").len(), 1);
+}
+
+#[tokio::test]
 async fn an_observer_is_a_stream() {
     let members = Members::start(1).await;
     let session = Session::new(client(members.endpoints()).await, 600).await.expect("a lease");
