@@ -120,7 +120,7 @@ fn within_memory(candidates: &[Candidate], options: &Options) -> Result<Report> 
 
 /// Here a server that is killed, or fails a request, is a result. It keeps the figures that it has reached.
 fn beyond_memory(candidates: &[Candidate], memory_bytes: usize) -> Result<Report> {
-    let pods = Pods::filling(DATA_PER_MEMORY * memory_bytes)?;
+    let pods = Pods::filling(DATA_PER_MEMORY * memory_bytes);
     let plan = Plan { versions: 1, gets: 20_000, lists: 100 };
     let mut report = Report::default();
     for candidate in candidates {

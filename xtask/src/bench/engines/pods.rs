@@ -1,4 +1,4 @@
-//! The data: copies of a pod that kube-apiserver has stored, in namespaces of equal size.
+//! The data: copies of a pod that kube-apiserver has stored, or larger encrypted objects, in namespaces of equal size.
 
 use crate::paths;
 use anyhow::{Context, Result};
@@ -10,33 +10,28 @@ const PREFIX: &str = "/registry/pods/";
 const UNIQUE_BYTES: usize = 400;
 /// The keys in a page of a list, as kube-apiserver asks for them.
 const PER_NAMESPACE: usize = 500;
-/// The pods in one value of a store that exceeds memory. With one, the key index alone would take half of the memory.
-const PODS_PER_LARGE_VALUE: usize = 5;
+/// A value of a store that exceeds memory. With the size of a pod, the key index alone would take half of the memory.
+const LARGE_BYTES: usize = 20_000;
+const LARGE_PER_NAMESPACE: usize = 100;
 
 pub(super) struct Pods {
-    /// The number of keys.
     pub(super) count: usize,
-    per_value: usize,
-    recorded: Vec<u8>,
+    /// `None` for large values.
+    recorded: Option<Vec<u8>>,
 }
 
 impl Pods {
     pub(super) fn new(count: usize) -> Result<Pods> {
-        Ok(Pods { count, per_value: 1, recorded: recorded_pod()? })
+        Ok(Pods { count, recorded: Some(recorded_pod()?) })
     }
 
-    /// Large values, of `bytes` together.
-    pub(super) fn filling(bytes: usize) -> Result<Pods> {
-        let recorded = recorded_pod()?;
-        Ok(Pods {
-            count: bytes.div_ceil(recorded.len() * PODS_PER_LARGE_VALUE),
-            per_value: PODS_PER_LARGE_VALUE,
-            recorded,
-        })
+    /// Large values, of `bytes` together. They are random, or an engine that compresses would store less than the others.
+    pub(super) fn filling(bytes: usize) -> Pods {
+        Pods { count: bytes.div_ceil(LARGE_BYTES), recorded: None }
     }
 
     pub(super) fn namespaces(&self) -> usize {
-        self.count.div_ceil(PER_NAMESPACE / self.per_value)
+        self.count.div_ceil(if self.recorded.is_some() { PER_NAMESPACE } else { LARGE_PER_NAMESPACE })
     }
 
     /// The prefix of the namespace that has pod `number`, and the number of its pods. Consecutive pods are in different
@@ -52,8 +47,13 @@ impl Pods {
     }
 
     pub(super) fn value(&self, random: &mut fastrand::Rng) -> Vec<u8> {
-        let mut value = self.recorded.repeat(self.per_value);
-        for part in value.chunks_mut(self.recorded.len() * 20 / UNIQUE_BYTES) {
+        let Some(recorded) = &self.recorded else {
+            let mut value = vec![0; LARGE_BYTES];
+            random.fill(&mut value);
+            return value;
+        };
+        let mut value = recorded.clone();
+        for part in value.chunks_mut(recorded.len() * 20 / UNIQUE_BYTES) {
             part.iter_mut().take(20).for_each(|byte| *byte = random.alphanumeric() as u8);
         }
         value
