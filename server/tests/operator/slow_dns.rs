@@ -64,7 +64,8 @@ fn a_cluster_forms_grows_and_reconnects() {
             let setup = r#"ip link set lo up && yes nameserver 127.0.0.1 | head -n 3 >"$0" && mount --bind "$0" /etc/resolv.conf && exec "$@""#;
             let mut again = Command::new("unshare");
             again.args(["-rnm", "sh", "-c", setup]).arg(dir.path().join("resolv.conf")).env(INSIDE, "1");
-            let output = again.arg(std::env::current_exe().unwrap()).arg("slow_dns::").output().unwrap();
+            again.arg(std::env::current_exe().unwrap()).args(["slow_dns::", "--include-ignored"]);
+            let output = again.output().unwrap();
             let text = String::from_utf8_lossy(&output.stdout);
             assert!(text.contains("ok. 1 passed"), "{text}{}", String::from_utf8_lossy(&output.stderr));
         }
