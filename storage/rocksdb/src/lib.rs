@@ -1,4 +1,4 @@
-//! The RocksDB engine: a log-structured merge tree in C++, for data far larger than memory.
+//! The RocksDB engine: a log-structured merge tree in C++, which compresses its data.
 //!
 //! # Building
 //! Only with the feature `engine` (the server's feature `rocksdb` turns it on), which needs libclang (Debian:
