@@ -3,11 +3,12 @@
 use crate::{
     certs, command,
     dial::{connect, connect_with},
+    postgres,
 };
 use anyhow::{Context, Result, bail};
 use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, StatusRequest};
 use oxetcd_grpc::etcdserverpb::{cluster_client::ClusterClient, maintenance_client::MaintenanceClient};
-use oxetcd_testkit::{Member, initial_cluster, start_cluster, usage};
+use oxetcd_testkit::{Member, Postgres, initial_cluster, start_cluster, usage};
 use oxetcd_tls::{ClientTls, Protocol, TlsOptions};
 use std::{
     path::{Path, PathBuf},
@@ -24,12 +25,15 @@ pub(crate) const MAX_ANSWER_BYTES: usize = 2 << 30;
 pub(crate) const LARGE_STORE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Where a server comes from.
+#[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) name: String,
     pub(crate) extra: Vec<String>,
     kind: Kind,
+    uses_postgres: bool,
 }
 
+#[derive(Clone)]
 enum Kind {
     Program(PathBuf),
     Endpoint { address: String, pid: Option<u32> },
@@ -38,13 +42,23 @@ enum Kind {
 impl Source {
     /// A program to start.
     pub(crate) fn program(name: &str, program: impl Into<PathBuf>) -> Self {
-        Source { name: name.to_owned(), extra: Vec::new(), kind: Kind::Program(program.into()) }
+        Source {
+            name: name.to_owned(),
+            extra: Vec::new(),
+            kind: Kind::Program(program.into()),
+            uses_postgres: false,
+        }
     }
 
     /// A server that is already running.
     pub(crate) fn endpoint(name: &str, address: &str, pid: Option<u32>) -> Self {
         let kind = Kind::Endpoint { address: address.to_owned(), pid };
-        Source { name: name.to_owned(), extra: Vec::new(), kind }
+        Source { name: name.to_owned(), extra: Vec::new(), kind, uses_postgres: false }
+    }
+
+    /// The same program, with a new PostgreSQL database for each [`Target`].
+    pub(crate) fn on_postgres(&self) -> Self {
+        Source { name: format!("{} on PostgreSQL", self.name), uses_postgres: true, ..self.clone() }
     }
 }
 
@@ -56,6 +70,8 @@ pub(crate) struct Target {
     servers: Vec<Member>,
     dir: Option<TempDir>,
     tls: Option<Tls>,
+    // After `servers`, so that it outlives them.
+    _database: Option<Postgres>,
 }
 
 /// How clients connect if they use TLS.
@@ -106,7 +122,14 @@ impl Target {
             Kind::Program(program) => program,
             Kind::Endpoint { address, pid } => {
                 let uri = format!("http://{address}");
-                return Ok(Target { uri, foreign_pid: *pid, servers: Vec::new(), dir: None, tls: None });
+                return Ok(Target {
+                    uri,
+                    foreign_pid: *pid,
+                    servers: Vec::new(),
+                    dir: None,
+                    tls: None,
+                    _database: None,
+                });
             }
         };
         let dir = match dir {
@@ -114,18 +137,27 @@ impl Target {
             None => TempDir::with_prefix("bench-"),
         }
         .context("cannot create the server's data directory")?;
+        let database = source.uses_postgres.then(postgres::start).transpose()?;
+        let datastore = database.as_ref().map(|database| format!("--datastore-endpoint={}", database.url()));
         let member = |number| {
             let mut member = Member::new(program, &format!("m{number}"), dir.path()).quiet();
             member.flags.push(format!("--quota-backend-bytes={}", 8_u64 << 30));
             let own = flags(&member);
-            member.with_flags(&source.extra).with_flags(own)
+            member.with_flags(&source.extra).with_flags(own).with_flags(&datastore)
         };
         let mut servers: Vec<_> = (1..=members).map(member).collect();
         start_cluster(&mut servers).with_context(|| format!("server {}", source.name))?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let leader = runtime.block_on(leader(&servers))?;
         servers.swap(0, leader);
-        Ok(Target { uri: servers[0].url(), foreign_pid: None, servers, dir: Some(dir), tls: None })
+        Ok(Target {
+            uri: servers[0].url(),
+            foreign_pid: None,
+            servers,
+            dir: Some(dir),
+            tls: None,
+            _database: database,
+        })
     }
 
     /// A new connection.

@@ -21,6 +21,13 @@ pub(super) const THREE_MEMBERS: Loads = &[
     (Scenario::Put1000, "Put, 1,000 clients"),
     (Scenario::RangeLin, "Get, 1,000 clients"),
 ];
+pub(super) const POSTGRES: Loads = &[
+    (Scenario::Put1, "Put, 1 client"),
+    (Scenario::Put1000, "Put, 1,000 clients"),
+    (Scenario::RangeLin, "Get, 1,000 clients"),
+    (Scenario::AgedList, "Aged: pages of 500, 10 clients"),
+    (Scenario::KubeUpdate, "Aged: Kubernetes update, 200 clients"),
+];
 /// The greedy loads. Those that grow the store most come last.
 pub(super) const BESIDE: Loads = &[
     (Scenario::BesideNobody, "nobody"),

@@ -35,8 +35,13 @@ pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Resul
     let previous = Source::program(&format!("etcd {PREVIOUS}"), official::release(PREVIOUS)?.join("etcd"));
     let (sources, mut worse): (Vec<&Source>, _) = (sources.iter().collect(), String::new());
     let with_previous = [&[&previous], &sources[..]].concat();
+    let (ours, others) = sources.split_last().context("no server to measure")?;
+    let ours_on_postgres = ours.on_postgres();
+    let with_postgres = [others, &[&ours_on_postgres]].concat();
     replace(path, "conditions", &conditions(options.rounds)?)?;
-    let parts: [(&str, &str, &[&Source], Measure); 4] = [
+    let parts: [(&str, &str, &[&Source], Measure); 5] = [
+        // First, so that a missing installation is reported early.
+        ("PostgreSQL", "Load", &with_postgres, postgres),
         ("One member", "Load", &sources, one_member),
         ("Three members", "Load", &with_previous, three_members),
         ("Beside a greedy client", "Greedy load", &sources, beside),
@@ -77,6 +82,12 @@ fn one_member(source: &Source, options: &Options, record: Record<'_>) -> Result<
 fn three_members(source: &Source, options: &Options, record: Record<'_>) -> Result<()> {
     let target = Target::cluster(source, options.dir.as_deref(), 3)?;
     measure(source, &target, loads::THREE_MEMBERS, &[Figure::Rate, Figure::Cpu], options, record)
+}
+
+/// Without CPU time, which would lack the database's.
+fn postgres(source: &Source, options: &Options, record: Record<'_>) -> Result<()> {
+    let target = Target::open(source, options.dir.as_deref())?;
+    measure(source, &target, loads::POSTGRES, &[Figure::Rate, Figure::P99], options, record)
 }
 
 fn beside(source: &Source, options: &Options, record: Record<'_>) -> Result<()> {
