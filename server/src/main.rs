@@ -43,6 +43,8 @@ fn main() -> ExitCode {
     // three times its memory. The setting covers the whole process, so the library leaves it to the program.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
+    #[cfg(feature = "rocksdb")]
+    oxetcd_storage_rocksdb::configure_malloc();
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     raise_limit();
     hint::enable_on_terminal();

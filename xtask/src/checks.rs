@@ -119,6 +119,7 @@ pub(crate) fn rocksdb() -> Result<()> {
     };
     Tests::Regular.run(&mut test(&["--test", "rocksdb", "--"]))?;
     command::run(&mut test(&["--bench", "rocksdb"]))?;
+    Tests::Regular.run(test(&["--test", "server", "--", "container::"]).env("OXETCD_ENGINE", "rocksdb"))?;
     Tests::Regular.run(&mut test(&[
         "--test",
         "data_dir",

@@ -25,12 +25,16 @@ mod error;
 #[cfg(feature = "engine")]
 mod files;
 #[cfg(feature = "engine")]
+mod malloc;
+#[cfg(feature = "engine")]
 mod open;
 #[cfg(feature = "engine")]
 mod space;
 
 #[cfg(feature = "engine")]
 pub use engine::RocksDb;
+#[cfg(feature = "engine")]
+pub use malloc::configure_malloc;
 
 /// How to open the engine.
 #[cfg(feature = "engine")]

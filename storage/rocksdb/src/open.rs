@@ -31,7 +31,8 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     // `track_and_verify_wals` stops the replay at a missing WAL file. The bindings have no setter for this option.
     // Preallocation is off: RocksDB ignores a failed one, whose blocks stay with the file while it is open.
     let config = rocksdb::Options::default()
-        .get_options_from_string("track_and_verify_wals=true;allow_fallocate=false");
+        .get_options_from_string("track_and_verify_wals=true;allow_fallocate=false")
+        .and_then(|config| with_short_compactions(config, options));
     let mut config = config.map_err(|error| from_rocksdb(&error, path))?;
     config.set_block_based_table_factory(&table);
     config.set_compression_type(DBCompressionType::Lz4);
@@ -50,6 +51,22 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     // The only column family is named, because batched lookups need its handle.
     let family = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, config.clone());
     Ok((config, [family]))
+}
+
+/// Keeps the compactions of level 0 short, because RocksDB stalls writes when 20 files wait for one.
+///
+/// Each commit changes the first table and the last, so each flushed file overlaps all others, and its compaction rewrites
+/// the whole base level. That level must therefore stay small. Level sizes remain dynamic: with fixed ones, deletions would
+/// not reach the last level of an existing database.
+fn with_short_compactions(
+    mut config: rocksdb::Options,
+    options: &Options,
+) -> std::result::Result<rocksdb::Options, rocksdb::Error> {
+    config.set_max_bytes_for_level_base(4 * options.write_buffer_bytes as u64);
+    // The further level 0 is above this number, the longer it takes precedence over emptying the base level.
+    config.set_level_zero_file_num_compaction_trigger(8);
+    // Each output file holds one table. A file of new revisions then overlaps none below it, and moves down without a copy.
+    config.get_options_from_string("sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}")
 }
 
 pub(crate) fn open(path: &Path, options: &Options, is_new: bool) -> Result<DB> {

@@ -5,6 +5,7 @@ mod syncs;
 use oxetcd_storage::{Batch, Durability, Engine, Error, Result, Table, contract::Subject};
 use oxetcd_storage_rocksdb::{Options, RocksDb};
 use std::{
+    collections::HashMap,
     fs,
     path::{Path, PathBuf},
 };
@@ -33,8 +34,10 @@ fn compacted(dir: &Path) -> (RocksDb, PathBuf) {
     (0..4000_u32)
         .for_each(|number| _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), "value".repeat(200)));
     engine.commit(&batch, Durability::Synced).and_then(|()| engine.defragment()).expect("written");
-    let mut files = fs::read_dir(dir.join("db")).expect("listed").flatten().map(|entry| entry.path());
-    (engine, files.find(|path| path.extension().is_some_and(|extension| extension == "sst")).expect("a file"))
+    let files = fs::read_dir(dir.join("db")).expect("listed").flatten().map(|entry| entry.path());
+    // The engine's own record has another file.
+    let sorted = files.filter(|path| path.extension() == Some("sst".as_ref()));
+    (engine, sorted.max_by_key(|path| path.metadata().expect("a file").len()).expect("a file"))
 }
 
 #[test]
@@ -116,4 +119,30 @@ fn open_after_reading(files: u8) -> usize {
 fn files_stay_open_up_to_the_limit() {
     assert_eq!(open_after_reading(50), 50);
     assert_eq!(open_after_reading(80), 54, "RocksDB keeps 10 of the 64 for other files");
+}
+
+/// Like a member, each commit appends records and updates the applied index. If compactions rewrite the older records
+/// each time, they fall behind, and RocksDB stalls the writes.
+#[test]
+fn appended_records_are_rewritten_only_a_few_times() -> Result<()> {
+    const RECORDS: u64 = 2000;
+    const VALUE_BYTES: u64 = 20_000;
+    let dir = tempfile::tempdir()?;
+    let engine = RocksDb::open(dir.path(), Options { write_buffer_bytes: 64 << 10, ..Options::default() })?;
+    // It does not compress, and fills a block alone.
+    let value: Vec<u8> = (0..VALUE_BYTES).map(|_| fastrand::u8(..)).collect();
+    let mut file_sizes = HashMap::new();
+    for number in 0..RECORDS {
+        let mut batch = Batch::new();
+        batch.put(Table::Key, number.to_be_bytes().to_vec(), value.clone());
+        batch.put(Table::Meta, "index", number.to_string());
+        engine.commit(&batch, Durability::Buffered)?;
+        let files = fs::read_dir(dir.path().join("db"))?.flatten().map(|entry| entry.path());
+        let sorted = files.filter(|path| path.extension() == Some("sst".as_ref()));
+        file_sizes.extend(sorted.flat_map(|path| path.metadata().map(|metadata| (path, metadata.len()))));
+    }
+    let amplification = file_sizes.values().sum::<u64>() as f64 / (RECORDS * VALUE_BYTES) as f64;
+    println!("each record was written to {amplification:.1} files");
+    assert!((1.0..6.0).contains(&amplification));
+    Ok(())
 }
