@@ -4,9 +4,17 @@
 
 use super::{
     deadline::{OutputInTime as _, in_time},
+    server::ETCDCTL,
     store::{Store, line},
 };
-use std::{io::Write as _, process::Stdio};
+use oxetcd_api::etcdserverpb::RangeRequest;
+use oxetcd_client::{Client, Config};
+use oxetcd_testkit::relay::{Connection, Relay};
+use std::{
+    io::Write as _,
+    process::{Command, Stdio},
+    sync::mpsc,
+};
 
 fn many(count: usize) -> String {
     (0..count).map(|at| line(format!("/k/{at:04}"), "v")).collect()
@@ -219,4 +227,44 @@ fn endless_input_is_refused() {
         let problem = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(3) && problem.contains(message), "{problem:.500}");
     }
+}
+
+/// Forwards a connection, and closes it instead of the first response that follows a write at `endpoint`.
+async fn lose_response_to_write(connection: Connection, endpoint: String) {
+    let client = Client::connect(Config::new(vec![endpoint])).await.expect("a client");
+    let (mut requests, mut responses) = connection.dial().await.expect("the member listens");
+    let until_written = async {
+        while let Ok(bytes @ 1..) = responses.from.peek(&mut [0; 4096]).await {
+            if client.range(RangeRequest::prefix("/")).await.expect("a range").count > 0 {
+                break;
+            }
+            responses.forward_up_to(bytes as u64).await;
+        }
+    };
+    tokio::select! { () = requests.forward() => {}, () = until_written => {} }
+}
+
+#[test]
+fn a_batch_whose_response_is_lost_is_written_once() {
+    let store = Store::start(&[]);
+    store.file(many(3));
+    let mut first_endpoint = Some(store.server.endpoint().to_owned());
+    let (accepted, connections) = mpsc::channel();
+    let relay = Relay::start_on_thread(move |connection| {
+        let endpoint = first_endpoint.take();
+        let _ = accepted.send(());
+        async move {
+            match endpoint {
+                Some(endpoint) => lose_response_to_write(connection, endpoint).await,
+                None => connection.forward().await,
+            }
+        }
+    });
+    relay.set_target(store.server.endpoint().trim_start_matches("http://"));
+    let mut import = Command::new(ETCDCTL);
+    import.args(["--command-timeout=100s", "--endpoints", &relay.address().to_string(), "import"]);
+    let output = import.arg(store.server.dir.path().join("f")).output_in_time().expect("it starts");
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(connections.try_iter().count(), 2);
+    assert_eq!((store.keys("/k/").len(), store.revision()), (3, 2));
 }

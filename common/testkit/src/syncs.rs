@@ -28,11 +28,33 @@ impl Trace {
     /// # Panics
     /// If `work` fails.
     pub fn of(work: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>) -> Option<Trace> {
+        Trace::run(&[], work)
+    }
+
+    /// As [`Trace::of`], where the directory holds an empty file `name` that is a mount point.
+    #[doc(hidden)]
+    pub fn with_mounted_file(
+        name: &str,
+        work: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>,
+    ) -> Option<Trace> {
+        Trace::run(&["unshare", "--map-root-user", "--mount"], |root| {
+            let path = root.join(name);
+            fs::write(&path, "")?;
+            assert!(Command::new("mount").arg("--bind").args([&path, &path]).status()?.success());
+            work(root)
+        })
+    }
+
+    /// `wrapper` is a command that starts the traced test.
+    fn run(wrapper: &[&str], work: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>) -> Option<Trace> {
         if let Some(root) = env::var_os(ROOT_VARIABLE) {
             work(root.as_ref()).expect("the traced work succeeds");
             return None;
         }
-        if !require_program("strace", &["-f", "--seccomp-bpf", "-e", CALLS, "true"]) {
+        if !require_program(
+            "strace",
+            &[&["-f", "--seccomp-bpf", "-e", CALLS][..], wrapper, &["true"]].concat(),
+        ) {
             return None;
         }
         let dir = tempfile::tempdir().expect("a directory");
@@ -51,7 +73,7 @@ impl Trace {
             "status=successful,failed",
             "-o",
         ]);
-        strace.arg(log.path()).arg(env::current_exe().expect("the test program"));
+        strace.arg(log.path()).args(wrapper).arg(env::current_exe().expect("the test program"));
         strace.args(["--include-ignored", "--exact", thread::current().name().expect("a test's thread")]);
         let output = strace.env(ROOT_VARIABLE, &root).output().expect("strace runs");
         assert!(output.status.success(), "{output:?}");

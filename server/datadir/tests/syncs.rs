@@ -64,3 +64,21 @@ fn an_engine_is_synced_before_it_gets_its_name_and_before_an_old_export_is_remov
     trace.assert_ends_with("remove export", &["write *.mdb", "sync *.mdb", "remove db", "sync ."]);
     trace.assert_starts_with("discard", &["rename * lmdb.tmp", "sync .", "remove lmdb.tmp*"]);
 }
+
+#[test]
+#[cfg(feature = "lmdb")]
+fn an_old_export_that_is_a_mount_point_is_emptied_durably() {
+    use oxetcd_datadir::{EngineHome, EngineOptions, OldExport};
+
+    let trace = Trace::with_mounted_file("db", |root| {
+        oxetcd_storage_bolt::Bolt::open(root.join("export"))?;
+        std::fs::copy(root.join("export"), root.join("db"))?;
+        let home = EngineHome::for_engine("lmdb", root, EngineOptions { max_bytes: None })?;
+        let export = OldExport::find(&home, &*home.open_latest()?.engine)?.expect("the file has no keys");
+        step("remove");
+        export.remove();
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    trace.assert_ends_with("remove", &["create db", "sync db"]);
+}

@@ -61,3 +61,18 @@ fn a_file_is_synced_before_its_rename_and_its_name_afterwards_also_behind_a_link
     trace.assert_ends_with("reopen", &["sync volume", "sync .", "sync volume/db"]);
     trace.assert_ends_with("adopt", &["sync received", rename, "sync volume", "sync ."]);
 }
+
+#[test]
+fn a_copy_into_a_mount_point_is_synced_before_its_source_is_removed() {
+    let trace = Trace::with_mounted_file("db", |root| {
+        let [received, path] = ["received", "db"].map(|name| root.join(name));
+        Bolt::open(&received)?.commit(Batch::new().put(Table::Meta, "index", "1"), Durability::Synced)?;
+        fs::copy(&received, &path)?;
+        step("adopt");
+        let _engine = Bolt::adopt(&received, &path)?;
+        step("close");
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    trace.assert_ends_with("adopt", &["write db", "sync db", "write db", "sync db", "remove received"]);
+}

@@ -243,3 +243,26 @@ pub(crate) fn catch_up(
     }
     Ok(state.replace_with(install_snapshot(home, index, None)?))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oxetcd_datadir::EngineOptions;
+    use oxetcd_testkit::syncs::{Trace, step};
+
+    #[test]
+    fn the_takeover_mark_of_an_installed_snapshot_is_synced() {
+        let trace = Trace::of(|root| {
+            let home = EngineHome::for_engine("bolt", root, EngineOptions { max_bytes: None })?;
+            home.open_latest()?;
+            std::fs::copy(etcd_db_path(root), snapshot_path(root, 0))?;
+            step("install");
+            let installed = install_snapshot(&home, 0, None)?;
+            step("close");
+            assert!(installed.engine.get(Table::Meta, meta::V2_STALE)?.is_some());
+            Ok(())
+        });
+        let Some(trace) = trace else { return };
+        trace.assert_ends_with("install", &["write db", "sync db"].repeat(2));
+    }
+}

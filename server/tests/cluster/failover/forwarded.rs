@@ -3,7 +3,7 @@
 use super::{NO_TIMEOUTS, answered, leader_and_term, roles, start, until};
 use crate::cluster::harness::{
     ask,
-    cluster::Cluster,
+    cluster::{Cluster, program},
     network::{Fault, Index},
 };
 use oxetcd_api::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, MemberPromoteRequest, PutRequest};
@@ -39,6 +39,38 @@ async fn repeatable_calls_start_again_at_the_successor() {
     assert_eq!(refusal.message(), "etcdserver: can only promote a learner member");
     assert_eq!(answered(renewal).await.unwrap().unwrap(), 600);
     assert_eq!(answered(query).await.unwrap().unwrap().into_inner().granted_ttl, 600);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn promotion_succeeds_although_its_response_is_lost() {
+    let mut cluster = start(&[NO_TIMEOUTS], |_| {}).await;
+    let [leader, follower, successor] = roles(&mut cluster).await;
+    let learner = cluster.add_learner(&program()).await;
+    let id = cluster.id(learner).await;
+    let [url, successor_url] = [follower, successor].map(|index| cluster.member(index).url());
+    let is_learner = async |url: &str| {
+        ask::members(url, true).await.unwrap().iter().any(|member| member.id == id && member.is_learner)
+    };
+    // In a longer log, a late acknowledgement does not make the learner count as lagging.
+    for _ in 0..50 {
+        ask::put(&url, "key", "value").await.unwrap();
+    }
+    let index = ask::status(&url).await.unwrap().raft_index;
+    let learner_url = cluster.member(learner).url();
+    until("the learner catches up", async || ask::status(&learner_url).await.unwrap().raft_index >= index)
+        .await;
+    assert!(is_learner(&url).await);
+
+    cluster.network.cut_one_way(leader, follower, Fault::Silent);
+    let mut members = ask::cluster(&url).await.unwrap();
+    let promotion = tokio::spawn(async move { members.member_promote(MemberPromoteRequest { id }).await });
+    until("the promotion commits", async || !is_learner(&successor_url).await).await;
+    assert!(!promotion.is_finished());
+    cluster.move_leader(successor).await;
+
+    let members = answered(promotion).await.unwrap().unwrap().into_inner().members;
+    assert_eq!(members.iter().filter(|member| !member.is_learner).count(), 4);
 }
 
 /// The first attempt arrives in the end, when its addressee follows the successor or leads in a later term.
