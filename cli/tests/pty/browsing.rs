@@ -99,9 +99,9 @@ fn ls_counts_across_pages_without_reading_large_folders() {
     store.ok("import f");
     let sent = || {
         let metrics = oxetcd_testkit::http::http_get(store.server.endpoint(), "/metrics").1;
-        let value =
-            metrics.lines().find_map(|line| line.strip_prefix("etcd_network_client_grpc_sent_bytes_total "));
-        value.expect("the metric").parse::<f64>().expect("a number")
+        oxetcd_testkit::Scrape::parse(&metrics)
+            .get("etcd_network_client_grpc_sent_bytes_total")
+            .expect("the metric")
     };
     let before = sent();
     assert_eq!(

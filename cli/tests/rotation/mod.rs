@@ -120,7 +120,7 @@ async fn certificates_and_their_authority_are_replaced_under_load() {
         let page = client(std::slice::from_ref(endpoint), mine.clone()).await;
         let page = page.http_get(endpoint, "/metrics").await.expect("let in");
         let page = String::from_utf8_lossy(&page).into_owned();
-        let read = page.lines().find_map(|line| line.strip_prefix("oxetcd_tls_reloads_total ")?.parse().ok());
-        assert!(read.is_some_and(|read: u64| read >= 4), "{endpoint} has read its files {read:?} times");
+        let read = oxetcd_testkit::Scrape::parse(&page).value("oxetcd_tls_reloads_total");
+        assert!(read >= 4.0, "{endpoint} has read its files {read} times");
     }
 }

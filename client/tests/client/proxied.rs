@@ -12,14 +12,14 @@ use oxetcd_client::Client;
 use oxetcd_grpc::etcdserverpb::watch_client::WatchClient;
 use tonic::transport::Channel;
 
-/// The sum of the samples whose lines contain all of `parts`.
+/// The sum of the series that contain all of `parts`.
 async fn metric(client: &Client, parts: &[&str]) -> f64 {
     let page = client.http_get(&client.endpoints()[0], "/proxy/metrics").await.expect("the page");
     let page = String::from_utf8_lossy(&page);
-    let lines =
-        page.lines().filter(|line| !line.starts_with('#') && parts.iter().all(|part| line.contains(part)));
-    let values = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
-    values.reduce(|a, b| a + b).unwrap_or_else(|| panic!("no {parts:?} in\n{page}"))
+    let scrape = oxetcd_testkit::Scrape::parse(&page);
+    let is_wanted = |series: &str| parts.iter().all(|part| series.contains(part));
+    assert!(scrape.series().any(is_wanted), "no {parts:?} in\n{page}");
+    scrape.sum(is_wanted)
 }
 
 #[tokio::test]

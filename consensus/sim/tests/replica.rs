@@ -106,7 +106,7 @@ fn drill_seeds_have_no_needless_election_and_no_slow_failover() {
 }
 
 #[test]
-fn a_leader_that_is_lost_during_a_promotion_gets_a_successor() {
+fn promotion_seeds_elect_a_successor_of_a_lost_leader() {
     let first = number("SIM_FIRST", 0);
     let seeds = first..first + number("SIM_SEEDS", 200);
     let failures: Vec<_> =

@@ -50,7 +50,7 @@ struct Chaos {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn cluster_survives_random_faults() {
-    let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
+    let number = |name| env::var(name).ok().map(|text| text.parse().expect(name));
     let seed = number("OXETCD_SEED").unwrap_or(1);
     eprintln!("OXETCD_SEED={seed}");
     let cluster = Cluster::start_limited(SIZE, &seed.to_string(), &FLAGS).await;

@@ -61,7 +61,7 @@ const ALL: [Step; 11] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn cluster_survives_random_faults() {
-    let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
+    let number = |name| env::var(name).ok().map(|text| text.parse().expect(name));
     let (true, Some(primary)) = (require_ours(), Postgres::any()) else { return };
     let mut database = FaultyPostgres::new(primary);
     let seed = number("OXETCD_SEED").unwrap_or(1);

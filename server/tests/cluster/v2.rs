@@ -113,7 +113,7 @@ async fn histories(cluster: &mut Cluster) -> Vec<Vec<String>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn the_tree_is_the_same_on_all_members_after_random_histories_with_crashes() {
-    let number = |name| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    let number = |name| env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
     let seed = number("OXETCD_SEED").unwrap_or(1);
     eprintln!("OXETCD_SEED={seed}");
     let mut rng = Rng::with_seed(seed);

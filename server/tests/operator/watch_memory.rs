@@ -100,8 +100,8 @@ async fn a_watcher_that_is_stuck_in_the_history_is_paused_and_resumed_by_the_pro
     let started = r#"grpc_server_started_total{grpc_method="Watch","#;
     let paused = server.process().wait_until(|| {
         let metrics = http_get(server.endpoint(), "/metrics").1;
-        let line = metrics.lines().find(|line| line.starts_with(started))?;
-        line.rsplit(' ').next()?.parse::<u64>().ok().filter(|streams| *streams >= 3)
+        let streams = oxetcd_testkit::Scrape::parse(&metrics).sum(|series| series.starts_with(started));
+        (streams >= 3.0).then_some(())
     });
     assert!(paused.is_ok());
     let mut revisions = Vec::new();

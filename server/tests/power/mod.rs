@@ -34,7 +34,8 @@ const CUTS_A_LIFE: u64 = 10;
 const FLAGS: [&str; 6] = ["--snapshot-count", "100", "--max-wals", "1", "--max-snapshots", "1"];
 
 fn number(name: &str, otherwise: u64) -> u64 {
-    std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(otherwise)
+    std::env::var(name)
+        .map_or(otherwise, |text| text.parse().unwrap_or_else(|_| panic!("{name} cannot be {text:?}")))
 }
 
 /// Lives of a member, one after the other, whose power is cut again and again.

@@ -67,7 +67,7 @@ async fn burst(url: &str, rng: &mut Rng, answers: &mut Answers) -> Result<(), Bo
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn restores_match_recorded_cluster_state() {
-    let number = |name| env::var(name).ok().and_then(|text| text.parse().ok());
+    let number = |name| env::var(name).ok().map(|text| text.parse().expect(name));
     let (seed, restores) =
         (number("OXETCD_SEED").unwrap_or(1), number("OXETCD_RESTORES").unwrap_or(RESTORES));
     eprintln!("OXETCD_SEED={seed}");

@@ -342,7 +342,7 @@ fn violation(seed: u64) -> Option<String> {
 }
 
 fn env_number(name: &str, default: u64) -> u64 {
-    env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+    env::var(name).map_or(default, |text| text.parse().expect(name))
 }
 
 #[test]
