@@ -87,15 +87,13 @@ mod tests {
 
     #[test]
     fn a_bound_port_is_not_claimed() {
-        let port = free_port();
-        CLAIMS.lock().unwrap().retain(|claim| {
-            let mine = claim.local_addr().ok();
-            let name = mine.as_ref().and_then(|address| address.as_abstract_name());
-            name != Some(format!("oxetcd-testkit-port-{port}").as_bytes())
+        // A child that another test forks would keep these sockets open until its `exec`.
+        without_probes(|| {
+            let port = (LOWEST..).find(|port| claim(*port).is_some()).expect("a free port");
+            let user = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).expect("it is free");
+            assert!(claim(port).is_none());
+            drop(user);
+            assert!(claim(port).is_some());
         });
-        let user = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).expect("it is free");
-        assert!(claim(port).is_none());
-        drop(user);
-        assert!(claim(port).is_some());
     }
 }
