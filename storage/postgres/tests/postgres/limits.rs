@@ -79,6 +79,8 @@ async fn a_statement_that_timed_out_is_repeated_smaller() {
     }
     // Force index scans, or rows that a statement skips would count towards its limit.
     postgres.sql("ALTER ROLE etcd SET enable_seqscan = off; ALTER ROLE etcd SET enable_bitmapscan = off");
+    // Plans that still need such a scan then look costly, and compiling them takes seconds.
+    postgres.sql("ALTER ROLE etcd SET jit = off");
     let database = open(&url).await;
     let (log, store) = (database.log(), database.records());
 
