@@ -2,7 +2,7 @@
 
 use oxetcd_consensus::{Member, MemberConfig, Replicated};
 use oxetcd_testkit::syncs::{Trace, step};
-use std::{io, time::Duration};
+use std::{fs::File, io, time::Duration};
 
 /// A state that begins a step of the trace when it applies a command.
 struct Marking;
@@ -60,4 +60,22 @@ fn opening_syncs_all_segments_and_their_names() {
         "open",
         &["sync wal/0000000000000000-*", "sync wal/0000000000000001-*", "sync wal", "sync ."],
     );
+}
+
+#[test]
+fn the_copy_of_a_torn_segment_is_synced_before_the_segment_is_truncated() {
+    let trace = Trace::of(|root| {
+        let mut member = Member::open(root, MemberConfig::new(1, [1]), Marking)?;
+        member.turn(Duration::ZERO, &mut ())?;
+        member.propose(vec![1; 5000])?;
+        member.turn(Duration::ZERO, &mut ())?;
+        drop(member);
+        let segment = root.join("wal/0000000000000000-0000000000000000.wal");
+        File::options().write(true).open(segment)?.set_len(4000)?;
+        step("open");
+        Member::open(root, MemberConfig::new(1, [1]), Marking)?;
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    trace.assert_starts_with("open", &["write *.broken", "sync *.broken", "write *.wal"]);
 }

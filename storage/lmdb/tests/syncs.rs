@@ -73,3 +73,26 @@ fn the_names_of_new_directories_are_synced() {
     trace.assert_ends_with("create", &["create a", "sync ."]);
     trace.assert_ends_with("create", &["create a/b", "sync a"]);
 }
+
+/// LMDB does not write the pages that a transaction has freed again. The engine then extends the file over them.
+#[test]
+fn the_length_of_an_extended_file_is_synced() {
+    let trace = Trace::of(|root| {
+        let engine = Lmdb::open(root, Options::default())?;
+        put(&engine, Durability::Synced)?;
+        let (mut batch, keys) = (Batch::new(), (0..1000).map(|number| format!("key{number:04}")));
+        for key in keys.clone() {
+            batch.put(Table::Key, key, vec![1; 500]);
+        }
+        for key in keys.rev() {
+            batch.delete(Table::Key, key);
+        }
+        step("commit");
+        engine.commit(&batch, Durability::Synced)?;
+        step("close");
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    // The pages, the meta page, and the length.
+    trace.assert_ends_with("commit", &["write *.mdb", "sync *.mdb"].repeat(3));
+}
