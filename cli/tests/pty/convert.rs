@@ -4,8 +4,8 @@ use super::{
     files::{assert_serves, fails, shell, succeeds},
     server::{PATIENCE, Server},
 };
-use oxetcd_testkit::skip;
-use std::{fs, time::Instant};
+use oxetcd_testkit::{poll, skip};
+use std::{fs, time::Duration};
 
 /// Resizes a tmpfs. `mount` would repeat its options, which name a user id that the namespace lacks unless that is root's.
 const RESIZE: &str = "mount --options-mode ignore -o remount,size=";
@@ -138,11 +138,11 @@ fn tools_refuse_an_engine_that_has_lost_entries() {
         "http",
         &["--backend", "lmdb", "--snapshot-count", "2", "--stop-export-timeout", "0s"],
     );
-    let end = Instant::now() + PATIENCE;
-    while succeeds(server.dir.path(), "find data -name '*.snap'").lines().count() < 2 {
-        assert!(Instant::now() < end, "no second snapshot");
+    let has_two_snapshots = poll::until(PATIENCE, Duration::ZERO, || {
         assert_eq!(server.ctl(&["put", "k", "v"]).0, Some(0));
-    }
+        succeeds(server.dir.path(), "find data -name '*.snap'").lines().count() >= 2
+    });
+    assert!(has_two_snapshots);
     server.stop();
     let dir = server.dir.path();
     succeeds(dir, "cd data/member/snap/lmdb && mv data.1.mdb misplaced");

@@ -9,6 +9,7 @@ use super::{
     store::{Store, line},
     terminal::Terminal,
 };
+use oxetcd_testkit::poll;
 use proptest::{
     collection::{btree_map, vec},
     prelude::*,
@@ -17,7 +18,7 @@ use std::{
     cell::Cell,
     io::{BufRead as _, BufReader, Read as _, Write as _},
     process::{Command, Stdio},
-    time::Instant,
+    time::Duration,
 };
 
 fn utl(store: &Store, line: &str) -> (bool, String) {
@@ -136,10 +137,8 @@ fn a_member_without_a_quorum_exports_its_own_keys() {
     store.ok("import f");
     let absent = oxetcd_testkit::free_address();
     store.ok(&format!("member add absent --peer-urls http://{absent}"));
-    let end = Instant::now() + PATIENCE;
-    while !store.ok("endpoint status -w fields").contains("\"Leader\" : 0\n") {
-        assert!(Instant::now() < end, "the member still leads");
-    }
+    let has_no_leader = || store.ok("endpoint status -w fields").contains("\"Leader\" : 0\n");
+    assert!(poll::until(PATIENCE, Duration::from_millis(50), has_no_leader), "the member still leads");
     let output = store
         .command(&format!("export  --consistency s --endpoints {absent}"))
         .output_in_time()

@@ -4,7 +4,8 @@ use super::{
     server::{PATIENCE, Server},
     terminal::Terminal,
 };
-use std::time::Instant;
+use oxetcd_testkit::poll;
+use std::time::Duration;
 
 /// Starts every cursor and colour escape sequence.
 const ESCAPE: char = '\x1b';
@@ -57,10 +58,8 @@ fn a_check_that_is_interrupted_leaves_no_key_behind() {
     let mut terminal = Terminal::open(&server, &["check", "datascale", "--load=s", "--prefix=/scale/"]);
     // Interrupt as soon as the first key exists, so that there is a key to clean up.
     let counted = || server.ctl(&["get", "--prefix", "/scale/", "--count-only", "--write-out=fields"]).1;
-    let end = Instant::now() + PATIENCE;
-    while counted().contains("\"Count\" : 0\n") {
-        assert!(Instant::now() < end, "no key was written");
-    }
+    let has_a_key = || !counted().contains("\"Count\" : 0\n");
+    assert!(poll::until(PATIENCE, Duration::ZERO, has_a_key), "no key was written");
     terminal.interrupt();
     terminal.wait();
     assert!(counted().contains("\"Count\" : 0\n"), "{}", counted());

@@ -8,7 +8,7 @@ use super::{
     script::{Action, Call, Script, Tool},
 };
 use anyhow::{Context, Result};
-use oxetcd_testkit::{Member, Scrape};
+use oxetcd_testkit::{Member, Scrape, poll};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     collections::HashMap,
@@ -17,8 +17,7 @@ use std::{
     os::unix::process::ExitStatusExt,
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, ExitStatus, Stdio},
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tempfile::TempDir;
 
@@ -224,12 +223,17 @@ impl Drop for Runner<'_> {
     }
 }
 
+/// Whether `holds` returns true within [`LIMIT`]. Its first error ends the wait.
+fn holds_in_time(mut holds: impl FnMut() -> Result<bool>) -> Result<bool> {
+    let attempt = || match holds() {
+        Ok(false) => Err(()),
+        outcome => Ok(outcome),
+    };
+    poll::retry(LIMIT, POLL, attempt).unwrap_or(Ok(false))
+}
+
 fn until(is_reached: impl Fn() -> Result<bool>) -> Result<()> {
-    let end = Instant::now() + LIMIT;
-    while !is_reached()? {
-        anyhow::ensure!(Instant::now() < end, "not reached within {LIMIT:?}");
-        thread::sleep(POLL);
-    }
+    anyhow::ensure!(holds_in_time(is_reached)?, "not reached within {LIMIT:?}");
     Ok(())
 }
 
@@ -239,33 +243,22 @@ fn printed_lines(job: &Job) -> Result<usize> {
 
 /// Waits for a call to end; `None` when it had to be killed.
 fn wait(child: &mut Child) -> Result<Option<ExitStatus>> {
-    let end = Instant::now() + LIMIT;
-    loop {
-        if let Some(status) = child.try_wait()? {
-            return Ok(Some(status));
-        }
-        if Instant::now() > end {
-            child.kill()?;
-            child.wait()?;
-            return Ok(None);
-        }
-        thread::sleep(POLL);
+    if holds_in_time(|| Ok(child.try_wait()?.is_some()))? {
+        return Ok(child.try_wait()?);
     }
+    child.kill()?;
+    child.wait()?;
+    Ok(None)
 }
 
 /// Interrupts a command once it has printed `lines` lines, unless it exits first.
 fn interrupt_after(job: &mut Job, lines: usize) -> Result<Option<ExitStatus>> {
-    let end = Instant::now() + LIMIT;
-    while Instant::now() < end {
-        if let Some(status) = job.child.try_wait()? {
-            return Ok(Some(status));
-        }
-        if printed_lines(job)? >= lines {
+    if holds_in_time(|| Ok(job.child.try_wait()?.is_some() || printed_lines(job)? >= lines))? {
+        if job.child.try_wait()?.is_none() {
             // The child has not been reaped, so its pid cannot have been reused.
             kill_process(Pid::from_child(&job.child), Signal::INT)?;
-            return wait(&mut job.child);
         }
-        thread::sleep(POLL);
+        return wait(&mut job.child);
     }
     job.child.kill()?;
     job.child.wait()?;
