@@ -130,6 +130,13 @@ impl Member {
         args
     }
 
+    /// The command that starts it, for a test that owns the process.
+    pub fn command(&self) -> Command {
+        let mut command = Command::new(&self.program);
+        command.args(self.args()).envs(self.env.clone());
+        command
+    }
+
     /// Spawns a new process without waiting for it.
     ///
     /// # Errors
@@ -138,8 +145,7 @@ impl Member {
         if self.is_running() {
             return Err(io::Error::other(format!("{} is already running", self.name)));
         }
-        let mut command = Command::new(&self.program);
-        command.args(self.args()).envs(self.env.clone());
+        let command = self.command();
         let spawned = match &self.log_file {
             Some(file) => Process::spawn_with_log(command, file),
             None => Process::logging_to(command, tempfile::tempfile()?),

@@ -3,29 +3,23 @@
 use crate::{
     access::{
         client::{PASSWORD, by},
-        pki::{Pki, strs, subject},
+        pki::{Pki, subject},
         talk::{LIMIT, channel},
     },
     support::Server,
 };
 use oxetcd_api::etcdserverpb as pb;
 use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, cluster_client::ClusterClient};
+use oxetcd_testkit::{Member, initial_cluster, server_program};
 use std::time::{Duration, Instant};
 use tonic::Status;
 
-fn start(pki: &Pki, name: &str, peer: &str, cluster: &str) -> Server {
-    let state = if cluster.contains(',') { "existing" } else { "new" };
-    let mut flags = pki.client_flags();
-    flags.extend([
-        format!("--name={name}"),
-        format!("--listen-peer-urls={peer}"),
-        format!("--initial-advertise-peer-urls={peer}"),
-        format!("--initial-cluster={cluster}"),
-        format!("--initial-cluster-state={state}"),
-    ]);
-    // The first member stays leader on a busy machine.
-    let common = ["--bcrypt-cost=4", "--strict-reconfig-check=false", "--election-timeout=10000"];
-    Server::start(&pki.path(name), &[&strs(&flags)[..], &common].concat())
+/// Starts the last of `members`. The others are running.
+fn start(members: &mut [Member]) -> Server {
+    let initial = (initial_cluster(&*members), if members.len() > 1 { "existing" } else { "new" });
+    let member = members.last_mut().unwrap();
+    member.initial = initial;
+    Server::launch(member.command()).unwrap()
 }
 
 /// Retries while the learner catches up.
@@ -58,9 +52,14 @@ async fn promote(
 async fn promote_via_follower_accepts_token_and_certificate() {
     let pki = Pki::new();
     pki.issue(&pki.ca, "root", &subject("root", &[], false, 20));
-    let peers = [(); 4].map(|()| format!("http://127.0.0.1:{}", oxetcd_testkit::free_port()));
-    let mut initial = format!("m0={}", peers[0]);
-    let leader = start(&pki, "m0", &peers[0], &initial);
+    // The first member stays leader on a busy machine.
+    let flags = ["--bcrypt-cost=4", "--strict-reconfig-check=false", "--election-timeout=10000"];
+    let mut members = ["m0", "m1", "m2", "m3"].map(|name| {
+        Member::new(&server_program(), name, &pki.path("members"))
+            .with_flags(pki.client_flags())
+            .with_flags(flags)
+    });
+    let leader = start(&mut members[..1]);
     let root = channel(leader.endpoint(), &pki.caller("root")).await.expect("connected");
     let mut auth = AuthClient::new(root.clone());
     let (name, password) = ("root".to_owned(), PASSWORD.to_owned());
@@ -70,10 +69,9 @@ async fn promote_via_follower_accepts_token_and_certificate() {
     auth.user_grant_role(grant).await.expect("granted");
     auth.auth_enable(pb::AuthEnableRequest {}).await.expect("enabled");
     let mut join = async |number: usize| {
-        let add = pb::MemberAddRequest { peer_ur_ls: vec![peers[number].clone()], is_learner: true };
+        let add = pb::MemberAddRequest { peer_ur_ls: vec![members[number].peer_url()], is_learner: true };
         let added = ClusterClient::new(root.clone()).member_add(add).await.expect("added").into_inner();
-        initial += &format!(",m{number}={}", peers[number]);
-        (start(&pki, &format!("m{number}"), &peers[number], &initial), added.member.expect("a member").id)
+        (start(&mut members[..=number]), added.member.expect("a member").id)
     };
     let (follower, id) = join(1).await;
     promote(&pki, &leader, "root", None, id).await.expect("promoted at the leader");

@@ -12,7 +12,8 @@ use crate::{
 };
 use oxetcd_storage::Table;
 use oxetcd_testkit::{
-    Process, Signal, beside, free_address, http::has_decided_versions, require_program, server_program,
+    Member, Process, Signal, beside, http::has_decided_versions, require_program, server_program,
+    set_initial_cluster,
 };
 use serde_json::Value;
 use std::{
@@ -50,26 +51,15 @@ impl Site {
 
     /// Starts a cluster, and returns its members with their flags.
     fn start(&self, program: &Path, size: usize, more: &[&str]) -> Vec<(Server, Vec<String>)> {
-        let peers: Vec<_> = (0..size).map(|_| format!("http://{}", free_address())).collect();
-        let cluster: Vec<_> = peers.iter().enumerate().map(|(at, url)| format!("m{at}={url}")).collect();
-        let spawn = |(at, peer)| {
-            let client = format!("http://{}", free_address());
-            let mut flags = vec![
-                format!("--name=m{at}"),
-                self.flag("data-dir", &format!("members/data{at}")),
-                self.flag("wal-dir", &format!("members/wal{at}")),
-                format!("--listen-client-urls={client}"),
-                format!("--advertise-client-urls={client}"),
-                format!("--listen-peer-urls={peer}"),
-                format!("--initial-advertise-peer-urls={peer}"),
-                format!("--initial-cluster={}", cluster.join(",")),
-            ];
-            flags.extend(more.iter().map(ToString::to_string));
-            let mut command = Command::new(program);
-            command.args(&flags);
-            (Process::spawn(command), flags)
+        let member = |at| {
+            let mut member = Member::new(program, &format!("m{at}"), &self.path("members"));
+            member.data_dir.set_file_name(format!("data{at}"));
+            member.with_flags([self.flag("wal-dir", &format!("members/wal{at}"))]).with_flags(more)
         };
-        let spawned: Vec<_> = peers.iter().enumerate().map(spawn).collect();
+        let mut members: Vec<_> = (0..size).map(member).collect();
+        set_initial_cluster(&mut members);
+        let spawned: Vec<_> =
+            members.iter().map(|member| (Process::spawn(member.command()), member.args())).collect();
         let ready = |(process, flags)| {
             let server = Server::ready(process).unwrap();
             let address = server.endpoint().parse().unwrap();
