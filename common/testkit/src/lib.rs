@@ -9,6 +9,7 @@
 //! * [`relay`] injects network faults, and [`poll`] waits for a condition.
 //! * [`usage`] measures CPU time and memory, and [`Scrape`] reads metrics.
 //! * [`syncs`] traces the order of writes, renames and syncs.
+//! * [`seeds`] runs a simulation on all cores.
 //!
 //! Only tests and `xtask` may depend on this crate.
 
@@ -22,6 +23,7 @@ mod process;
 mod program;
 pub mod relay;
 mod scrape;
+pub mod seeds;
 mod server;
 mod skip;
 mod slots;
@@ -29,6 +31,7 @@ mod spawn;
 mod stale;
 pub mod syncs;
 pub mod usage;
+mod variables;
 
 pub use member::{Member, initial_cluster, set_initial_cluster, start_cluster};
 pub use port::{free_address, free_port};
@@ -40,3 +43,4 @@ pub use scrape::Scrape;
 pub use server::{READY, Server};
 pub use skip::{not_applicable, require_program, skip};
 pub use slots::SLOT_COUNT;
+pub use variables::env_number;

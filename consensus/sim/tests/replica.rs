@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use oxetcd_consensus::replica::{Sabotage, Shortcut};
 use oxetcd_sim::{Check, Command, Context, Counts, Machine, Random, Replicated, Seen, Simulation, mix_bytes};
+use oxetcd_testkit::seeds;
 use std::{collections::BTreeSet, env, io};
 
 /// A digest of everything that was applied.
@@ -41,17 +42,15 @@ fn cluster() -> Simulation {
     Simulation::new(|| Chain(0)).verbose(env::var_os("SIM_TRACE").is_some())
 }
 
-fn number(name: &str, default: u64) -> u64 {
-    env::var(name).map_or(default, |text| text.parse().unwrap())
-}
-
 #[test]
 fn seeds() {
-    let (first, count) = (number("SIM_FIRST", 0), number("SIM_SEEDS", 1000));
+    let outcomes =
+        seeds::map(seeds::selected(1000), |seed| cluster().run(seed).map(|outcome| outcome.counts));
+    let count = outcomes.len() as u64;
     let (mut counts, mut failures) = (Counts::default(), Vec::new());
-    for seed in first..first + count {
-        match cluster().run(seed) {
-            Ok(outcome) => counts.add(&outcome.counts),
+    for outcome in outcomes {
+        match outcome {
+            Ok(of_seed) => counts.add(&of_seed),
             Err(violation) => failures.push(violation.to_string()),
         }
     }
@@ -99,16 +98,14 @@ fn drill() -> Simulation {
 
 #[test]
 fn drill_seeds_have_no_needless_election_and_no_slow_failover() {
-    let first = number("SIM_FIRST", 0);
-    let seeds = first..first + number("SIM_SEEDS", 200);
+    let seeds = seeds::selected(200);
     let failures: Vec<_> = seeds.filter_map(|seed| drill().run(seed).err()).take(20).collect();
     assert_eq!(failures, []);
 }
 
 #[test]
 fn promotion_seeds_elect_a_successor_of_a_lost_leader() {
-    let first = number("SIM_FIRST", 0);
-    let seeds = first..first + number("SIM_SEEDS", 200);
+    let seeds = seeds::selected(200);
     let failures: Vec<_> =
         seeds.filter_map(|seed| cluster().promotion_drill().run(seed).err()).take(20).collect();
     assert_eq!(failures, []);
@@ -186,8 +183,8 @@ fn any_seat(_: &Seats, random: &mut Random) -> Vec<u8> {
 
 #[test]
 fn a_sound_state_passes_and_has_a_member_replaced_in_every_run() {
-    let first = number("SIM_FIRST", 0);
-    for seed in first..first + number("SIM_SEEDS", 1000).div_ceil(20) {
+    let seeds = seeds::selected(1000);
+    for seed in seeds.clone().take(seeds.count().div_ceil(20)) {
         let outcome = Simulation::replicated_with_outputs(Seats::default, any_seat).run(seed).unwrap();
         assert!(outcome.counts.of(Seen::MemberChange) >= 3, "seed {seed}");
     }

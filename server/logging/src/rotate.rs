@@ -130,6 +130,7 @@ impl Target for RotatingFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use oxetcd_testkit::syncs::{Trace, step};
 
     fn written(rule: Rotation, lines: usize) -> (tempfile::TempDir, Vec<String>) {
         let dir = tempfile::tempdir().expect("a temporary folder");
@@ -153,6 +154,17 @@ mod tests {
             names.iter().map(|name| fs::read_to_string(dir.path().join(name)).unwrap_or_default()).collect();
         let expected: String = (0..10).map(|number| format!("line {number:03}\n")).collect();
         assert_eq!(text, expected);
+    }
+
+    #[test]
+    fn a_compressed_copy_is_synced_before_its_original_is_removed() {
+        let trace = Trace::of(|root| {
+            fs::write(root.join("old.log"), "line\n")?;
+            step("compress");
+            Ok(compress(&root.join("old.log"))?)
+        });
+        let Some(trace) = trace else { return };
+        trace.assert_ends_with("compress", &["write old.log.gz", "sync old.log.gz", "remove old.log"]);
     }
 
     #[test]

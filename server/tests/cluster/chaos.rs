@@ -9,7 +9,7 @@ use crate::cluster::harness::{
     network::{Fault, Index},
 };
 use fastrand::Rng;
-use std::env;
+use oxetcd_testkit::env_number;
 
 const SIZE: usize = 5;
 const MOST_IN_TROUBLE: usize = 2;
@@ -50,13 +50,12 @@ struct Chaos {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn cluster_survives_random_faults() {
-    let number = |name| env::var(name).ok().map(|text| text.parse().expect(name));
-    let seed = number("OXETCD_SEED").unwrap_or(1);
+    let seed = env_number::<u64>("OXETCD_SEED").unwrap_or(1);
     eprintln!("OXETCD_SEED={seed}");
     let cluster = Cluster::start_limited(SIZE, &seed.to_string(), &FLAGS).await;
     let load = cluster.load();
     let mut chaos = Chaos { cluster, load, rng: Rng::with_seed(seed), in_trouble: Vec::new() };
-    for _ in 0..number("OXETCD_STEPS").unwrap_or(STEPS) {
+    for _ in 0..env_number("OXETCD_STEPS").unwrap_or(STEPS) {
         chaos.step().await;
         chaos.load.more(CALLS).await;
     }

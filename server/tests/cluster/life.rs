@@ -19,6 +19,7 @@ use crate::cluster::{
     },
 };
 use fastrand::Rng;
+use oxetcd_testkit::env_number;
 use std::{
     env, fs,
     path::{Path, PathBuf},
@@ -75,11 +76,10 @@ async fn random_cluster_lifecycle_loses_no_data() {
     if !require_ours() {
         return;
     }
-    let number = |name| env::var(name).ok().map(|text| text.parse::<u64>().expect("a whole number"));
-    let end = Instant::now() + Duration::from_secs(60 * number("OXETCD_MINUTES").unwrap_or(0));
+    let end = Instant::now() + Duration::from_secs(60 * env_number::<u64>("OXETCD_MINUTES").unwrap_or(0));
     let beside = env::var_os("OXETCD_BESIDE").unwrap_or_else(|| program().into());
     let beside: Vec<PathBuf> = env::split_paths(&beside).collect();
-    let seeds = number("OXETCD_SEED").unwrap_or(1)..;
+    let seeds = env_number::<u64>("OXETCD_SEED").unwrap_or(1)..;
     for (lives, (seed, other)) in seeds.zip(beside.iter().cycle()).enumerate() {
         if lives >= beside.len() && Instant::now() > end {
             eprintln!("{lives} lives: nothing is missing");

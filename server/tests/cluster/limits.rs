@@ -16,7 +16,7 @@ use oxetcd_api::{
     limits,
 };
 use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient};
-use std::env;
+use oxetcd_testkit::env_number;
 use tonic::{Code, Status};
 
 const FLAGS: [&str; 5] = [
@@ -68,7 +68,7 @@ async fn sizes_around_each_limit_reach_all_members_or_none() {
     if !require_ours() {
         return;
     }
-    let seed = env::var("OXETCD_SEED").map_or(1, |text| text.parse().expect("a whole number"));
+    let seed = env_number("OXETCD_SEED").unwrap_or(1);
     eprintln!("OXETCD_SEED={seed}");
     let cases = cases(&mut Rng::with_seed(seed));
     let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;

@@ -19,6 +19,7 @@ use oxetcd_api::etcdserverpb::{
     DefragmentRequest, DeleteRangeRequest, DowngradeRequest, downgrade_request::DowngradeAction,
 };
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
+use oxetcd_testkit::env_number;
 use std::{collections::BTreeMap, env, path::PathBuf};
 use tonic::Status;
 
@@ -167,9 +168,9 @@ impl Past {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn hashes_match_after_random_maintenance_external() {
-    let number = |name| env::var(name).map_or(1, |text| text.parse::<u64>().expect("a number"));
     let programs = [server_in("OXETCD_CURRENT").expect("OXETCD_CURRENT names a folder"), program()];
-    for seed in number("OXETCD_SEED")..number("OXETCD_SEED") + number("OXETCD_PASTS") {
+    let first: u64 = env_number("OXETCD_SEED").unwrap_or(1);
+    for seed in (first..).take(env_number("OXETCD_PASTS").unwrap_or(1)) {
         let mut rng = Rng::with_seed(seed);
         let founder = &programs[rng.usize(..2)];
         let cluster = Cluster::start_with(founder, 3, &flags(*founder == program())).await;

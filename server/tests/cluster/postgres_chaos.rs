@@ -16,8 +16,8 @@ use crate::cluster::harness::{
     network::{Fault, Index},
 };
 use fastrand::Rng;
-use oxetcd_testkit::{FaultyPostgres, Postgres};
-use std::{env, time::Instant};
+use oxetcd_testkit::{FaultyPostgres, Postgres, env_number};
+use std::time::Instant;
 use tokio::task::block_in_place;
 
 const STEPS: u64 = 12;
@@ -61,17 +61,16 @@ const ALL: [Step; 11] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn cluster_survives_random_faults() {
-    let number = |name| env::var(name).ok().map(|text| text.parse().expect(name));
     let (true, Some(primary)) = (require_ours(), Postgres::any()) else { return };
     let mut database = FaultyPostgres::new(primary);
-    let seed = number("OXETCD_SEED").unwrap_or(1);
+    let seed = env_number::<u64>("OXETCD_SEED").unwrap_or(1);
     let mut rng = Rng::with_seed(seed);
     let (mut cluster, _route) = Cluster::planned_on(&database.url(), &FLAGS).await;
     cluster.set_env("OXETCD_LIMITS", &format!("{seed},{FULL_SCANS}"));
     cluster.start_empty_members(3).await;
     let (mut load, mut steps) = (cluster.load(), Vec::new());
-    let (began, count) = (Instant::now(), number("OXETCD_STEPS").unwrap_or(STEPS));
-    let seconds = number("OXETCD_CHAOS_S");
+    let (began, count) = (Instant::now(), env_number("OXETCD_STEPS").unwrap_or(STEPS));
+    let seconds = env_number::<u64>("OXETCD_CHAOS_S");
     for _ in
         (0..).take_while(|done| seconds.map_or(*done < count, |seconds| began.elapsed().as_secs() < seconds))
     {

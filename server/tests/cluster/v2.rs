@@ -7,8 +7,7 @@ use crate::cluster::harness::{
     v2::{self, Answer},
 };
 use fastrand::Rng;
-use oxetcd_testkit::poll;
-use std::env;
+use oxetcd_testkit::{env_number, poll};
 
 /// Frequent snapshots, with few log entries kept after each.
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
@@ -113,8 +112,7 @@ async fn histories(cluster: &mut Cluster) -> Vec<Vec<String>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn the_tree_is_the_same_on_all_members_after_random_histories_with_crashes() {
-    let number = |name| env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
-    let seed = number("OXETCD_SEED").unwrap_or(1);
+    let seed = env_number::<u64>("OXETCD_SEED").unwrap_or(1);
     eprintln!("OXETCD_SEED={seed}");
     let mut rng = Rng::with_seed(seed);
     let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
@@ -122,7 +120,7 @@ async fn the_tree_is_the_same_on_all_members_after_random_histories_with_crashes
     let url = cluster.member(0).url();
     answered(&url, "PUT", "/v2/keys/first?value=1").await;
     let mut received = 0.0;
-    for _ in 0..number("OXETCD_STEPS").unwrap_or(MISHAPS) {
+    for _ in 0..env_number("OXETCD_STEPS").unwrap_or(MISHAPS) {
         let victim = rng.usize(..3);
         let harm = rng.usize(..3);
         match harm {

@@ -5,6 +5,7 @@ use crate::{
     support::{Server, engines},
 };
 use oxetcd_datadir::convert_engine;
+use oxetcd_testkit::env_number;
 use std::{fs, path::Path, process::Command, time::Duration};
 
 const FLAGS: [&str; 2] = ["--snapshot-count", "10"];
@@ -36,9 +37,7 @@ fn copy(from: &Path) -> tempfile::TempDir {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "full tier"]
 async fn after_a_failed_start_repairing_the_file_brings_everything_back() {
-    let mut rng = fastrand::Rng::with_seed(
-        std::env::var("OXETCD_SEED").map_or(1, |seed| seed.parse().expect("a seed")),
-    );
+    let mut rng = fastrand::Rng::with_seed(env_number("OXETCD_SEED").unwrap_or(1));
     for engine in engines() {
         let original = tempfile::tempdir().expect("a folder");
         let state = killed_member(original.path(), engine).await;

@@ -13,6 +13,7 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_grpc::etcdserverpb::{
     kv_client::KvClient, lease_client::LeaseClient, maintenance_client::MaintenanceClient,
 };
+use oxetcd_testkit::env_number;
 use std::{collections::BTreeMap, path::Path, process::Command};
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
@@ -94,8 +95,8 @@ fn check_with_bbolt(official: &Path, dir: &Path, seen: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn etcd_and_oxetcd_alternate_after_kills_external() {
-    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
-    let (turns, seed): (u64, u64) = (number("OXETCD_TURNS", 8), number("OXETCD_SEED", 1));
+    let (turns, seed): (u64, u64) =
+        (env_number("OXETCD_TURNS").unwrap_or(8), env_number("OXETCD_SEED").unwrap_or(1));
     let (official, dir) = (official(), tempfile::tempdir().expect("a folder"));
     // Before 3.5.3 etcd itself loses writes when it is killed.
     let is_fragile = ["3.5.0", "3.5.1", "3.5.2"].contains(&&*version(&official));

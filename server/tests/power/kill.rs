@@ -11,6 +11,7 @@ use oxetcd_grpc::etcdserverpb::{
 };
 use oxetcd_mvcc::{NoLeases, Store};
 use oxetcd_storage::{Buffer, Memory};
+use oxetcd_testkit::env_number;
 use std::{
     collections::HashMap,
     path::Path,
@@ -59,9 +60,7 @@ async fn write(channel: Channel, writer: usize, numbers: Arc<AtomicU64>) -> Vec<
 }
 
 async fn kill_under_load(dir: &Path, backend: &str) -> Vec<Acknowledged> {
-    let mut rng = fastrand::Rng::with_seed(
-        std::env::var("OXETCD_SEED").map_or(9, |seed| seed.parse().expect("a number")),
-    );
+    let mut rng = fastrand::Rng::with_seed(env_number("OXETCD_SEED").unwrap_or(9));
     let numbers = Arc::new(AtomicU64::new(0));
     let mut acknowledged = Vec::new();
     for _ in 0..KILLS {

@@ -34,8 +34,7 @@ const CUTS_A_LIFE: u64 = 10;
 const FLAGS: [&str; 6] = ["--snapshot-count", "100", "--max-wals", "1", "--max-snapshots", "1"];
 
 fn number(name: &str, otherwise: u64) -> u64 {
-    std::env::var(name)
-        .map_or(otherwise, |text| text.parse().unwrap_or_else(|_| panic!("{name} cannot be {text:?}")))
+    oxetcd_testkit::env_number(name).unwrap_or(otherwise)
 }
 
 /// Lives of a member, one after the other, whose power is cut again and again.

@@ -13,6 +13,7 @@ use cluster::Cluster;
 use database::{Database, Sabotage, Server, Tables};
 use history::Verdict;
 use member::{Member, TIMEOUT_MS};
+use oxetcd_testkit::{env_number, seeds};
 
 const SEEDS: u64 = 10_000;
 /// Leaders that have given way in vain take longer each time.
@@ -183,9 +184,8 @@ fn run(seed: u64, sabotage: Option<Sabotage>) -> Result<(u64, u64), String> {
 #[test]
 fn ten_thousand_clusters_agree_and_recover() {
     let (mut entries, mut terms) = (0, 0);
-    let first = std::env::var("SIM_FIRST").map_or(0, |first| first.parse().expect("a number"));
-    for seed in first..first + SEEDS {
-        let work = run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+    let first = env_number("SIM_FIRST").unwrap_or(0);
+    for work in seeds::map(first..first + SEEDS, |seed| run(seed, None).unwrap()) {
         (entries, terms) = (entries + work.0, terms + work.1);
     }
     assert!(

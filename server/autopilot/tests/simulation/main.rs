@@ -21,21 +21,19 @@ mod strangers;
 mod unknown_size;
 mod world;
 
+use oxetcd_testkit::seeds;
 use world::{Sabotage, World};
-
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
-}
 
 #[test]
 fn seeds() {
-    let (first, count) = (setting("SIM_FIRST", 0), setting("SIM_SEEDS", 300));
-    let mut seen = std::collections::BTreeMap::<&str, u64>::new();
-    for seed in first..first + count {
+    let runs = seeds::map(seeds::selected(300), |seed| {
         let mut world = World::new(seed, None);
         world.run().unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-        world.oracle.counts.into_iter().for_each(|(kind, count)| *seen.entry(kind).or_default() += count);
-    }
+        world.oracle.counts
+    });
+    let count = runs.len();
+    let mut seen = std::collections::BTreeMap::<&str, u64>::new();
+    runs.into_iter().flatten().for_each(|(kind, count)| *seen.entry(kind).or_default() += count);
     eprintln!("{seen:?}");
     for kind in ["add", "promote", "replace", "remove_silent", "move", "slow_disk", "priority", "set_aside"]
         .into_iter()

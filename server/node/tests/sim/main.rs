@@ -19,8 +19,8 @@ use clients::{Clients, Flaw};
 use member::Member;
 use oxetcd_consensus::replica::Sabotage;
 use oxetcd_sim::{Counts, Simulation};
-use parking_lot::Mutex;
-use std::{cell::RefCell, collections::BTreeMap, env, rc::Rc, thread};
+use oxetcd_testkit::seeds;
+use std::{cell::RefCell, collections::BTreeMap, env, rc::Rc};
 
 /// Steps of a run in which leases outlive several leaders.
 const LONG: u64 = 4000;
@@ -34,26 +34,20 @@ fn cluster(flaw: Option<Flaw>) -> (Simulation, Rc<RefCell<Clients>>) {
 
 #[test]
 fn seeds() {
-    let number = |name, default| env::var(name).map_or(default, |text| text.parse().unwrap());
-    let (first, count) = (number("SIM_FIRST", 0), number("SIM_SEEDS", 300));
-    let sums = Mutex::new((Counts::default(), BTreeMap::<_, u64>::new(), Vec::new()));
-    let half = |offset| {
-        for seed in (first + offset..first + count).step_by(2) {
-            let (simulation, clients) = cluster(None);
-            let outcome = if seed % 9 == 0 { simulation.steps(LONG) } else { simulation }.run(seed);
-            let (counts, seen, failures) = &mut *sums.lock();
-            clients.take().seen.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count);
-            match outcome {
-                Ok(outcome) => counts.add(&outcome.counts),
-                Err(violation) => failures.push(violation.to_string()),
-            }
-        }
-    };
-    thread::scope(|scope| {
-        scope.spawn(|| half(1));
-        half(0);
+    let runs = seeds::map(seeds::selected(300), |seed| {
+        let (simulation, clients) = cluster(None);
+        let outcome = if seed % 9 == 0 { simulation.steps(LONG) } else { simulation }.run(seed);
+        (outcome.map(|outcome| outcome.counts), clients.take().seen)
     });
-    let (counts, seen, failures) = sums.into_inner();
+    let count = runs.len() as u64;
+    let (mut counts, mut seen, mut failures) = (Counts::default(), BTreeMap::<_, u64>::new(), Vec::new());
+    for (outcome, by_clients) in runs {
+        by_clients.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count);
+        match outcome {
+            Ok(of_seed) => counts.add(&of_seed),
+            Err(violation) => failures.push(violation.to_string()),
+        }
+    }
     println!("{count} seeds: {counts}; {seen:?}");
     assert!(
         failures.is_empty(),

@@ -12,7 +12,8 @@ use etcd_client::{Client, Compare, CompareOp, DeleteOptions, PutOptions, Txn, Tx
 use fastrand::Rng;
 use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
-use std::{collections::BTreeMap, env};
+use oxetcd_testkit::env_number;
+use std::collections::BTreeMap;
 
 const RESTORES: u64 = 20;
 const RESTORES_PER_FAULT: u64 = 4;
@@ -67,9 +68,8 @@ async fn burst(url: &str, rng: &mut Rng, answers: &mut Answers) -> Result<(), Bo
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn restores_match_recorded_cluster_state() {
-    let number = |name| env::var(name).ok().map(|text| text.parse().expect(name));
     let (seed, restores) =
-        (number("OXETCD_SEED").unwrap_or(1), number("OXETCD_RESTORES").unwrap_or(RESTORES));
+        (env_number::<u64>("OXETCD_SEED").unwrap_or(1), env_number("OXETCD_RESTORES").unwrap_or(RESTORES));
     eprintln!("OXETCD_SEED={seed}");
     let (archive, mut rng, mut answers) = (Archive::new(), Rng::with_seed(seed), Answers::new());
     let flags = archive.flags(&[

@@ -21,7 +21,8 @@ use crate::cluster::harness::{
 use fastrand::Rng;
 use oxetcd_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest};
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
-use std::{env, time::Duration};
+use oxetcd_testkit::env_number;
+use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
@@ -50,14 +51,13 @@ async fn unattended_churn_and_repairs_lose_no_data() {
     if !require_ours() {
         return;
     }
-    let number = |name| env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let pki = Pki::shared();
     let tls = pki.flags();
     let mut cluster =
         Cluster::planned_on_autopilot(3, &tls.iter().map(String::as_str).chain(FLAGS).collect::<Vec<_>>())
             .await;
     // The long form spreads its interruptions over the real duration of a repair.
-    cluster.set_timers(if number("OXETCD_AUTOPILOT_S").is_some() {
+    cluster.set_timers(if env_number::<u64>("OXETCD_AUTOPILOT_S").is_some() {
         timers::REAL
     } else {
         timers::SHORT_UNDER_LOAD
@@ -77,8 +77,8 @@ async fn unattended_churn_and_repairs_lose_no_data() {
         repair(&mut cluster, leader, mishap, None).await;
     }
 
-    let end = Instant::now() + Duration::from_secs(number("OXETCD_AUTOPILOT_S").unwrap_or(0));
-    let mut rng = Rng::with_seed(number("OXETCD_SEED").unwrap_or(1));
+    let end = Instant::now() + Duration::from_secs(env_number::<u64>("OXETCD_AUTOPILOT_S").unwrap_or(0));
+    let mut rng = Rng::with_seed(env_number::<u64>("OXETCD_SEED").unwrap_or(1));
     let turns = cluster.indices().into_iter().cycle().flat_map(|index| MISHAPS.map(|mishap| (index, mishap)));
     for (index, mishap) in turns.take_while(|_| Instant::now() < end) {
         if rng.bool() {

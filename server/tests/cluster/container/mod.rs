@@ -13,7 +13,7 @@ use crate::cluster::harness::{
 use clients::{Clients, KEY_BYTES};
 use futures::future::join_all;
 use gauge::Gauge;
-use oxetcd_testkit::usage::write_calls;
+use oxetcd_testkit::{env_number, usage::write_calls};
 use std::time::Duration;
 
 struct Size {
@@ -25,11 +25,10 @@ struct Size {
 
 impl Size {
     fn from_environment() -> Size {
-        let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect(name));
         Size {
-            container_mib: number("OXETCD_CONTAINER_MIB", 128),
-            data_mib: number("OXETCD_DATA_MIB", 160),
-            value_bytes: number("OXETCD_VALUE_BYTES", 50_000),
+            container_mib: env_number("OXETCD_CONTAINER_MIB").unwrap_or(128),
+            data_mib: env_number("OXETCD_DATA_MIB").unwrap_or(160),
+            value_bytes: env_number("OXETCD_VALUE_BYTES").unwrap_or(50_000),
             backend: std::env::var("OXETCD_ENGINE").unwrap_or("bolt".to_owned()),
         }
     }

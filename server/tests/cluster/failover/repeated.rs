@@ -6,6 +6,7 @@ use crate::cluster::harness::{
     member::Member,
     network::{Fault, Index},
 };
+use oxetcd_testkit::env_number;
 use std::{
     env,
     path::PathBuf,
@@ -48,10 +49,6 @@ impl Failure {
     }
 }
 
-fn setting(name: &str) -> Option<u64> {
-    env::var(name).ok().map(|text| text.parse().expect(name))
-}
-
 fn up_to_ms(limit_ms: u64) -> Duration {
     Duration::from_millis(fastrand::u64(..limit_ms))
 }
@@ -60,7 +57,7 @@ fn up_to_ms(limit_ms: u64) -> Duration {
 async fn fail_leaders(mut cluster: Cluster, failures: &[Failure]) {
     let all = cluster.indices();
     let mut witness = Witness::new(cluster.running_urls());
-    for round in 0..setting("OXETCD_FAILOVERS").unwrap_or(failures.len() as u64) {
+    for round in 0..env_number::<u64>("OXETCD_FAILOVERS").unwrap_or(failures.len() as u64) {
         // Strict turns could always kill one member and freeze another.
         let failure = *failures.get(round as usize).or(fastrand::choice(failures)).unwrap();
         for at in &all {
@@ -138,7 +135,7 @@ async fn firewall_before_a_live_leader_keeps_puts_and_leases() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn broken_links_of_one_follower_cause_no_election() {
-    let seconds = setting("OXETCD_LINKS_S");
+    let seconds = env_number::<u64>("OXETCD_LINKS_S");
     // The long form has the default timeouts, and faults that outlast them. A starved machine can fail it.
     let (flags, longest_ms) = if seconds.is_some() { (&[][..], 2500) } else { (&[NO_TIMEOUTS][..], 500) };
     let mut cluster = start(flags, |_| {}).await;

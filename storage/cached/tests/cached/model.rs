@@ -16,6 +16,7 @@ use oxetcd_datastore::Severity;
 use oxetcd_mvcc::{HistoryLimit, Pin};
 use oxetcd_storage::{Checkpoint, Engine, Memory, retrying};
 use oxetcd_storage_cached::memory::{Fault, MemoryStore};
+use oxetcd_testkit::{env_number, seeds};
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     sync::Arc,
@@ -243,9 +244,6 @@ fn run(seed: u64) {
 /// `SIM_FIRST` sets the first seed.
 #[test]
 fn members_match_a_local_engine() {
-    let first: u64 = std::env::var("SIM_FIRST").map_or(0, |first| first.parse().expect("a number"));
-    for seed in first..first + 12 {
-        eprintln!("seed {seed}");
-        run(seed);
-    }
+    let first = env_number("SIM_FIRST").unwrap_or(0);
+    seeds::map(first..first + 12, run);
 }

@@ -9,9 +9,9 @@ mod world;
 
 use super::{Host, Keys, Object, Rule, SECOND, Settings, Target};
 use member::{Member, spawn};
+use oxetcd_testkit::seeds;
 use std::{
     cell::Cell,
-    env,
     rc::Rc,
     task::{Context, Waker},
 };
@@ -341,16 +341,10 @@ fn violation(seed: u64) -> Option<String> {
     cluster.world.violation.take()
 }
 
-fn env_number(name: &str, default: u64) -> u64 {
-    env::var(name).map_or(default, |text| text.parse().expect(name))
-}
-
 #[test]
 fn invariants_hold_for_all_seeds() {
-    let first = env_number("SIM_FIRST", 0);
-    let seeds = first..first + env_number("SIM_SEEDS", 300);
-    let failed: Vec<_> =
-        seeds.filter_map(|seed| Some(format!("SIM_FIRST={seed} {}", violation(seed)?))).collect();
+    let failure = |seed| Some(format!("SIM_FIRST={seed} {}", violation(seed)?));
+    let failed: Vec<_> = seeds::map(seeds::selected(300), failure).into_iter().flatten().collect();
     assert!(failed.is_empty(), "{} seeds fail:\n{}", failed.len(), failed[..failed.len().min(30)].join("\n"));
 }
 
