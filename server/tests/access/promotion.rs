@@ -55,7 +55,7 @@ async fn promote_via_follower_accepts_token_and_certificate() {
     // The first member stays leader on a busy machine.
     let flags = ["--bcrypt-cost=4", "--strict-reconfig-check=false", "--election-timeout=10000"];
     let mut members = ["m0", "m1", "m2", "m3"].map(|name| {
-        Member::new(&server_program(), name, &pki.path("members"))
+        Member::new(server_program(), name, &pki.path("members"))
             .with_flags(pki.client_flags())
             .with_flags(flags)
     });
