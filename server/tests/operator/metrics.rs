@@ -7,10 +7,17 @@ use std::{collections::HashMap, time::Duration};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-fn check(seen: &HashMap<String, f64>, wanted: &[(&str, f64)]) {
-    for (name, value) in wanted {
-        assert_eq!(seen.get(*name), Some(value), "{name}");
-    }
+/// Waits for a scrape with all `wanted` values, and returns it. A series may change after the response, and a scrape is not atomic,
+/// so one series does not show that another is up to date.
+async fn wait_for_values(server: &Server, wanted: &[(&str, f64)]) -> HashMap<String, f64> {
+    let outcome = poll::retry_async(Duration::from_secs(60), Duration::from_millis(10), async || {
+        let seen = server.scrape().0;
+        match wanted.iter().find(|(name, value)| seen.get(*name) != Some(value)) {
+            Some((name, value)) => Err(format!("{name} is {:?}, not {value}", seen.get(*name))),
+            None => Ok(seen),
+        }
+    });
+    outcome.await.unwrap_or_else(|mismatch| panic!("{mismatch}"))
 }
 
 /// A series of one method.
@@ -37,9 +44,8 @@ async fn requests_are_counted_and_timed() -> Outcome {
     client.delete("a", None).await?;
     client.lease_revoke(lease).await?;
     client.compact(3, None).await?;
-    let seen = server.scrape().0;
-    check(
-        &seen,
+    let seen = wait_for_values(
+        &server,
         &[
             ("etcd_mvcc_put_total", 3.0),
             ("etcd_mvcc_delete_total", 2.0),
@@ -75,7 +81,8 @@ async fn requests_are_counted_and_timed() -> Outcome {
             (&rpc("msg_received", "Lease", "LeaseGrant", "unary"), 1.0),
             (&rpc("msg_sent", "Lease", "LeaseGrant", "unary"), 1.0),
         ],
-    );
+    )
+    .await;
     let positive = [
         "etcd_server_proposals_committed_total",
         "etcd_server_proposals_applied_total",
@@ -103,16 +110,10 @@ async fn snapshots_refusals_and_leases_are_counted() -> Outcome {
     assert!(client.put("big", vec![0; 1_600_000], None).await.is_err());
     let mut snapshot = client.snapshot().await?;
     while snapshot.message().await?.is_some() {}
-    // The thread that sends a snapshot ends a moment after its last message.
-    let mut seen = HashMap::<String, f64>::new();
-    wait_until("the snapshot is released", async || {
-        seen = server.scrape().0;
-        seen["etcd_mvcc_db_open_read_transactions"] <= 0.0
-    })
-    .await;
-    check(
-        &seen,
+    let seen = wait_for_values(
+        &server,
         &[
+            ("etcd_mvcc_db_open_read_transactions", 0.0),
             ("etcd_disk_backend_snapshot_duration_seconds_count", 1.0),
             // No probe has been requested yet.
             ("etcd_server_healthcheck{name=\"linearizable_read\",type=\"readyz\"}", 1.0),
@@ -121,7 +122,8 @@ async fn snapshots_refusals_and_leases_are_counted() -> Outcome {
             ("oxetcd_leases", 1.0),
             ("oxetcd_requests_refused_total{reason=\"size\"}", 1.0),
         ],
-    );
+    )
+    .await;
     let known = seen.keys().filter(|name| name.starts_with("etcd_network_known_peers{"));
     assert_eq!(known.count(), 1, "it knows itself");
     Ok(())
@@ -143,9 +145,8 @@ async fn streams_are_counted_to_their_end() -> Outcome {
         let answer = watch.message().await?.ok_or("the watch ended")?;
         events += answer.events().len();
     }
-    let seen = server.scrape().0;
-    check(
-        &seen,
+    let seen = wait_for_values(
+        &server,
         &[
             (&rpc("started", "Watch", "Watch", "bidi_stream"), 1.0),
             (&rpc("handled", "Watch", "Watch", "bidi_stream"), 0.0),
@@ -155,7 +156,8 @@ async fn streams_are_counted_to_their_end() -> Outcome {
             ("etcd_debugging_mvcc_events_total", 3.0),
             ("etcd_debugging_server_watch_send_loop_control_stream_duration_seconds_count", 1.0),
         ],
-    );
+    )
+    .await;
     // One `created` response, and one to three responses with events.
     let sent = seen[&rpc("msg_sent", "Watch", "Watch", "bidi_stream")];
     assert!((2.0..=4.0).contains(&sent), "{sent}");
@@ -169,11 +171,11 @@ async fn streams_are_counted_to_their_end() -> Outcome {
     };
     wait_until("the stream ends", async || ended()).await;
     // No event is pending after the stream has ended.
-    let seen = server.scrape().0;
-    check(
-        &seen,
+    wait_for_values(
+        &server,
         &[("etcd_debugging_mvcc_pending_events_total", 0.0), ("oxetcd_watch_events_taken_total", 3.0)],
-    );
+    )
+    .await;
     Ok(())
 }
 
