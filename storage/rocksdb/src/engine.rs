@@ -130,7 +130,14 @@ impl Shared {
 
     /// Size of the SST files and the memtables.
     fn size_bytes(&self) -> Result<u64> {
-        Ok(self.property("rocksdb.total-sst-files-size")? + self.property("rocksdb.size-all-mem-tables")?)
+        let sst_bytes = || self.property("rocksdb.total-sst-files-size");
+        loop {
+            let (files, memtables) = (sst_bytes()?, self.property("rocksdb.size-all-mem-tables")?);
+            // A memtable whose flush ends between the two reads is in neither.
+            if sst_bytes()? == files {
+                return Ok(files + memtables);
+            }
+        }
     }
 
     /// The record [`LIVE`]. A database of format 1 lacks it, and is scanned.
