@@ -10,6 +10,9 @@ on:
       fresh-seeds:
         type: boolean
         default: false
+      release-checks:
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -17,7 +20,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: ${{ inputs.fresh-seeds && 300 || 150 }}
+    timeout-minutes: ${{ inputs.release-checks && 360 || 150 }}
     container:
       # `.ci/run` installs Debian's packages. Its tests make network namespaces and loop devices.
       # The compiler is pinned because warnings are errors, and each release adds lints.
@@ -30,6 +33,9 @@ jobs:
       OXETCD_CACHE: /var/cache/oxetcd
     steps:
       - uses: actions/checkout@v4
+        with:
+          # .ci/semver builds the last release.
+          fetch-depth: ${{ inputs.release-checks && '0' || '1' }}
       - run: apt-get update && apt-get install -y --no-install-recommends python3-pip zstd
       - uses: actions/setup-go@v5
         with:
@@ -55,8 +61,14 @@ jobs:
           printf '%s\n' "PROPTEST_RNG_SEED=$GITHUB_RUN_ID" "OXETCD_FUZZ_SEED=$GITHUB_RUN_ID" "OXETCD_SEED=$GITHUB_RUN_ID"
           "SIM_FIRST=${GITHUB_RUN_NUMBER}0000" SIM_SEEDS=10000 | tee -a "$GITHUB_ENV" "$GITHUB_STEP_SUMMARY"
       - run: .ci/run
+      - if: inputs.release-checks
+        run: cargo install --locked cargo-semver-checks@0.51.0 && cargo xtask release check
+        env:
+          CARGO_TARGET_DIR: /var/cache/oxetcd/target
+          ROCKSDB_LIB_DIR: /var/cache/oxetcd/tools-rocksdb/lib
 
   semver:
+    if: ${{ !inputs.release-checks }}
     runs-on: ubuntu-latest
     timeout-minutes: 150
     # cargo-semver-checks reads rustdoc's JSON, whose format changes with the compiler.

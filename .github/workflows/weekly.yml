@@ -33,14 +33,7 @@ jobs:
     uses: ./.github/workflows/ci.yml
     with:
       fresh-seeds: true
-
-  features:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
-    container: rust:1.95.0-bookworm
-    steps:
-      - uses: actions/checkout@v4
-      - run: .ci/features
+      release-checks: true
 
   # Lists the changes of a core that its tests do not notice. Many are harmless, so they do not fail the job.
   mutants:

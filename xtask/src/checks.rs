@@ -56,6 +56,11 @@ pub(crate) fn scripts() -> Result<()> {
     command::run(ruff.args(["check", "--no-cache"]).args(tracked("*.py")?.lines()).current_dir(&root))
 }
 
+/// Runs a script of `.ci`.
+pub(crate) fn script(name: &str) -> Result<()> {
+    command::run(&mut Command::new(paths::root().join(".ci").join(name)))
+}
+
 /// Applies clippy's suggestions, and formats.
 pub(crate) fn fix() -> Result<()> {
     let clippy = ["clippy", "--fix", "--allow-dirty", "--allow-staged", "--workspace", "--all-targets"];

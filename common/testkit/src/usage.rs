@@ -45,6 +45,13 @@ from_proc! {
         Ok(Duration::from_micros((stat.utime + stat.stime) * 1_000_000 / procfs::ticks_per_second()))
     }
 
+    /// As [`cpu_time`], with that of all descendants that were waited for.
+    pub fn cpu_time_with_children(process) -> Duration {
+        let stat = process.stat()?;
+        let ticks = stat.utime + stat.stime + (stat.cutime + stat.cstime).cast_unsigned();
+        Ok(Duration::from_micros(ticks * 1_000_000 / procfs::ticks_per_second()))
+    }
+
     /// The resident set size, in KiB.
     pub fn resident_kib(process) -> u64 {
         process.status()?.vmrss.ok_or(ProcError::Incomplete(None))

@@ -1,6 +1,6 @@
-//! `cargo xtask ci` and `verify`: the steps that a change must pass, and which of them run concurrently.
+//! `cargo xtask ci`, `verify` and `release check`: the steps that a change or a release must pass, and which of them run concurrently.
 //!
-//! The test suite mostly waits, so compilers and simulations run beside it at idle priority. Steps that start servers
+//! The test suite mostly waits, so compilers and linters run beside it at idle priority. Steps that start servers
 //! have timeouts and must not be starved: they run at normal priority, after the test suite, two at a time.
 
 mod runner;
@@ -11,7 +11,7 @@ use crate::{
 };
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum, builder::PossibleValuesParser};
-use runner::Lane;
+use runner::{Lane, Report};
 use std::{env, ffi::OsString, path::PathBuf, process::Command};
 
 #[derive(Args)]
@@ -78,11 +78,6 @@ const BACKGROUND: [&[Step]; 2] = [
         idle("tidy", tidy::run),
         idle("clippy", checks::clippy),
         idle("doc", checks::doc),
-        idle("benches", checks::benches),
-        idle("reduced-builds", checks::reduced_builds),
-        idle("single-engines", checks::single_engines),
-        // This step lowers its compiler's priority itself, and then runs servers for a few seconds.
-        normal("packages", || packages::run(&packages::Options::default())),
     ],
     &[
         FETCH,
@@ -91,7 +86,6 @@ const BACKGROUND: [&[Step]; 2] = [
         idle("deny", checks::deny),
         idle("chains", || chains::run(&chains::Options::default())),
         idle("kube", || kube::run(&kube::Options::default())),
-        idle("simulation", checks::simulation),
     ],
 ];
 
@@ -117,8 +111,19 @@ const FOREGROUND: [&[Step]; 2] = [
 /// Runs last and alone, because it replaces the programs.
 const ROCKSDB: Step = normal("rocksdb", checks::rocksdb);
 
+/// The further steps of a release, which would slow each change down. They all compile, so they share one lane.
+const RELEASE: [Step; 7] = [
+    normal("reduced-builds", checks::reduced_builds),
+    normal("single-engines", checks::single_engines),
+    normal("features", || checks::script("features")),
+    normal("semver", || checks::script("semver")),
+    normal("benches", checks::benches),
+    normal("packages", || packages::run(&packages::Options::default())),
+    normal("simulation", checks::simulation),
+];
+
 fn steps() -> impl Iterator<Item = &'static Step> {
-    BACKGROUND.into_iter().chain(FOREGROUND).flatten().chain([&ROCKSDB])
+    BACKGROUND.into_iter().chain(FOREGROUND).flatten().chain([&ROCKSDB]).chain(&RELEASE)
 }
 
 fn names() -> Vec<&'static str> {
@@ -148,16 +153,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.compat == Compat::Never {
         oxetcd_testkit::skip("the comparisons with etcd, because of --compat never");
     }
-    // Each step is a process of its own, which gives it its own output and priority.
-    let (xtask, tests) = (env::current_exe()?, build::test_executables()?);
-    let lane = |steps: &[Step]| -> Lane {
-        let wanted = steps.iter().filter(|step| !step.is_compat || options.compat == Compat::Always);
-        let job = |step: &Step| {
-            let mut child = Command::new(&xtask);
-            child.args(["ci", "--only", step.name]).env(build::PREBUILT, &tests);
-            (step.name, if step.is_idle { command::at_idle_priority(child) } else { child })
-        };
-        wanted.map(job).collect()
+    let program = StepProgram::new()?;
+    let lane = |steps: &[Step]| {
+        program.lane(steps.iter().filter(|step| !step.is_compat || options.compat == Compat::Always))
     };
     let test = options.test_command.split_first().map(|(program, arguments)| {
         let mut test = Command::new(program);
@@ -174,7 +172,38 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.engines == Engines::All {
         reports.extend(runner::run(None, vec![lane(&[ROCKSDB])], FETCH.name, Vec::new()));
     }
-    println!("{}\n{}", runner::failures(&reports), runner::table(&reports));
+    summarize(&reports)
+}
+
+/// Runs the steps that only a release must pass, also after a failure, and prints their durations.
+pub(crate) fn check_release() -> Result<()> {
+    let lane = StepProgram::new()?.lane(RELEASE.iter());
+    summarize(&runner::run(None, vec![lane], FETCH.name, Vec::new()))
+}
+
+/// Runs each step as a process of its own, which gives it its own output, priority and CPU time.
+struct StepProgram {
+    xtask: PathBuf,
+    test_executables: String,
+}
+
+impl StepProgram {
+    fn new() -> Result<Self> {
+        Ok(StepProgram { xtask: env::current_exe()?, test_executables: build::test_executables()? })
+    }
+
+    fn lane<'a>(&self, steps: impl Iterator<Item = &'a Step>) -> Lane {
+        let job = |step: &Step| {
+            let mut child = Command::new(&self.xtask);
+            child.args(["ci", "--only", step.name]).env(build::PREBUILT, &self.test_executables);
+            (step.name, if step.is_idle { command::at_idle_priority(child) } else { child })
+        };
+        steps.map(job).collect()
+    }
+}
+
+fn summarize(reports: &[Report]) -> Result<()> {
+    println!("{}\n{}", runner::failures(reports), runner::table(reports));
     let failed: Vec<_> =
         reports.iter().filter(|report| report.outcome.is_err()).map(|report| report.name).collect();
     ensure!(

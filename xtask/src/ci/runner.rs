@@ -1,7 +1,8 @@
 //! Runs lanes of commands concurrently, and prints each command's output in one piece.
 
 use crate::command;
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use std::{
     fs::File,
     io::{self, Read, Seek},
@@ -23,6 +24,8 @@ pub(super) struct Report {
     /// Since the start of the run.
     started: Duration,
     took: Duration,
+    /// Of the command and its descendants; `None` if the system does not tell.
+    cpu: Option<Duration>,
     /// Empty if the output was passed through.
     output: String,
 }
@@ -44,7 +47,13 @@ pub(super) fn run(
     let run_lane = move |lane: Lane, sender: mpsc::Sender<_>| {
         for (name, mut command) in lane {
             let mut log = None;
-            let report = timed(name, origin, || run_logged(&mut command, log.insert(tempfile::tempfile()?)));
+            let report = timed(name, origin, |cpu| {
+                let log = log.insert(tempfile::tempfile()?);
+                run_measured(
+                    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?),
+                    cpu,
+                )
+            });
             if name == prerequisite {
                 prerequisite_ended.get_or_init(|| ());
             }
@@ -58,8 +67,8 @@ pub(super) fn run(
             scope.spawn(move || run_lane(lane, sender));
         }
         if let Some(mut test) = test {
-            println!("\n== test");
-            reports.push(conclude(timed("test", origin, || command::run(&mut test))));
+            println!("\n== test\n+ {}", command::describe(&test));
+            reports.push(conclude(timed("test", origin, |cpu| run_measured(&mut test, cpu))));
         }
         for lane in foreground {
             let sender = sender.clone();
@@ -85,14 +94,28 @@ pub(super) fn run(
     reports
 }
 
-fn timed(name: &'static str, origin: Instant, work: impl FnOnce() -> Result<()>) -> Report {
+fn timed(
+    name: &'static str,
+    origin: Instant,
+    work: impl FnOnce(&mut Option<Duration>) -> Result<()>,
+) -> Report {
     let start = Instant::now();
-    let outcome = work();
-    Report { name, outcome, started: start - origin, took: start.elapsed(), output: String::new() }
+    let mut cpu = None;
+    let outcome = work(&mut cpu);
+    Report { name, outcome, started: start - origin, took: start.elapsed(), cpu, output: String::new() }
 }
 
-fn run_logged(command: &mut Command, log: &File) -> Result<()> {
-    command::run_silently(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?))
+/// Runs `command`, and sets `cpu` even if it fails.
+fn run_measured(command: &mut Command, cpu: &mut Option<Duration>) -> Result<()> {
+    let line = command::describe(command);
+    let mut child = command.spawn().with_context(|| format!("cannot run {line}"))?;
+    // Its times can be read between its end and its reaping.
+    if waitid(WaitId::Pid(Pid::from_child(&child)), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).is_ok() {
+        *cpu = oxetcd_testkit::usage::cpu_time_with_children(child.id()).ok();
+    }
+    let status = child.wait()?;
+    ensure!(status.success(), "{line}: {status}");
+    Ok(())
 }
 
 fn read_log(mut log: File) -> io::Result<String> {
@@ -121,16 +144,17 @@ pub(super) fn failures(reports: &[Report]) -> String {
     text
 }
 
-/// One row for each command: start, duration and result.
+/// One row for each command: start, duration, CPU time and result.
 pub(super) fn table(reports: &[Report]) -> String {
-    let row = |name: &str, start: &str, took: &str, result: &str| {
-        format!("{name:16}{start:>6}{took:>10}  {result}\n")
+    let row = |name: &str, start: &str, took: &str, cpu: &str, result: &str| {
+        format!("{name:16}{start:>6}{took:>10}{cpu:>8}  {result}\n")
     };
     let rows = reports.iter().map(|report| {
         let result = if report.outcome.is_ok() { "passed" } else { "FAILED" };
-        row(report.name, &minutes(report.started), &minutes(report.took), result)
+        let cpu = report.cpu.map(minutes).unwrap_or_default();
+        row(report.name, &minutes(report.started), &minutes(report.took), &cpu, result)
     });
-    row("step", "start", "duration", "result") + &rows.collect::<String>()
+    row("step", "start", "duration", "CPU", "result") + &rows.collect::<String>()
 }
 
 fn minutes(duration: Duration) -> String {
@@ -174,6 +198,19 @@ mod tests {
         assert_eq!(results, expected);
         assert_eq!(table(&reports).matches("FAILED").count(), 2);
         assert_eq!(failures(&reports), "\n== the end of fetch\nthe cause\n");
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_step_is_charged_the_cpu_time_of_its_descendants() {
+        let mut command = Command::new("sh");
+        // The inner shell spins until the kernel has counted ten ticks for it.
+        let spin =
+            "while read -r stat </proc/$$/stat; set -- $stat; [ $((${14} + ${15})) -lt 10 ]; do :; done";
+        command.args(["-c", r#"sh -c "$0"; false"#, spin]);
+        let reports = run(None, Vec::new(), "fetch", vec![vec![("spin", command)]]);
+        assert!(reports[0].outcome.is_err());
+        assert!(reports[0].cpu >= Some(Duration::from_millis(80)), "{:?}", reports[0].cpu);
     }
 
     #[test]

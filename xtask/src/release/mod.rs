@@ -4,7 +4,7 @@ mod assets;
 mod notes;
 mod trial;
 
-use crate::paths;
+use crate::{ci, paths};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
@@ -22,6 +22,8 @@ pub(crate) struct Options {
 
 #[derive(Subcommand)]
 enum Step {
+    /// Run the checks that `.ci/run` leaves to a release: other builds, the API, benchmarks, packaged crates, more seeds.
+    Check,
     /// Check that the tag, the crates, the chart and the changelog have one version, and print its changes.
     Notes {
         /// `v` and the version.
@@ -36,6 +38,7 @@ enum Step {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let packages = options.packages.clone().unwrap_or_else(|| paths::target().join("packages"));
     match &options.step {
+        Step::Check => ci::check_release(),
         Step::Notes { tag } => notes::print(tag),
         Step::Test => trial::run(&packages),
         Step::Assemble => assets::assemble(&packages),
