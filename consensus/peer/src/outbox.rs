@@ -57,6 +57,8 @@ struct State {
     last_progress: Option<Instant>,
     links: u64,
     link: Option<Link>,
+    /// When the link was attached.
+    attached: Option<Instant>,
     waker: Option<Waker>,
 }
 
@@ -98,6 +100,7 @@ impl Outbox {
         state.links += 1;
         let link = Link(state.links);
         state.link = Some(link);
+        state.attached = Some(Instant::now());
         state.last_progress = state.last_progress.map(|_| Instant::now());
         let waker = state.waker.take();
         drop(state);
@@ -124,6 +127,16 @@ impl Outbox {
         let (waker, waited) = self.state.lock().cut();
         wake(waker);
         waited
+    }
+
+    /// As [`Outbox::close`], if there is a link of at least this `age`.
+    pub(crate) fn close_if_older(&self, age: Duration) -> Option<Vec<Message>> {
+        let mut state = self.state.lock();
+        state.attached.filter(|attached| attached.elapsed() >= age)?;
+        let (waker, waited) = state.cut();
+        drop(state);
+        wake(waker);
+        Some(waited)
     }
 
     /// Waits for messages and moves the oldest to `batch`. `false` when the link has ended.
@@ -158,6 +171,7 @@ impl Outbox {
 impl State {
     fn cut(&mut self) -> (Option<Waker>, Vec<Message>) {
         self.link = None;
+        self.attached = None;
         self.last_progress = None;
         (self.waker.take(), std::mem::take(&mut self.queue).into())
     }
@@ -237,6 +251,15 @@ mod tests {
         assert!(matches!(outbox.push(Message::default(), || true), Pushed::Queued(_)));
         assert_eq!(outbox.detach(new).map(|waited| waited.len()), Some(1));
         assert!(matches!(outbox.push(Message::default(), || true), Pushed::NoLink(_)));
+    }
+
+    #[test]
+    fn only_an_old_link_is_closed_on_a_notice() {
+        let outbox = Outbox::new(Duration::from_secs(5));
+        assert!(outbox.close_if_older(Duration::ZERO).is_none());
+        outbox.attach();
+        assert!(outbox.close_if_older(Duration::from_secs(3600)).is_none() && outbox.has_link());
+        assert!(outbox.close_if_older(Duration::ZERO).is_some() && !outbox.has_link());
     }
 
     #[test]

@@ -24,24 +24,32 @@ impl Peer {
         };
         let mut message = message;
         for &kind in kinds {
-            match self.outbox(kind).push(message, || self.status.is_read()) {
-                Pushed::Queued(waker) => return waker,
-                Pushed::NoLink(back) => message = back,
-                Pushed::Full(back) => {
-                    self.undelivered([back]);
-                    return None;
-                }
-                Pushed::Stalled(back, waited) => {
-                    self.status.failed(kind.name(), &PeerError::Timeout);
-                    self.undelivered(waited);
-                    message = back;
-                }
+            match self.send_on(kind, message) {
+                Ok(waker) => return waker,
+                Err(back) => message = *back,
             }
         }
         if let Err(full) = self.posts.try_send(message) {
             self.undelivered([full.into_inner()]);
         }
         None
+    }
+
+    /// Queues a message for one stream, or drops it if that is full. Returns the message if there is no such stream.
+    pub(crate) fn send_on(&self, kind: Kind, message: Message) -> Result<Option<Waker>, Box<Message>> {
+        match self.outbox(kind).push(message, || self.status.is_read()) {
+            Pushed::Queued(waker) => Ok(waker),
+            Pushed::NoLink(back) => Err(back.into()),
+            Pushed::Full(back) => {
+                self.undelivered([back]);
+                Ok(None)
+            }
+            Pushed::Stalled(back, waited) => {
+                self.status.failed(kind.name(), &PeerError::Timeout);
+                self.undelivered(waited);
+                Err(back.into())
+            }
+        }
     }
 
     /// Whether to withhold a message from a peer that cannot read it, or is not yet known to.

@@ -3,6 +3,7 @@
 //! [`read`] dials and reads; [`Writer`] is the response body at the other end.
 
 mod reader;
+mod unread;
 mod writer;
 
 pub(crate) use reader::read;

@@ -1,5 +1,6 @@
 //! The reading end: dials a stream, reads it to its end, and redials. It tells the host when the peer's process seems dead.
 
+use super::unread;
 use crate::{
     client::{self, Connection},
     codec::{CodecError, FrameDecoder, MessageDecoder, MsgAppDecoder, is_link_heartbeat},
@@ -49,6 +50,7 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
         };
         if let Some(error) = &error {
             peer.status.failed(kind.name(), error);
+            unread::report(peer, kind);
         }
         match &error {
             Some(PeerError::Removed) => peer.common.host.this_member_was_removed(),
@@ -148,7 +150,9 @@ async fn follow(peer: &Peer, kind: Kind, mut body: Incoming) -> Option<PeerError
 
 fn deliver(peer: &Peer, decoder: &mut dyn FrameDecoder) -> Result<(), CodecError> {
     while let Some(message) = decoder.next()? {
-        if !is_link_heartbeat(&message) {
+        if is_link_heartbeat(&message) {
+            unread::receive(peer, &message);
+        } else {
             peer.deliver(message);
         }
     }

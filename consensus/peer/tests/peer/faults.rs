@@ -214,6 +214,33 @@ async fn slow_link_with_backlog_stays_open() {
     assert!(begun.elapsed() > patience, "the link was slow");
 }
 
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_member_behind_a_firewall_posts_its_messages() {
+    let (a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let wire = Wire::to(a.address).await;
+    a.knows(&b);
+    b.peers.add(a.id, &wire.urls());
+    a.is_active(b.id).await;
+    b.is_active(a.id).await;
+    until(|| wire.connections() >= 2).await;
+    wire.drop_everything();
+    // Each kind has a stream of its own.
+    let mut missing = vec![MessageType::MsgApp, MessageType::MsgHeartbeatResp];
+    let arrivals = async {
+        while !missing.is_empty() {
+            a.peers.send(vec![
+                append(a.id, b.id, 77, &[]),
+                message(MessageType::MsgHeartbeatResp, a.id, b.id, 77),
+            ]);
+            while let Ok(arrived) = tokio::time::timeout(Duration::from_millis(100), b.message()).await {
+                missing.retain(|kind| *kind != arrived.r#type());
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(40), arrivals).await.expect("messages go into dead streams");
+}
+
 fn fate() -> impl Strategy<Value = Fate> {
     // HTTP headers take about 300 bytes, so a cut may hit the request's headers, the response's, or a
     // message.

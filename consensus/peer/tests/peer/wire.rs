@@ -8,7 +8,7 @@ use std::{
     net::SocketAddr,
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -40,6 +40,7 @@ struct Shared {
     /// Rate limit towards the dialer, in bytes per second; 0 is unlimited.
     back_per_second: AtomicU64,
     connections: AtomicUsize,
+    is_firewalled: AtomicBool,
 }
 
 impl Wire {
@@ -67,6 +68,11 @@ impl Wire {
     /// Limits the rate towards the dialer, in bytes per second.
     pub(crate) fn slow_down(&self, back_per_second: u64) {
         self.shared.back_per_second.store(back_per_second, Ordering::Relaxed);
+    }
+
+    /// From now on nothing passes, not even the end of a connection. The dialed side can still write.
+    pub(crate) fn drop_everything(&self) {
+        self.shared.is_firewalled.store(true, Ordering::Relaxed);
     }
 
     /// How many connections there were.
@@ -97,7 +103,11 @@ impl Shared {
         let mut buffer = vec![0; 16 << 10];
         while most > 0 {
             let room = buffer.len().min(usize::try_from(most).unwrap_or(usize::MAX));
-            let Ok(length @ 1..) = from.read(&mut buffer[..room]).await else { return };
+            let read = from.read(&mut buffer[..room]).await;
+            if self.is_firewalled.load(Ordering::Relaxed) {
+                return std::future::pending().await;
+            }
+            let Ok(length @ 1..) = read else { return };
             most -= length as u64;
             let passed = length.min(usize::try_from(heard).unwrap_or(usize::MAX));
             heard -= passed as u64;
