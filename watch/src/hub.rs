@@ -72,7 +72,10 @@ impl Hub {
     /// the events.
     pub fn publish(&self, batches: impl IntoIterator<Item = EventBatch>) {
         for batch in batches {
-            self.locked(|state| state.publish(batch));
+            self.locked(|state| {
+                state.publish(batch);
+                state.send_deferred_progress();
+            });
         }
     }
 
@@ -80,7 +83,10 @@ impl Hub {
     /// snapshot from the leader. Synced watchers catch up on what they missed; none gets an event twice.
     pub fn reset(&self) {
         let current = self.history.current_revision();
-        self.locked(|state| state.jump(current));
+        self.locked(|state| {
+            state.jump(current);
+            state.send_deferred_progress();
+        });
     }
 
     /// The latest published revision.

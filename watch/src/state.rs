@@ -11,6 +11,8 @@ use crate::{
     ReplyBody, Sink, WatchReply,
     budget::Budget,
     index::Index,
+    progress::DeferredProgress,
+    resumption::ResumePoint,
     watcher::{Status, Ticket, WatchOptions, Watcher},
 };
 use slab::Slab;
@@ -48,6 +50,8 @@ pub(crate) struct State {
     pub(crate) index: Index,
     pub(crate) budget: Arc<Budget>,
     pub(crate) events_sent: u64,
+    /// By stream.
+    pub(crate) deferred_progress: BTreeMap<usize, DeferredProgress>,
     /// Watchers to read for, longest wait first.
     ready: BTreeMap<Ticket, usize>,
     last_ticket: Ticket,
@@ -65,6 +69,7 @@ impl State {
             index: Index::new(),
             budget,
             events_sent: 0,
+            deferred_progress: BTreeMap::new(),
             ready: BTreeMap::new(),
             last_ticket: 0,
             wake: false,
@@ -91,8 +96,13 @@ impl State {
         })
     }
 
-    /// Adds a watcher, initially detached.
-    pub(crate) fn add(&mut self, stream: usize, id: i64, options: WatchOptions, next: i64) -> usize {
+    /// Adds a watcher that is created at the store's `revision`, initially detached.
+    pub(crate) fn add(&mut self, stream: usize, id: i64, options: WatchOptions, revision: i64) -> usize {
+        // Start revision 0 means after everything applied, even if publishing lags behind.
+        let next = if options.start == 0 { revision + 1 } else { options.start };
+        let resume = ResumePoint::new(options.start, revision);
+        // A deferred reply is for all watchers, so it must wait for this one too.
+        self.deferred_progress.entry(stream).and_modify(|deferred| deferred.revision = revision);
         let owner = &mut self.streams[stream];
         let sink = owner.sink.clone();
         let status = Status::Detached;
@@ -102,7 +112,7 @@ impl State {
             id,
             options,
             next,
-            last_event: 0,
+            resume,
             status,
             progress_due: true,
             needs_scan: false,

@@ -39,9 +39,9 @@ pub fn progress_period(interval: Duration, jitter: f64) -> Duration {
 
 /// A stream of watchers that share one sink. Dropping it removes its watchers.
 pub struct Stream {
-    hub: Arc<Hub>,
+    pub(crate) hub: Arc<Hub>,
     sink: Arc<dyn Sink>,
-    key: usize,
+    pub(crate) key: usize,
     /// Set while some watcher waits for sink capacity.
     blocked: Arc<AtomicBool>,
 }
@@ -99,10 +99,8 @@ impl Stream {
         // Read once: the store advances without this lock, and clients resume after the revision in the reply.
         let revision = self.store_revision(state);
         self.sink.send_control(WatchReply::new(id, revision, ReplyBody::Created));
-        let start = options.start;
-        // Start revision 0 means after everything applied, even if publishing lags behind.
-        let next = if start == 0 { revision + 1 } else { start };
-        let key = state.add(self.key, id, options, next);
+        let key = state.add(self.key, id, options, revision);
+        let next = state.watchers[key].next;
         state.compacted = state.compacted.max(self.hub.history().compacted_revision());
         if next <= state.current && next < state.compacted {
             state.retire(key, state.compacted);
@@ -154,50 +152,16 @@ impl Stream {
     }
 
     /// Handles a progress request: sends one [`ReplyBody::Progress`] with id -1 if the stream has watchers and all are
-    /// synced. Otherwise sends nothing, as in etcd: the pending events will show the progress.
+    /// synced. Otherwise sends nothing, as in etcd: the pending events will show the progress. If the history is ahead of the
+    /// hub, this happens when its revision is published.
     pub fn request_progress(&self) {
-        self.hub.locked(|state| {
-            let watchers = &state.streams[self.key].watchers;
-            let current = |key: &usize| state.watchers[*key].is_current(state.current);
-            if !watchers.is_empty() && watchers.values().all(current) {
-                self.reply_progress(state, NO_WATCH_ID);
-            }
-        });
+        self.hub.locked(|state| state.request_progress(self.key, self.store_revision(state)));
     }
 
     /// Sends progress to the stream's synced watchers that requested it and got nothing since the last tick. The server
     /// calls it once per [`progress_period`].
     pub fn tick(&self) {
-        self.hub.locked(|state| {
-            let State { streams, watchers, current, .. } = state;
-            let mut due = Vec::new();
-            for (id, key) in &streams[self.key].watchers {
-                let watcher = &mut watchers[*key];
-                if watcher.options.progress {
-                    if watcher.progress_due && watcher.is_current(*current) {
-                        due.push(*id);
-                    }
-                    watcher.progress_due = true;
-                }
-            }
-            due.into_iter().for_each(|id| self.reply_progress(state, id));
-        });
-    }
-
-    /// Sends progress before the stream is ended. Its client would otherwise resume an idle watcher after its last event, which may
-    /// be compacted by then, or before its creation.
-    ///
-    /// A watcher with an event of the current revision gets none: older clients resume *at* a notification's revision.
-    #[doc(hidden)]
-    pub fn prepare_resumption(&self) {
-        self.hub.locked(|state| {
-            for (id, key) in &state.streams[self.key].watchers {
-                let watcher = &state.watchers[*key];
-                if watcher.last_event < state.current && watcher.is_current(state.current) {
-                    self.sink.send_control(WatchReply::new(*id, state.current, ReplyBody::Progress));
-                }
-            }
-        });
+        self.hub.locked(|state| state.tick(self.key));
     }
 
     /// Reports that replies were taken from the sink. Call it after every take, also one that found nothing; it is nearly
@@ -208,6 +172,12 @@ impl Stream {
         }
     }
 
+    /// Whether the stream has no watchers.
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
+        self.hub.locked(|state| state.streams[self.key].watchers.is_empty())
+    }
+
     /// The history, for [`WatchReply::look_up_previous`].
     pub fn history(&self) -> &dyn History {
         self.hub.history()
@@ -215,11 +185,6 @@ impl Stream {
 
     fn reply(&self, state: &State, id: i64, body: ReplyBody) {
         self.sink.send_control(WatchReply::new(id, self.store_revision(state), body));
-    }
-
-    /// A full sink drops the reply: its client still has events to read.
-    fn reply_progress(&self, state: &State, id: i64) {
-        let _ = self.sink.try_send(WatchReply::new(id, state.current, ReplyBody::Progress));
     }
 
     fn store_revision(&self, state: &State) -> i64 {
@@ -239,6 +204,7 @@ impl Drop for Stream {
                 let done = some.len() < CLOSE_STEP;
                 if done {
                     state.streams.remove(self.key);
+                    state.deferred_progress.remove(&self.key);
                 }
                 done
             });

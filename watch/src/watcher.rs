@@ -2,6 +2,7 @@
 
 use crate::{
     ReplyBody, Sink, SinkError, WatchReply, budget::Budget, chunk::EventSet, chunk::Filter, index::Position,
+    resumption::ResumePoint,
 };
 use oxetcd_api::KeyRange;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 pub(crate) type Ticket = u64;
 
 /// The options of a watch request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct WatchOptions {
     pub(crate) range: KeyRange,
     /// First revision wanted; 0 means "from now on".
@@ -46,8 +47,8 @@ pub(crate) struct Watcher {
     /// The first revision not yet delivered. A synced watcher has received all published revisions, so for it this is
     /// only a lower bound, which holds back a watcher with a future start revision.
     pub(crate) next: i64,
-    /// The revision of the last event that was queued for it; 0 before the first.
-    pub(crate) last_event: i64,
+    /// Where its client would resume it, after all replies that were queued.
+    pub(crate) resume: ResumePoint,
     pub(crate) status: Status,
     /// Whether the next tick sends it progress: nothing was sent since the last one.
     pub(crate) progress_due: bool,
@@ -75,14 +76,15 @@ impl Watcher {
         if self.sink.exceeds(budget) {
             return Err(SinkError::Full);
         }
-        let last_event =
-            events.len().checked_sub(1).map_or(self.last_event, |at| events.get(at).0.revision.main);
+        let last_event = events.len().checked_sub(1).map(|at| events.get(at).0.revision.main);
         let mut events = events.clone();
         events.previous = self.options.previous;
         events.fragment = self.options.fragment;
         self.sink.try_send(WatchReply::new(self.id, header_rev, ReplyBody::Events(events)))?;
         self.next = next;
-        self.last_event = last_event;
+        if let Some(revision) = last_event {
+            self.resume.advance_past(revision);
+        }
         self.progress_due = false;
         Ok(())
     }

@@ -6,5 +6,6 @@ mod create;
 mod issues;
 mod lagging;
 mod model;
+mod resumption;
 mod semantics;
 mod threads;

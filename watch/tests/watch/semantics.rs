@@ -261,6 +261,35 @@ fn progress_request_is_answered_only_when_synced() {
 }
 
 #[test]
+fn progress_requests_wait_for_what_the_store_has_applied() {
+    let world = World::new();
+    let client = world.client();
+    let first = world.store.put("a", "1");
+    client.watch(("a", ""), 0);
+    client.stream.request_progress();
+    client.stream.request_progress();
+    let second = world.store.put("a", "2");
+    client.watch(("b", ""), 0);
+    world.publish(first);
+    assert_eq!(client.brief(), [""; 0], "the second watcher was created at revision 3");
+    world.publish(second);
+    assert_eq!(client.brief(), ["0@3 +a=2:3", "-1@3", "-1@3"]);
+
+    let third = world.store.put("c", "1");
+    client.stream.request_progress();
+    world.publish(third);
+    assert_eq!(client.brief(), ["-1@4"], "the client may have read revision 4 before it asked");
+
+    let fourth = world.store.put("c", "2");
+    client.stream.request_progress();
+    drop(client);
+    let successor = world.client();
+    successor.watch(("a", ""), 0);
+    world.publish(fourth);
+    assert_eq!(successor.brief(), [""; 0], "the request was another stream's");
+}
+
+#[test]
 fn periodic_progress_is_skipped_after_an_event() {
     let world = World::new();
     let client = world.client();

@@ -1,0 +1,72 @@
+//! Progress replies: on request for a whole stream, and periodically for the watchers that have asked for them.
+
+use crate::{ReplyBody, WatchReply, reply::NO_WATCH_ID, state::State};
+
+/// The progress requests of one stream that wait for the hub to reach the store's revision.
+///
+/// The store is ahead between a write and its publication. A reply at the hub's revision could then be older than a watcher's
+/// creation, or than what its client has read.
+#[derive(Default)]
+pub(crate) struct DeferredProgress {
+    pub(crate) revision: i64,
+    requests: usize,
+}
+
+impl State {
+    /// Answers a progress request of `stream` once `store_revision` is published.
+    pub(crate) fn request_progress(&mut self, stream: usize, store_revision: i64) {
+        if store_revision <= self.current {
+            self.send_stream_progress(stream);
+            return;
+        }
+        let deferred = self.deferred_progress.entry(stream).or_default();
+        deferred.revision = store_revision;
+        deferred.requests += 1;
+    }
+
+    /// Answers the requests whose revision has been published.
+    pub(crate) fn send_deferred_progress(&mut self) {
+        if self.deferred_progress.is_empty() {
+            return;
+        }
+        let mut waiting = std::mem::take(&mut self.deferred_progress);
+        waiting.retain(|stream, deferred| {
+            if deferred.revision > self.current {
+                return true;
+            }
+            while deferred.requests > 0 && self.send_stream_progress(*stream) {
+                deferred.requests -= 1;
+            }
+            false
+        });
+        self.deferred_progress = waiting;
+    }
+
+    /// Sends one reply for all watchers of `stream`, if it has some and all are current. Returns whether it did.
+    fn send_stream_progress(&mut self, stream: usize) -> bool {
+        let State { streams, watchers, current, .. } = self;
+        let keys = &streams[stream].watchers;
+        let reply = WatchReply::new(NO_WATCH_ID, *current, ReplyBody::Progress);
+        // A full sink drops the reply: its client still has events to read.
+        let is_sent = !keys.is_empty()
+            && keys.values().all(|key| watchers[*key].is_current(*current))
+            && streams[stream].sink.try_send(reply).is_ok();
+        if is_sent {
+            keys.values().for_each(|key| watchers[*key].resume.advance_past(*current));
+        }
+        is_sent
+    }
+
+    /// Sends progress to the current watchers of `stream` that have asked for it, and got nothing since the last tick.
+    pub(crate) fn tick(&mut self, stream: usize) {
+        let State { streams, watchers, current, .. } = self;
+        for (id, key) in &streams[stream].watchers {
+            let watcher = &mut watchers[*key];
+            let is_due = watcher.options.progress && watcher.progress_due && watcher.is_current(*current);
+            if is_due && watcher.sink.try_send(WatchReply::new(*id, *current, ReplyBody::Progress)).is_ok() {
+                watcher.resume.advance_past(*current);
+            }
+            watcher.progress_due = true;
+        }
+    }
+}
