@@ -47,12 +47,12 @@ pub use fatal::{
     ConfChangeError, DataError, DataLoss, DatastoreError, Divergence, FatalError, KeyFileError,
     MembershipError, SettingError,
 };
-#[doc(hidden)]
-pub use handles::LaterEvents;
 pub use handles::{
     Cluster, Encoded, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, Node, RangePages, RangeRemainder,
     Reread, SnapshotStream, Users, V2, WatchStream, Watches,
 };
+#[doc(hidden)]
+pub use handles::{LaterEvents, WatchStreamOptions};
 pub use lifecycle::{
     Closer, OpenedNode, PreparedNode, RunningNode, check_archive, check_auth_tokens, check_datastore,
     check_initial_cluster, check_tls, probe_archive,

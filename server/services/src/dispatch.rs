@@ -2,7 +2,7 @@
 
 use crate::{
     audit::Audit,
-    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until, client_retries},
+    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until, client_retries, is_clientv3},
     service::{
         HealthService, Reflection, WatchService, election, gate, lease,
         methods::{self, Received, Serve},
@@ -85,7 +85,11 @@ impl Dispatch {
         let admitted =
             gate::admit(&self.node, path, request.headers()).and(timeout::deadline(request.headers()));
         let context = self.context(&request, remote, account.as_ref(), &mut call, || path.into());
-        let context = context.with_retries(client_retries(request.headers()));
+        let context = if is_clientv3(request.headers()) {
+            context.with_limited_retries(timeout::timeout(request.headers()).ok().flatten())
+        } else {
+            context.with_retries(client_retries(request.headers()))
+        };
         let mut memory = CallMemory::take(account, request.extensions_mut());
         let (this, body) = (self.clone(), request.into_body());
         boxed(async move {
@@ -134,6 +138,9 @@ impl Dispatch {
             // clientv3 opens no other stream again.
             let retries = [WATCH, KEEP_ALIVE].contains(&&*path) && client_retries(request.headers());
             request.extensions_mut().insert(context.with_retries(retries));
+            if let Some(audited) = call.audited().filter(|_| path == WATCH) {
+                request.extensions_mut().insert(audited.of_watchers());
+            }
             let admitted = gate::admit(&this.node, &path, request.headers());
             let call = Arc::new(Mutex::new(call));
             let request =

@@ -1,13 +1,17 @@
 //! Converts the member's errors to gRPC statuses, and gives tonic's own errors the text that grpc-go uses.
 
-use oxetcd_node::Error;
+use oxetcd_node::{Error, ErrorKind};
 use oxetcd_transport::server::message_too_large;
 use tonic::{Code, Status, body::Body};
 
 /// The status that etcd sends for this error.
 pub(crate) fn of(error: Error) -> Status {
+    Status::new(code_of(error.kind()), error.to_string())
+}
+
+pub(crate) fn code_of(kind: ErrorKind) -> Code {
     // The kinds have the numbers of gRPC's codes.
-    Status::new(Code::from(error.kind() as i32), error.to_string())
+    Code::from(kind as i32)
 }
 
 /// An error that ends a call.

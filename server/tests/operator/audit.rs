@@ -36,7 +36,11 @@ async fn run(dir: &Path) -> Result<String, Box<dyn std::error::Error>> {
     alice.get("a/", Some(GetOptions::new().with_prefix())).await?;
     assert!(alice.put("b/1", "secret", None).await.is_err());
     alice.txn(Txn::new().and_then([TxnOp::put("a/2", "secret", None)])).await?;
-    drop(alice);
+    let mut watch = alice.watch("a/1", None).await?;
+    watch.watch("b/1", None).await?;
+    watch.watch("a/2", None).await?;
+    while watch.message().await?.ok_or("the stream ended")?.watch_id() != 1 {}
+    drop((alice, watch));
     assert!(server.terminate().success());
     Ok(std::fs::read_to_string(log)?)
 }
@@ -55,6 +59,9 @@ async fn every_call_leaves_a_line_without_secrets() -> Outcome {
     );
     let range = &lines(&text, "etcdserverpb.KV/Range")[0];
     assert_eq!((&range["key"], &range["range_end"]), (&Value::from("a/"), &Value::from("a0")));
+    let watchers = lines(&text, "etcdserverpb.Watch/Create");
+    let shown: Vec<_> = watchers.iter().map(|line| [&line["user"], &line["key"], &line["result"]]).collect();
+    assert_eq!(shown, [["alice", "a/1", "Ok"], ["alice", "b/1", "PermissionDenied"], ["alice", "a/2", "Ok"]]);
     let txn = &lines(&text, "etcdserverpb.KV/Txn")[0];
     assert_eq!(txn["operations"], serde_json::json!([{ "operation": "put", "key": "a/2" }]));
     let grants = lines(&text, "etcdserverpb.Lease/LeaseGrant");

@@ -4,12 +4,15 @@ use super::{
     Credentials,
     identify::{current, root},
 };
-use crate::{Error, shared::Shared};
+use crate::{
+    Error,
+    shared::{Retries, Shared},
+};
 use oxetcd_admission::Account;
 use oxetcd_auth::{AuthError, Caller};
 use oxetcd_metrics::ParentSpan;
 use oxetcd_transport::server::Remote;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 /// The caller of a request, and its trace. The default is an anonymous local caller.
 ///
@@ -26,7 +29,7 @@ pub struct Context {
     /// The connection's memory account. It is given the user's name, for overload reports.
     pub(crate) account: Option<Arc<Account>>,
     /// Whether the client repeats its call after [`Error::Withdrawn`].
-    pub(crate) retries: bool,
+    pub(crate) retries: Retries,
 }
 
 impl Default for Context {
@@ -49,7 +52,7 @@ impl Context {
             client: Remote::Unix,
             span: None,
             account: None,
-            retries: false,
+            retries: Retries::Never,
         }
     }
 
@@ -77,7 +80,16 @@ impl Context {
     #[doc(hidden)]
     #[must_use]
     pub fn with_retries(self, retries: bool) -> Self {
-        Context { retries, ..self }
+        Context { retries: if retries { Retries::Promptly } else { Retries::Never }, ..self }
+    }
+
+    /// As [`Context::with_retries`], for a client that makes a limited number of attempts within `timeout`, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_limited_retries(self, timeout: Option<Duration>) -> Self {
+        let remaining_ms =
+            timeout.and_then(|timeout| timeout.as_millis().try_into().ok()).unwrap_or(u32::MAX);
+        Context { retries: Retries::Limited { remaining_ms }, ..self }
     }
 
     /// Continues as `user`, with the permissions that it has at each check, whatever becomes of the token. The

@@ -1,7 +1,10 @@
 //! Resolves credentials to a user, and a user to permissions.
 
 use super::Credentials;
-use crate::{Error, shared::Shared};
+use crate::{
+    Error,
+    shared::{Retries, Shared},
+};
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, RequestHeader};
 use oxetcd_auth::{AuthError, Caller, SimpleTokens};
 use oxetcd_machine::{Machine, Permissions};
@@ -10,13 +13,13 @@ use oxetcd_machine::{Machine, Permissions};
 pub(crate) async fn identify(
     shared: &Shared,
     credentials: &Credentials,
-    client_retries: bool,
+    retries: Retries,
 ) -> Result<Option<Caller>, Error> {
     if !shared.machine().auth().is_enabled() {
         return Ok(None);
     }
     let caller = match &credentials.token {
-        Some(token) => Some(identify_by_token(shared, token, client_retries).await?),
+        Some(token) => Some(identify_by_token(shared, token, retries).await?),
         // A valid certificate without a name (monitors use these) may query cluster status, but no keys.
         None => {
             credentials.certificate.as_ref().filter(|_| shared.logins.trusts_certificates()).map(|identity| {
@@ -33,13 +36,13 @@ pub(crate) async fn identify(
     Ok(caller)
 }
 
-async fn identify_by_token(shared: &Shared, token: &str, client_retries: bool) -> Result<Caller, Error> {
+async fn identify_by_token(shared: &Shared, token: &str, retries: Retries) -> Result<Caller, Error> {
     if let Some(index) = SimpleTokens::index_of(token).filter(|_| shared.logins.are_simple()) {
         // The token holds the index before that of its login entry, which may not be applied here yet.
         let index = index.saturating_add(1);
         if index > shared.progress().applied {
             // Boxed, or the timer would enlarge the future of every request.
-            let applied = shared.redirection.interrupt(client_retries, shared.when_applied(index));
+            let applied = shared.redirection.interrupt(retries, shared.when_applied(index));
             let applied = tokio::time::timeout(shared.limits.request_timeout, applied);
             Box::pin(applied).await.map_err(|_| AuthError::InvalidToken)??;
         }

@@ -29,7 +29,7 @@ pub async fn admit(member: &Shared, path: &str, shown: Option<&Credentials>) -> 
 
 pub async fn identify(member: &Shared, shown: Option<&Credentials>) -> Result<Option<Caller>, Status> {
     let Some(credentials) = shown else { return Ok(None) };
-    authz::identify(member, credentials, false).await.map_err(to_status)
+    authz::identify(member, credentials, crate::shared::Retries::Never).await.map_err(to_status)
 }
 
 pub async fn caller(member: &Shared, extensions: &http::Extensions) -> Result<Option<Caller>, Status> {

@@ -42,7 +42,7 @@ pub use txn::{Encoded, EncodedTxn};
 pub use users::Users;
 pub use v2::V2;
 #[doc(hidden)]
-pub use watches::LaterEvents;
+pub use watches::{LaterEvents, WatchStreamOptions};
 pub use watches::{WatchStream, Watches};
 
 use crate::{

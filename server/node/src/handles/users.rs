@@ -10,7 +10,7 @@ use super::{
 use crate::{
     Error,
     authz::{self, Context},
-    shared::Shared,
+    shared::{Retries, Shared},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use oxetcd_api::{
@@ -149,7 +149,8 @@ impl Users<'_> {
         name: &str,
         password: &str,
     ) -> Result<pb::AuthenticateResponse, Error> {
-        let anonymous = Context::default().with_retries(context.retries);
+        // clientv3 logs in before it reopens a stream of renewals, so a long hold could cost a lease.
+        let anonymous = Context::default().with_retries(context.retries != Retries::Never);
         anonymous.read_barrier(self.0).await?;
         let logins = self.0.logins();
         loop {

@@ -4,7 +4,7 @@ use crate::{
     Error,
     authz::{AsUser, Context},
     observe::spans::Traced,
-    shared::Shared,
+    shared::{Retries, Shared},
     space::quota,
 };
 use oxetcd_api::etcdserverpb::InternalRaftRequest;
@@ -43,7 +43,9 @@ pub(super) async fn write(
     let (id, _) = scopeguard::ScopeGuard::into_inner(cancelled);
     event("Receive raft result");
     match response {
-        Err(_) if context.retries && shared.waiters.was_withdrawn(id) => Err(Error::Withdrawn),
+        Err(_) if context.retries != Retries::Never && shared.waiters.was_withdrawn(id) => {
+            Err(Error::Withdrawn)
+        }
         response => response,
     }
 }

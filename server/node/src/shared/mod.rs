@@ -30,7 +30,7 @@ pub use limits::RequestLimits;
 pub(crate) use pilot::{Callers, Pilot};
 pub use read::Progress;
 pub(crate) use read::ReadBarrier;
-pub(crate) use redirection::Redirection;
+pub(crate) use redirection::{Redirection, Retries};
 pub(crate) use report::MemberReport;
 pub(crate) use request_ids::RequestIds;
 pub use shutdown::Shutdown;

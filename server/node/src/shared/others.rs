@@ -36,6 +36,15 @@ impl Shared {
         members.iter().filter(|member| !member.is_learner).map(|member| member.id).collect()
     }
 
+    /// Whether clients can reach a learner: one has published its client URLs.
+    pub(crate) fn has_started_learner(&self) -> bool {
+        self.machine()
+            .members()
+            .list()
+            .iter()
+            .any(|member| member.is_learner && !member.client_urls.is_empty())
+    }
+
     /// Whether a peer last reported support for v2 entries; `None` if it has not reported.
     pub fn reads_v2(&self, member_id: u64) -> Option<bool> {
         self.peers.reads_v2(member_id)

@@ -8,20 +8,43 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
-use tokio::sync::Notify;
+use tokio::{
+    sync::{Mutex, Notify},
+    time::Instant,
+};
+
+/// A call is held for this fraction of its remaining time. Its attempts then outlast a deadline of two minutes.
+const HOLDS_PER_DEADLINE: u32 = 20;
+
+/// What a caller does about [`Error::Withdrawn`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Retries {
+    /// It would fail, so it is never redirected.
+    Never,
+    /// It repeats the call, and should move on soon: it has no limit of attempts, or a lease may depend on it.
+    Promptly,
+    /// It repeats the call a limited number of times with hardly a pause, as clientv3 does 100 times. It would wait for this
+    /// many milliseconds.
+    Limited { remaining_ms: u32 },
+}
 
 /// Whether this member redirects its clients, and the waits that follow from that.
 pub(crate) struct Redirection {
     is_on: AtomicBool,
     changed: Notify,
-    /// How long a call waits for a recovery first. clientv3 repeats a call 100 times with hardly a pause, so a client with one
-    /// endpoint would otherwise give up within three seconds.
-    hold: Duration,
+    election: Duration,
+    /// When the members were last asked whether they have a leader, and whether all had.
+    pub(super) leader_survey: Mutex<Option<(Instant, bool)>>,
 }
 
 impl Redirection {
     pub(crate) fn new(election: Duration) -> Self {
-        Redirection { is_on: AtomicBool::new(false), changed: Notify::new(), hold: election / 4 }
+        Redirection {
+            is_on: AtomicBool::new(false),
+            changed: Notify::new(),
+            election,
+            leader_survey: Mutex::default(),
+        }
     }
 
     pub(crate) fn is_on(&self) -> bool {
@@ -33,38 +56,50 @@ impl Redirection {
         self.changed.notify_waiters();
     }
 
+    /// The least time that a call waits for a recovery before it is redirected.
+    pub(crate) fn shortest_hold(&self) -> Duration {
+        self.election / 4
+    }
+
+    /// How long a call waits for a recovery first. Without that, an outage of all members would use up its attempts at once.
+    fn hold(&self, retries: Retries) -> Duration {
+        let Retries::Limited { remaining_ms } = retries else { return self.shortest_hold() };
+        let share = Duration::from_millis(remaining_ms.into()) / HOLDS_PER_DEADLINE;
+        share.clamp(self.shortest_hold(), 2 * self.election)
+    }
+
     /// Lets a new call in, unless it is to be redirected. Calls that are turned away here queue nothing behind a hung disk.
-    pub(crate) async fn admit(&self, client_retries: bool) -> Result<(), Error> {
-        let is_refused = client_retries && self.is_on() && self.outlasts_hold().await;
+    pub(crate) async fn admit(&self, retries: Retries) -> Result<(), Error> {
+        let is_refused = retries != Retries::Never && self.is_on() && self.outlasts_hold(retries).await;
         if is_refused { Err(Error::Withdrawn) } else { Ok(()) }
     }
 
     /// Runs `wait`, and drops it if its call is to be redirected.
     pub(crate) async fn interrupt<F: Future + Unpin>(
         &self,
-        client_retries: bool,
+        retries: Retries,
         wait: F,
     ) -> Result<F::Output, Error> {
         tokio::select! {
             biased;
             done = wait => Ok(done),
-            () = self.due(), if client_retries => Err(Error::Withdrawn),
+            () = self.due(retries), if retries != Retries::Never => Err(Error::Withdrawn),
         }
     }
 
     /// Resolves when the redirection has been on for a whole hold.
-    async fn due(&self) {
+    pub(crate) async fn due(&self, retries: Retries) {
         loop {
             self.becomes(true).await;
-            if self.outlasts_hold().await {
+            if self.outlasts_hold(retries).await {
                 return;
             }
         }
     }
 
-    async fn outlasts_hold(&self) -> bool {
+    async fn outlasts_hold(&self, retries: Retries) -> bool {
         // Boxed, or the timer would enlarge the future of every request.
-        Box::pin(tokio::time::timeout(self.hold, self.becomes(false))).await.is_err()
+        Box::pin(tokio::time::timeout(self.hold(retries), self.becomes(false))).await.is_err()
     }
 
     async fn becomes(&self, is_on: bool) {
@@ -85,22 +120,44 @@ mod tests {
     use tokio::time::sleep;
 
     /// Whether a new call and a waiting one are served, if the member recovers after `outage_ms`.
-    async fn are_served(client_retries: bool, outage_ms: u64) -> [bool; 2] {
+    async fn are_served(retries: Retries, outage_ms: u64) -> [bool; 2] {
         let redirection = Redirection::new(Duration::from_secs(1));
         redirection.set(true);
         let recovery = async {
             sleep(Duration::from_millis(outage_ms)).await;
             redirection.set(false);
         };
-        let waiting = redirection.interrupt(client_retries, Box::pin(sleep(Duration::from_secs(9))));
-        let (new, waiting, ()) = tokio::join!(redirection.admit(client_retries), waiting, recovery);
+        let waiting = redirection.interrupt(retries, Box::pin(sleep(Duration::from_secs(9))));
+        let (new, waiting, ()) = tokio::join!(redirection.admit(retries), waiting, recovery);
         [new.is_ok(), waiting.is_ok()]
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_is_held_for_a_quarter_of_an_election_timeout() {
-        assert_eq!(are_served(true, 249).await, [true; 2]);
-        assert_eq!(are_served(true, 251).await, [false; 2]);
-        assert_eq!(are_served(false, 5000).await, [true; 2]);
+    async fn a_call_is_held_for_a_share_of_its_deadline_within_limits() {
+        let limited = |remaining_ms| Retries::Limited { remaining_ms };
+        let holds = [
+            (Retries::Promptly, 250),
+            (limited(1000), 250),
+            (limited(10_000), 500),
+            (limited(u32::MAX), 2000),
+        ];
+        for (retries, hold_ms) in holds {
+            assert_eq!(are_served(retries, hold_ms - 1).await, [true; 2], "{retries:?}");
+            assert_eq!(are_served(retries, hold_ms + 1).await, [false; 2], "{retries:?}");
+        }
+        assert_eq!(are_served(Retries::Never, 5000).await, [true; 2]);
+    }
+
+    /// The limits that the manual states.
+    #[test]
+    fn a_hundred_attempts_outlast_a_deadline_of_two_minutes() {
+        let redirection = Redirection::new(Duration::from_secs(1));
+        let left_after_attempts_ms = |deadline_ms: u32| {
+            (0..100).fold(deadline_ms, |remaining_ms, _| {
+                remaining_ms.saturating_sub(redirection.hold(Retries::Limited { remaining_ms }).as_millis() as u32)
+            })
+        };
+        assert_eq!(left_after_attempts_ms(115_000), 0);
+        assert_eq!(left_after_attempts_ms(600_000), 400_000);
     }
 }

@@ -1,9 +1,11 @@
-//! What a member tells its leader outside raft. Neither end waits for a disk or a raft loop.
+//! What a member tells the others outside raft. Neither end waits for a disk or a raft loop.
 
 use super::Shared;
 use crate::peer::{PeerRequest, routes::MEMBER_REPORT};
+use futures::future::join_all;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 /// A member's state at the time of its answer.
 #[derive(Default, Serialize, Deserialize)]
@@ -43,6 +45,22 @@ impl Shared {
             may_lead: !(candidacy.stopping.is_cancelled() || candidacy.is_demoted() || redirection.is_on()),
             is_leader_pinned: candidacy.is_leader_pinned(),
         }
+    }
+
+    /// Whether this member and every other voter say that they have a leader. All callers within a hold share one survey.
+    pub(crate) async fn do_all_have_leader(&self) -> bool {
+        if self.progress().leader == 0 {
+            return false;
+        }
+        let mut survey = self.redirection.leader_survey.lock().await;
+        if let Some((_, result)) = survey.filter(|(at, _)| at.elapsed() < self.redirection.shortest_hold()) {
+            return result;
+        }
+        let others = self.voters().into_iter().filter(|id| *id != self.member_id);
+        let reports = join_all(others.map(|id| self.report_of(id))).await;
+        let result = reports.iter().all(|report| report.as_ref().is_some_and(|report| report.leader != 0));
+        *survey = Some((Instant::now(), result));
+        result
     }
 
     /// `None` from an official member, an earlier release, another process at the member's URL, or none.

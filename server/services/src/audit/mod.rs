@@ -5,7 +5,7 @@
 //! or cannot be written, are dropped and counted (`oxetcd_audit_dropped_total`).
 //!
 //! Lines hold names only: of keys, users, roles, leases. Values and passwords are never logged. A stream (a watch, a
-//! keep-alive) is one line, written when it ends. A new file is readable only by its owner.
+//! keep-alive) is one line, written when it ends, and each of its watchers has another. A new file is readable only by its owner.
 
 mod details;
 mod fields;

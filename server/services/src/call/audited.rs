@@ -2,8 +2,10 @@
 
 use crate::audit::{Audit, Record};
 use bytes::Bytes;
+use oxetcd_api::etcdserverpb::{WatchCreateRequest, WatchRequest, watch_request::RequestUnion};
 use oxetcd_node::UserSlot;
 use oxetcd_transport::server::{Remote, unary::PREFIX_BYTES};
+use prost::Message;
 use std::{
     borrow::Cow,
     sync::Arc,
@@ -13,6 +15,9 @@ use tonic::Code;
 
 /// Bytes of a stream that are kept. Only its first message is logged.
 const KEPT_MAX_BYTES: usize = 16 << 10;
+
+/// The method in the line of a watcher.
+const CREATE_WATCHER: &str = "/etcdserverpb.Watch/Create";
 
 /// A call that will be written to the audit log.
 pub(crate) struct Audited {
@@ -33,11 +38,41 @@ impl Audited {
         self.kept.extend_from_slice(&data[..data.len().min(free)]);
     }
 
+    /// The log for the watchers of this stream.
+    pub(crate) fn of_watchers(&self) -> WatcherAudit {
+        WatcherAudit { audit: self.audit.clone(), remote: self.remote, user: self.user.clone() }
+    }
+
     /// Queues the record of the finished call.
     pub(super) fn end(self, code: Code, took: Duration) {
         let Audited { audit, path, remote, user, message, kept } = self;
         let record = Record { ended: SystemTime::now(), remote, user, path, code, took, http: None };
         audit.record(record, message.as_deref().or(first_message(&kept)).unwrap_or_default());
+    }
+}
+
+/// Writes a line for each watcher of a stream. The stream's own line shows only the first, and outlives its refusal.
+#[derive(Clone)]
+pub(crate) struct WatcherAudit {
+    audit: Arc<Audit>,
+    remote: Remote,
+    user: Option<UserSlot>,
+}
+
+impl WatcherAudit {
+    /// Queues the record of a request for a watcher.
+    pub(crate) fn record(&self, create: &WatchCreateRequest, code: Code) {
+        let record = Record {
+            ended: SystemTime::now(),
+            remote: self.remote,
+            user: self.user.clone(),
+            path: CREATE_WATCHER.into(),
+            code,
+            took: Duration::ZERO,
+            http: None,
+        };
+        let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create.clone())) };
+        self.audit.record(record, &request.encode_to_vec());
     }
 }
 

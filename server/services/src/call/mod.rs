@@ -9,7 +9,7 @@ mod metered;
 mod proxy_meter;
 mod until;
 
-pub(crate) use audited::Audited;
+pub(crate) use audited::{Audited, WatcherAudit};
 pub(crate) use memory::{CallMemory, Encoded};
 pub(crate) use metered::{Direction, Metered};
 pub use proxy_meter::ProxyMeter;
@@ -39,7 +39,7 @@ pub(crate) fn client_retries(headers: &HeaderMap) -> bool {
 }
 
 /// Whether the caller is etcd's Go client.
-fn is_clientv3(headers: &HeaderMap) -> bool {
+pub(crate) fn is_clientv3(headers: &HeaderMap) -> bool {
     let agent = || headers.get(USER_AGENT)?.to_str().ok();
     headers.contains_key(&CLIENT_VERSION) && agent().is_some_and(|agent| agent.contains("grpc-go/"))
 }
@@ -108,6 +108,11 @@ impl Call {
     /// Records the call in the audit log when it ends.
     pub(crate) fn audit(&mut self, audited: Audited) {
         self.audited = Some(Box::new(audited));
+    }
+
+    /// The record for the audit log, if that is enabled.
+    pub(crate) fn audited(&self) -> Option<&Audited> {
+        self.audited.as_deref()
     }
 
     /// Passes the request of a unary call to the audit record.

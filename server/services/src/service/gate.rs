@@ -26,7 +26,7 @@ pub(crate) fn admit(node: &Node, path: &str, headers: &HeaderMap) -> Result<(), 
     Ok(())
 }
 
-fn requires_leader(headers: &HeaderMap) -> bool {
+pub(super) fn requires_leader(headers: &HeaderMap) -> bool {
     headers.get(REQUIRE_LEADER.0).is_some_and(|value| value.as_bytes() == REQUIRE_LEADER.1)
 }
 

@@ -1,10 +1,11 @@
 //! The Watch service. Events were encoded when they were applied, so it writes frames rather than messages.
 
-use crate::status;
+use super::gate;
+use crate::{call::WatcherAudit, status};
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
 use http::{Request, Response, header::USER_AGENT};
-use oxetcd_node::{LaterEvents, Node};
+use oxetcd_node::{LaterEvents, Node, WatchStreamOptions};
 use oxetcd_transport::server::{
     Account, Charge,
     streaming::{self, Outgoing},
@@ -13,7 +14,7 @@ use oxetcd_transport::server::{
 use oxetcd_watch::{Frame, FrameWriter, ReplyBody};
 use std::task::{Context, Poll, ready};
 use tokio_util::sync::CancellationToken;
-use tonic::{Status, body::Body};
+use tonic::{Code, Status, body::Body};
 
 /// Messages from this size on get a charge of their own. For smaller ones, the connection's charges for their
 /// pieces suffice.
@@ -47,7 +48,15 @@ impl WatchService {
             }
         });
         let context = head.extensions.remove().unwrap_or_default();
-        let frames = self.node.watches().open(context, requests, self.closing).map_err(status::of)?;
+        let mut options = WatchStreamOptions::default();
+        options.requires_leader = gate::requires_leader(&head.headers);
+        if let Some(audit) = head.extensions.remove::<WatcherAudit>() {
+            options.on_create = Some(Box::new(move |create, result| {
+                audit.record(create, result.map_or_else(status::code_of, |()| Code::Ok));
+            }));
+        }
+        let frames = self.node.watches().open_with(context, requests, self.closing, options);
+        let frames = frames.map_err(status::of)?;
         let account = head.extensions.remove::<Account>().map(Account::detached);
         account.iter().for_each(|account| account.inner().mark_as_watch());
         let drops_reasons = head

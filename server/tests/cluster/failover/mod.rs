@@ -8,6 +8,7 @@ mod forwarded;
 mod hung_disk;
 mod overlap;
 mod redirected;
+mod redirected_watches;
 mod repeated;
 mod slow_disk;
 mod witness;

@@ -17,7 +17,10 @@ use oxetcd_grpc::{
     },
     v3lockpb::lock_client::LockClient,
 };
-use std::fmt::Debug;
+use std::{
+    fmt::Debug,
+    time::{Duration, Instant},
+};
 use tonic::{Code, Request, Status, Streaming, transport::Channel};
 
 const BEGUN: &str = "redirecting clients to other members";
@@ -25,22 +28,28 @@ const ENDED: &str = "no longer redirecting clients";
 
 /// A connection, and the metadata of its calls.
 #[derive(Clone)]
-struct Caller(Channel, Vec<(&'static str, String)>);
+pub(super) struct Caller(pub(super) Channel, Vec<(&'static str, String)>);
 
 impl Caller {
-    async fn plain(member: &Member) -> Caller {
+    pub(super) async fn plain(member: &Member) -> Caller {
         Caller(ask::connect(&member.url()).await.unwrap(), Vec::new())
     }
 
-    async fn retrying(member: &Member) -> Caller {
+    pub(super) async fn retrying(member: &Member) -> Caller {
         Caller::plain(member).await.with("oxetcd-retries", "1")
     }
 
-    fn with(&self, name: &'static str, value: &str) -> Caller {
+    /// With the headers of etcd's Go client.
+    pub(super) async fn clientv3(member: &Member) -> Caller {
+        let endpoint = Channel::from_shared(member.url()).unwrap().user_agent("grpc-go/1.79.3").unwrap();
+        Caller(endpoint.connect().await.unwrap(), Vec::new()).with("client-api-version", "3.7")
+    }
+
+    pub(super) fn with(&self, name: &'static str, value: &str) -> Caller {
         Caller(self.0.clone(), [&self.1[..], &[(name, value.to_owned())]].concat())
     }
 
-    fn request<T>(&self, message: T) -> Request<T> {
+    pub(super) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         for (name, value) in &self.1 {
             request.metadata_mut().insert(*name, value.parse().unwrap());
@@ -48,7 +57,7 @@ impl Caller {
         request
     }
 
-    async fn put(self, key: &'static str) -> Result<(), Status> {
+    pub(super) async fn put(self, key: &'static str) -> Result<(), Status> {
         answered(KvClient::new(self.0.clone()).put(self.request(PutRequest::new(key, "")))).await.map(drop)
     }
 
@@ -75,9 +84,15 @@ impl Caller {
     }
 
     /// Returns the stream after its confirmation.
-    async fn watch(&self, key: &'static str) -> Result<Streaming<WatchResponse>, Status> {
-        let create =
-            RequestUnion::CreateRequest(WatchCreateRequest { key: key.into(), ..Default::default() });
+    pub(super) async fn watch(&self, key: &'static str) -> Result<Streaming<WatchResponse>, Status> {
+        self.watch_with(WatchCreateRequest { key: key.into(), ..Default::default() }).await
+    }
+
+    pub(super) async fn watch_with(
+        &self,
+        create: WatchCreateRequest,
+    ) -> Result<Streaming<WatchResponse>, Status> {
+        let create = RequestUnion::CreateRequest(create);
         let request = self.request(tokio_stream::once(WatchRequest { request_union: Some(create) }));
         let mut stream = answered(WatchClient::new(self.0.clone()).watch(request)).await?.into_inner();
         assert!(answered(stream.message()).await?.unwrap().created);
@@ -86,12 +101,12 @@ impl Caller {
 }
 
 #[track_caller]
-fn assert_redirected(outcome: Result<impl Debug, Status>) {
+pub(super) fn assert_redirected(outcome: Result<impl Debug, Status>) {
     let status = outcome.unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "there is no connection available"));
 }
 
-async fn until_redirecting(member: &Member, is_on: bool) {
+pub(super) async fn until_redirecting(member: &Member, is_on: bool) {
     let has_changed = async || member.metric("oxetcd_redirecting_clients", "") == f64::from(is_on);
     until("the member's state changes", has_changed).await;
     member.logs(if is_on { BEGUN } else { ENDED }, 1).await;
@@ -155,29 +170,26 @@ async fn a_hung_follower_redirects_logins_and_new_tokens_but_forwards_renewals()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn an_isolated_member_redirects_watches_so_that_they_can_resume() {
+async fn an_isolated_member_holds_patient_calls_and_keeps_the_waiters_of_locks() {
     let (mut cluster, _) = start_controlled(&[]).await;
     let [healthy, sick, _] = roles(&mut cluster).await;
-    let [url, sick_url] = [healthy, sick].map(|index| cluster.member(index).url());
-    let plain = Caller::plain(cluster.member(sick)).await;
+    let url = cluster.member(healthy).url();
     let caller = Caller::retrying(cluster.member(sick)).await;
-    let mut idle = caller.watch("key").await.unwrap();
     let [holder, waiter] = [caller.grant().await, caller.grant().await];
     caller.clone().lock(holder).await.unwrap();
     let lock = tokio::spawn(caller.clone().lock(waiter));
     let claim = format!("lock/{waiter:x}");
-    until("the waiter is queued", async || ask_until(|| ask::get(&sick_url, &claim)).await.count == 1).await;
-    let mut recent = caller.watch("busy").await.unwrap();
-    plain.clone().put("busy").await.unwrap();
-    let revision = answered(recent.message()).await.unwrap().unwrap().header.unwrap().revision;
-    let mut staying = plain.watch("key").await.unwrap();
+    let is_watching = async || cluster.member(sick).metric("etcd_debugging_mvcc_watcher_total", "") > 0.0;
+    until("the waiter watches its predecessor", is_watching).await;
 
     cluster.isolate(sick, Fault::Silent);
-    let progress = answered(idle.message()).await.unwrap().unwrap();
-    assert_eq!((progress.header.unwrap().revision, progress.events.len()), (revision, 0));
-    assert_redirected(answered(idle.message()).await);
-    assert_redirected(answered(recent.message()).await);
-    assert_redirected(caller.watch("key").await);
+    until_redirecting(cluster.member(sick), true).await;
+    let clientv3 = Caller::clientv3(cluster.member(sick)).await;
+    for (patient, hold_s) in [(clientv3.clone(), 2), (clientv3.with("grpc-timeout", "20S"), 1)] {
+        let began = Instant::now();
+        let ends = tokio::join!(ended(patient.clone().put("key")), ended(patient.get(false)));
+        assert!(ends.0.min(ends.1) - began >= Duration::from_secs(hold_s));
+    }
     let strict = caller.with("hasleader", "true");
     for status in [strict.watch("key").await.unwrap_err(), strict.get(false).await.unwrap_err()] {
         assert_eq!(status.message(), "etcdserver: no leader");
@@ -185,8 +197,12 @@ async fn an_isolated_member_redirects_watches_so_that_they_can_resume() {
 
     cluster.heal();
     until_redirecting(cluster.member(sick), false).await;
-    ask_until(|| ask::put(&url, "key", "")).await;
-    assert!(!answered(staying.message()).await.unwrap().unwrap().events.is_empty());
     assert_eq!(ask_until(|| ask::get(&url, &claim)).await.count, 1);
     assert!(!lock.is_finished(), "the waiter keeps its place");
+}
+
+/// When `call` was redirected.
+async fn ended(call: impl Future<Output = Result<(), Status>>) -> Instant {
+    assert_redirected(call.await);
+    Instant::now()
 }

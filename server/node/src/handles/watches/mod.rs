@@ -8,20 +8,27 @@ mod meter;
 mod permissions;
 mod previous;
 mod receiver;
+mod redirector;
 
 pub use later::LaterEvents;
 
-use crate::{Error, authz::Context, shared::Shared};
+use crate::{
+    Error, ErrorKind,
+    authz::Context,
+    shared::{Retries, Shared},
+};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use later::Message;
 use meter::{Kind, WatchMeter};
-use oxetcd_api::etcdserverpb::{WatchRequest, WatchResponse};
+use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use oxetcd_watch::{Frame, Frames, Header, QueueLimit, ReplyQueue, WatchReply};
+use parking_lot::Mutex;
 use permissions::Permissions;
 use previous::{Lookups, Pending};
 use prost::Message as _;
 use receiver::Receiver;
+use redirector::Redirector;
 use std::{
     collections::VecDeque,
     pin::Pin,
@@ -31,7 +38,7 @@ use std::{
     },
     task::{self, Poll, ready},
 };
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The most replies taken from the queue at once.
@@ -41,6 +48,19 @@ const BATCH: usize = 64;
 #[derive(Clone, Copy)]
 pub struct Watches<'a>(pub(super) &'a Arc<Shared>);
 
+/// What a protocol adds to a stream.
+#[doc(hidden)]
+#[derive(Default)]
+#[non_exhaustive]
+pub struct WatchStreamOptions {
+    /// Whether a member without a leader would refuse the stream.
+    pub requires_leader: bool,
+    /// Is told of each request for a watcher, and of its result.
+    pub on_create: Option<OnCreate>,
+}
+
+type OnCreate = Box<dyn Fn(&WatchCreateRequest, Result<(), ErrorKind>) + Send + Sync>;
+
 /// The state shared by both halves of a stream.
 struct Session {
     queue: Arc<ReplyQueue>,
@@ -49,6 +69,8 @@ struct Session {
     /// Notified when replies were taken from the queue.
     taken: Notify,
     closing: CancellationToken,
+    /// When the client last created a watcher that this member's history can serve.
+    history_requested: Mutex<Option<Instant>>,
     /// Set before the queue is closed, if the client is to resume at another member.
     is_redirected: AtomicBool,
 }
@@ -67,6 +89,18 @@ impl Watches<'_> {
         requests: impl Stream<Item = Result<WatchRequest, E>> + Send + 'static,
         closing: CancellationToken,
     ) -> Result<WatchStream, Error> {
+        self.open_with(context, requests, closing, WatchStreamOptions::default())
+    }
+
+    /// As [`Watches::open`], with `options`.
+    #[doc(hidden)]
+    pub fn open_with<E: 'static>(
+        self,
+        context: Context,
+        requests: impl Stream<Item = Result<WatchRequest, E>> + Send + 'static,
+        closing: CancellationToken,
+        options: WatchStreamOptions,
+    ) -> Result<WatchStream, Error> {
         let hub = self.0.hub.get().and_then(Weak::upgrade).ok_or(Error::Stopped)?;
         let queue = Arc::new(ReplyQueue::new(QueueLimit::default()));
         let (stream, permissions) = (hub.open(queue.clone()), Permissions::new(self.0.clone()));
@@ -76,19 +110,25 @@ impl Watches<'_> {
             permissions,
             taken: Notify::new(),
             closing,
+            history_requested: Mutex::default(),
             is_redirected: AtomicBool::new(false),
         });
         let done = CancellationToken::new();
+        let redirector = (context.retries != Retries::Never).then(|| Redirector {
+            shared: self.0.clone(),
+            session: session.clone(),
+            token: context.credentials.as_ref().and_then(|credentials| credentials.token.clone()),
+            requires_leader: options.requires_leader,
+        });
         // Only the whole stream is redirected. A single watcher's error would cancel it for good.
-        let client_retries = context.retries;
         let context = context.with_retries(false);
         let lookups = Lookups::new(self.0.clone(), &context);
-        let receiver = Receiver::new(self.0.clone(), context, session.clone(), done.clone());
-        tokio::spawn(receiver.run(requests.map_err(drop).boxed(), client_retries));
-        let (cluster_id, member_id) = (self.0.cluster_id, self.0.member_id);
+        let receiver =
+            Receiver::new(self.0.clone(), context, session.clone(), done.clone(), options.on_create);
+        tokio::spawn(receiver.run(requests.map_err(drop).boxed(), redirector));
         Ok(WatchStream {
+            shared: self.0.clone(),
             session,
-            header: Header { cluster_id, member_id, raft_term: self.0.progress().term },
             limit_bytes: self.0.limits().max_message_bytes(),
             replies: VecDeque::new(),
             lookups,
@@ -104,8 +144,8 @@ impl Watches<'_> {
 
 /// The responses of a watch stream, each an encoded [`WatchResponse`]. Dropping it cancels its watchers.
 pub struct WatchStream {
+    shared: Arc<Shared>,
     session: Arc<Session>,
-    header: Header,
     limit_bytes: usize,
     /// Replies that were taken from the queue and have passed the permission check.
     replies: VecDeque<WatchReply>,
@@ -161,7 +201,9 @@ impl WatchStream {
                 continue;
             }
             if !self.replies.is_empty() {
-                let frames = |reply: WatchReply| reply.into_frames(self.header, self.limit_bytes);
+                let ResponseHeader { cluster_id, member_id, raft_term, .. } = self.shared.header();
+                let (header, limit_bytes) = (Header { cluster_id, member_id, raft_term }, self.limit_bytes);
+                let frames = |reply: WatchReply| reply.into_frames(header, limit_bytes);
                 self.lookup = self.lookups.begin(&self.replies, frames);
                 if self.lookup.is_none() {
                     self.frames = self.replies.pop_front().map(frames);

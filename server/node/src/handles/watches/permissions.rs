@@ -7,7 +7,7 @@
 //! checked.
 
 use crate::{
-    Error,
+    Error, ErrorKind,
     authz::{self, Context},
     shared::Shared,
 };
@@ -17,7 +17,7 @@ use oxetcd_machine::Machine;
 use oxetcd_watch::{ReplyBody, Stream, WatchReply};
 use parking_lot::Mutex;
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{HashMap, hash_map::Entry},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -38,8 +38,27 @@ struct Watchers {
     allowed: HashMap<i64, (String, KeyRange)>,
     /// The users of those watchers, and the revision of each one's rights when they were last checked.
     users: HashMap<String, Option<u64>>,
-    /// Watchers that lost their permission, until the client has been notified.
-    revoked: HashSet<i64>,
+    /// The ids of watchers that have ended, until the client has been notified. An id may be in `allowed` again meanwhile.
+    ending: HashMap<i64, Ending>,
+    /// Whether a watcher was created while auth was disabled.
+    has_anonymous: bool,
+    /// The first watcher's user, with its password's hash at that time; `None` if it had no password.
+    login: Option<(String, Vec<u8>)>,
+}
+
+/// The watchers that have had one id, and whose last replies are still queued.
+#[derive(Default)]
+struct Ending {
+    watchers: usize,
+    /// Whether one of them has lost its permission. The queued events of all are then dropped.
+    is_revoked: bool,
+}
+
+impl Ending {
+    fn add(&mut self, is_revoked: bool) {
+        self.watchers += 1;
+        self.is_revoked |= is_revoked;
+    }
 }
 
 /// The auth revision, and whether auth is enabled.
@@ -55,6 +74,11 @@ fn may_watch(machine: &Machine, caller: Option<&Caller>, range: &KeyRange) -> Re
         KeyRange::From(key) => (key, &[0]),
     };
     authz::permissions(machine, caller.cloned()).read(key, range_end)
+}
+
+fn has_lost_permission(machine: &Machine, user: &str, range: &KeyRange) -> bool {
+    // The highest revision, so that a concurrent change cannot make the check fail as outdated.
+    may_watch(machine, Some(&Caller::new(user, u64::MAX)), range).is_err()
 }
 
 /// An error in the form that etcd gives a watcher's `cancel_reason`.
@@ -73,7 +97,7 @@ impl Permissions {
         stream: &Stream,
         context: &Context,
         request: &WatchCreateRequest,
-    ) -> Option<i64> {
+    ) -> Result<i64, ErrorKind> {
         let mut caller = context.caller(&self.shared).await;
         if let (Ok(Some(caller)), Some(_)) = (&mut caller, &context.identified) {
             // This caller depends on no token that a concurrent change could outdate.
@@ -83,27 +107,65 @@ impl Permissions {
         let (before, mut authorized) = (auth_state(&machine), None);
         // Held until the watcher is registered here, or the sending half could miss it.
         let mut watchers = self.watchers.lock();
+        // The hub refuses a request that is malformed, or whose id is in use.
+        let mut refusal = ErrorKind::InvalidArgument;
         let created = stream.create_watcher_if(request, |range| {
-            let caller = caller.map_err(CancelReason)?;
-            may_watch(&machine, caller.as_ref(), range).map_err(|error| CancelReason(error.into()))?;
-            authorized = caller.map(|caller| (caller.name, range.clone()));
-            Ok::<_, CancelReason>(())
+            let checked = caller.and_then(|caller| {
+                may_watch(&machine, caller.as_ref(), range)?;
+                authorized = caller.map(|caller| (caller.name, range.clone()));
+                Ok(())
+            });
+            checked.inspect_err(|error| refusal = error.kind()).map_err(CancelReason)
         });
-        if let (Some(id), Some(authorized)) = (created, authorized) {
-            watchers.users.entry(authorized.0.clone()).or_default();
-            watchers.allowed.insert(id, authorized);
-            // The permission may have been revoked between the check and the creation.
-            if auth_state(&self.shared.machine()) != before || before & 1 == 0 {
-                watchers.users.values_mut().for_each(|checked| *checked = None);
-                self.recheck_all(stream, &mut watchers);
-            }
+        let id = created.ok_or(refusal)?;
+        let Some((user, range)) = authorized else {
+            watchers.has_anonymous = true;
+            return Ok(id);
+        };
+        if watchers.users.is_empty() {
+            watchers.login = machine.auth().password_of(&user).ok().map(|(hash, _)| (user.clone(), hash));
         }
-        created
+        watchers.users.entry(user.clone()).or_default();
+        watchers.allowed.insert(id, (user, range));
+        // The permission may have been revoked between the check and the creation.
+        if auth_state(&self.shared.machine()) != before || before & 1 == 0 {
+            watchers.users.values_mut().for_each(|checked| *checked = None);
+            self.recheck_all(stream, &mut watchers);
+        }
+        Ok(id)
     }
 
-    /// Forgets a watcher that the client has cancelled.
-    pub(super) fn forget(&self, id: i64) {
-        self.watchers.lock().allowed.remove(&id);
+    /// Cancels a watcher at its client's request.
+    ///
+    /// No later check covers the watcher, but its events may still be queued. So it is checked once more, after the last of them.
+    pub(super) fn cancel(&self, stream: &Stream, id: i64) {
+        let mut watchers = self.watchers.lock();
+        let allowed = watchers.allowed.remove(&id);
+        if stream.cancel(id) {
+            let machine = self.shared.machine();
+            let is_revoked =
+                allowed.is_some_and(|(user, range)| has_lost_permission(&machine, &user, &range));
+            watchers.ending.entry(id).or_default().add(is_revoked);
+        }
+    }
+
+    /// Whether the client could create its watchers again on a new stream. It opened this one with `token`.
+    pub(super) fn would_pass_again(&self, token: Option<&str>) -> bool {
+        let machine = self.shared.machine();
+        let (auth, watchers) = (machine.auth(), self.watchers.lock());
+        if !auth.is_enabled() {
+            return true;
+        }
+        // A client with a password logs in again. One that was given its token has nothing else.
+        let can_log_in = watchers
+            .login
+            .as_ref()
+            .is_some_and(|(user, known)| auth.password_of(user).is_ok_and(|(hash, _)| hash == *known));
+        let is_valid = |token| {
+            let caller = self.shared.logins().caller(token, self.shared.now_ms());
+            caller.is_some_and(|caller| caller.revision >= auth.revision())
+        };
+        !watchers.has_anonymous && (can_log_in || token.is_none_or(is_valid))
     }
 
     /// Cancels the watchers whose users have lost their permission, if users or roles have changed.
@@ -116,19 +178,17 @@ impl Permissions {
     fn recheck_all(&self, stream: &Stream, watchers: &mut Watchers) {
         let machine = self.shared.machine();
         let state = auth_state(&machine);
-        let Watchers { allowed, users, revoked } = watchers;
+        let Watchers { allowed, users, ending, .. } = watchers;
         for (user, checked) in users.iter_mut().filter(|_| state & 1 == 1) {
             // A deleted user counts as revision 0, which differs from every revision that it had.
             let revision = Some(machine.auth().rights_revision(user).unwrap_or(0));
             if std::mem::replace(checked, revision) == revision {
                 continue;
             }
-            // The highest revision, so that a concurrent change cannot make the check fail as outdated.
-            let caller = Caller::new(user.clone(), u64::MAX);
             allowed.retain(|id, (name, range)| {
-                let denied = name == user && may_watch(&machine, Some(&caller), range).is_err();
+                let denied = name == user && has_lost_permission(&machine, user, range);
                 if denied && stream.end(*id, CancelReason(AuthError::PermissionDenied.into()).to_string()) {
-                    revoked.insert(*id);
+                    ending.entry(*id).or_default().add(true);
                 }
                 !denied
             });
@@ -143,19 +203,24 @@ impl Permissions {
     /// Whether a queued reply may be sent. Call [`Permissions::recheck`] first.
     pub(super) fn allows(&self, reply: &WatchReply) -> bool {
         let mut watchers = self.watchers.lock();
-        if matches!(reply.body, ReplyBody::Compacted(_) | ReplyBody::Ended(_) | ReplyBody::Canceled) {
-            watchers.allowed.remove(&reply.watch_id);
-        }
-        if !watchers.revoked.contains(&reply.watch_id) {
+        let Watchers { allowed, ending, .. } = &mut *watchers;
+        // Replies are in order, so this one belongs to the id's present watcher only if no earlier one is ending.
+        let Entry::Occupied(mut ending) = ending.entry(reply.watch_id) else {
+            if matches!(reply.body, ReplyBody::Compacted(_)) {
+                allowed.remove(&reply.watch_id);
+            }
             return true;
-        }
+        };
         match reply.body {
             ReplyBody::Ended(_) | ReplyBody::Canceled => {
-                watchers.revoked.remove(&reply.watch_id);
+                ending.get_mut().watchers -= 1;
+                if ending.get().watchers == 0 {
+                    ending.remove();
+                }
                 true
             }
             ReplyBody::Created | ReplyBody::Refused(_) => true,
-            ReplyBody::Compacted(_) | ReplyBody::Progress | ReplyBody::Events(_) => false,
+            ReplyBody::Compacted(_) | ReplyBody::Progress | ReplyBody::Events(_) => !ending.get().is_revoked,
         }
     }
 }

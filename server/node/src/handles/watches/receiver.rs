@@ -1,17 +1,12 @@
 //! The half of a watch stream that serves the client's requests.
 
-use super::Session;
+use super::{OnCreate, Session, redirector::Redirector};
 use crate::{authz::Context, observe::spans, shared::Shared};
-use futures::{StreamExt, stream::BoxStream};
+use futures::{StreamExt, future::OptionFuture, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use oxetcd_metrics::ChildSpan;
 use oxetcd_watch::progress_period;
-use std::{
-    collections::HashMap,
-    pin::pin,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -29,6 +24,7 @@ pub(super) struct Receiver {
     done: CancellationToken,
     /// In a traced call, the spans of the watchers that the client has not cancelled.
     spans: HashMap<i64, ChildSpan>,
+    on_create: Option<OnCreate>,
 }
 
 impl Receiver {
@@ -37,21 +33,18 @@ impl Receiver {
         context: Context,
         session: Arc<Session>,
         done: CancellationToken,
+        on_create: Option<OnCreate>,
     ) -> Self {
-        Receiver { shared, context, session, done, spans: HashMap::new() }
+        Receiver { shared, context, session, done, spans: HashMap::new(), on_create }
     }
 
-    /// Serves `requests` until the stream ends or is redirected.
-    pub(super) async fn run(mut self, requests: Requests, client_retries: bool) {
-        let shared = self.shared.clone();
-        let served = async {
-            shared.redirection.admit(client_retries).await?;
-            shared.redirection.interrupt(client_retries, pin!(self.receive(requests))).await
-        };
-        if served.await.is_err() {
-            self.session.stream.prepare_resumption();
-            self.session.is_redirected.store(true, Ordering::SeqCst);
-            self.session.queue.close();
+    /// Serves `requests` until the stream ends or is redirected. Both run in one task, so no watcher is created between the
+    /// redirector's last check and the end.
+    pub(super) async fn run(mut self, requests: Requests, redirector: Option<Redirector>) {
+        let redirected = OptionFuture::from(redirector.as_ref().map(Redirector::run));
+        tokio::select! {
+            () = self.receive(requests) => {}
+            Some(()) = redirected => {}
         }
     }
 
@@ -94,17 +87,21 @@ impl Receiver {
     }
 
     async fn serve(&mut self, request: WatchRequest) {
-        let Session { stream, permissions, .. } = &*self.session;
+        let Session { stream, permissions, history_requested, .. } = &*self.session;
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
                 let span = spans::watch(self.context.span.as_ref(), &create);
-                let id = permissions.create(stream, &self.context, &create).await;
-                self.spans.extend(id.zip(span));
+                let created = permissions.create(stream, &self.context, &create).await;
+                self.spans.extend(created.ok().zip(span));
+                self.on_create.iter().for_each(|on_create| on_create(&create, created.map(drop)));
+                // A later start revision shows that the other members work, and have what the client wants.
+                if (1..=stream.history().current_revision() + 1).contains(&create.start_revision) {
+                    *history_requested.lock() = Some(Instant::now());
+                }
             }
             Some(RequestUnion::CancelRequest(cancel)) => {
                 self.spans.remove(&cancel.watch_id);
-                permissions.forget(cancel.watch_id);
-                stream.cancel(cancel.watch_id);
+                permissions.cancel(stream, cancel.watch_id);
             }
             Some(RequestUnion::ProgressRequest(_)) => stream.request_progress(),
             // A request type of a later version; etcd ignores those too.

@@ -1,0 +1,185 @@
+//! A member that redirects ends a watch stream only if etcd's Go client would resume it unharmed.
+
+use super::{
+    SYNC, answered,
+    redirected::{Caller, assert_redirected, until_redirecting},
+    roles, start_controlled, until,
+};
+use crate::cluster::harness::{
+    ask,
+    cluster::{Cluster, program},
+    failpoints::Failpoints,
+    member::Member,
+    network::Fault,
+    verdict::ask_until,
+};
+use futures::FutureExt;
+use oxetcd_api::etcdserverpb::{
+    AuthEnableRequest, AuthUserChangePasswordRequest, WatchCreateRequest, WatchResponse,
+};
+use oxetcd_grpc::etcdserverpb::auth_client::AuthClient;
+use tonic::Streaming;
+
+type Stream = Streaming<WatchResponse>;
+
+async fn next(stream: &mut Stream) -> WatchResponse {
+    answered(stream.message()).await.unwrap().unwrap()
+}
+
+async fn assert_moves(mut stream: Stream) {
+    assert_redirected(answered(stream.message()).await);
+}
+
+/// Waits until `member` has had time to end the streams that it can: it has ended two later ones, one after the other.
+async fn until_streams_were_considered(member: &Member) {
+    until_redirecting(member, true).await;
+    let channel = Caller::retrying(member).await;
+    for _ in 0..2 {
+        // The watcher is refused, which leaves the stream empty.
+        let refused = WatchCreateRequest { start_revision: -1, ..Default::default() };
+        if let Ok(stream) = channel.watch_with(refused).await {
+            assert_moves(stream).await;
+        }
+    }
+}
+
+/// The next response of each stream, which watches `key`, must be the event of a new put.
+async fn assert_stayed(writer: &Caller, key: &'static str, streams: impl IntoIterator<Item = Stream>) {
+    ask_until(|| writer.clone().put(key)).await;
+    for mut stream in streams {
+        assert_eq!(next(&mut stream).await.events.len(), 1);
+    }
+}
+
+/// Lets the disk of a follower hang. `writer` is a client of the leader.
+async fn hang(control: &Failpoints, writer: &Caller) {
+    control.pause(SYNC);
+    ask_until(|| writer.clone().put("unwatched")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn an_isolated_member_ends_only_the_streams_that_resume_exactly() {
+    let (mut cluster, _) = start_controlled(&[]).await;
+    let [_, sick, _] = roles(&mut cluster).await;
+    let plain = Caller::plain(cluster.member(sick)).await;
+    let caller = Caller::clientv3(cluster.member(sick)).await;
+    let of_key = |key: &'static str| WatchCreateRequest { key: key.into(), ..Default::default() };
+    let notified_of = |key| WatchCreateRequest { progress_notify: true, ..of_key(key) };
+
+    let compacted = caller.watch("idle").await.unwrap();
+    let mut compacted_but_notified = caller.watch_with(notified_of("idle")).await.unwrap();
+    let mut active = caller.watch("busy").await.unwrap();
+    plain.clone().put("busy").await.unwrap();
+    let revision = next(&mut active).await.header.unwrap().revision;
+    let url = cluster.member(sick).url();
+    ask_until(|| ask::compact(&url)).await;
+    let idle = caller.watch("idle").await.unwrap();
+    let repeating = caller.watch("busy").await.unwrap();
+    let not_retrying = plain.watch("idle").await.unwrap();
+
+    cluster.isolate(sick, Fault::Silent);
+    let progress = next(&mut compacted_but_notified).await;
+    assert_eq!((progress.header.unwrap().revision, progress.events.len()), (revision, 0));
+    for stream in [compacted_but_notified, active, idle] {
+        assert_moves(stream).await;
+    }
+    let history = WatchCreateRequest { start_revision: revision, ..of_key("busy") };
+    let mut late = ask_until(|| caller.watch_with(history.clone())).await;
+    assert_eq!(next(&mut late).await.events.len(), 1, "a new watcher gets the stored history");
+    assert_moves(late).await;
+    until_streams_were_considered(cluster.member(sick)).await;
+
+    cluster.heal();
+    until_redirecting(cluster.member(sick), false).await;
+    assert_stayed(&plain, "idle", [compacted, not_retrying]).await;
+    assert_stayed(&plain, "busy", [repeating]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_stream_that_requires_a_leader_moves_only_if_all_members_have_one() {
+    let (mut cluster, controls) = start_controlled(&[]).await;
+    let [leader, sick, other] = roles(&mut cluster).await;
+    let writer = Caller::plain(cluster.member(leader)).await;
+    let caller = Caller::clientv3(cluster.member(sick)).await;
+    let strict = caller.with("hasleader", "true");
+    let stream = strict.watch("key").await.unwrap();
+    hang(&controls[sick], &writer).await;
+    assert_moves(stream).await;
+
+    // The others keep running, but cannot form a quorum.
+    cluster.network.split(&[leader], &[other], Fault::Refused);
+    for index in [leader, other] {
+        let is_leaderless = async || cluster.member(index).metric("etcd_server_has_leader", "") == 0.0;
+        until("the member has no leader", is_leaderless).await;
+    }
+    until_streams_were_considered(cluster.member(sick)).await;
+    let mut staying = ask_until(|| strict.watch("key")).await;
+    assert_moves(ask_until(|| caller.watch("key")).await).await;
+    until_streams_were_considered(cluster.member(sick)).await;
+    assert!(staying.message().now_or_never().is_none(), "the stream has ended");
+
+    cluster.heal();
+    assert_moves(staying).await;
+    controls[sick].resume(SYNC);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn no_stream_moves_while_its_client_could_meet_a_learner() {
+    let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
+    cluster.add_learner(&program()).await;
+    let leader = cluster.leader().await;
+    let sick = (leader + 1) % 3;
+    let plain = Caller::plain(cluster.member(sick)).await;
+    // The member has then applied what the learner published.
+    ask_until(|| plain.clone().put("unwatched")).await;
+    let stream = Caller::clientv3(cluster.member(sick)).await.watch("key").await.unwrap();
+    cluster.isolate(sick, Fault::Silent);
+    until_streams_were_considered(cluster.member(sick)).await;
+    cluster.heal();
+    assert_stayed(&plain, "key", [stream]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_stream_stays_if_its_client_may_be_unable_to_log_in_again() {
+    let (mut cluster, _) = start_controlled(&["--bcrypt-cost=4"]).await;
+    let [_, sick, _] = roles(&mut cluster).await;
+    let url = cluster.member(sick).url();
+    let caller = Caller::clientv3(cluster.member(sick)).await;
+    let log_in =
+        async |password| caller.with("token", &ask_until(|| ask::log_in_as_root(&url, password)).await);
+    let anonymous = caller.watch("key").await.unwrap();
+    ask::add_root(&url, "old").await;
+    let mut auth = AuthClient::new(caller.0.clone());
+    auth.auth_enable(AuthEnableRequest {}).await.unwrap();
+    let outdated = log_in("old").await;
+    let with_old_password = outdated.watch("key").await.unwrap();
+    let change =
+        AuthUserChangePasswordRequest { name: "root".into(), password: "new".into(), ..Default::default() };
+    auth.user_change_password(outdated.request(change)).await.unwrap();
+    let root = log_in("new").await;
+    let with_new_password = root.watch("key").await.unwrap();
+
+    cluster.isolate(sick, Fault::Silent);
+    assert_moves(with_new_password).await;
+    until_streams_were_considered(cluster.member(sick)).await;
+    cluster.heal();
+    assert_stayed(&root, "key", [anonymous, with_old_password]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn events_have_the_current_term() {
+    let (mut cluster, _) = start_controlled(&[]).await;
+    let [leader, successor, _] = roles(&mut cluster).await;
+    let caller = Caller::plain(cluster.member(leader)).await;
+    let mut stream = caller.watch("key").await.unwrap();
+    cluster.move_leader(successor).await;
+    let url = cluster.member(leader).url();
+    let term = ask_until(|| ask::get(&url, "key")).await.header.unwrap().raft_term;
+    ask_until(|| caller.clone().put("key")).await;
+    assert!(next(&mut stream).await.header.unwrap().raft_term >= term);
+}
