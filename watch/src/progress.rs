@@ -2,16 +2,6 @@
 
 use crate::{ReplyBody, WatchReply, reply::NO_WATCH_ID, state::State};
 
-/// The progress requests of one stream that wait for the hub to reach the store's revision.
-///
-/// The store is ahead between a write and its publication. A reply at the hub's revision could then be older than a watcher's
-/// creation, or than what its client has read.
-#[derive(Default)]
-pub(crate) struct DeferredProgress {
-    pub(crate) revision: i64,
-    requests: usize,
-}
-
 impl State {
     /// Answers a progress request of `stream` once `store_revision` is published.
     pub(crate) fn request_progress(&mut self, stream: usize, store_revision: i64) {

@@ -5,7 +5,7 @@
 
 use crate::{
     History, HistoryError, ReadLimit, ReplyBody, Stream, WatchReply,
-    watcher::{Status, WatchOptions, Watcher},
+    watcher::{ResumePoint, Status, WatchOptions, Watcher},
 };
 use bytes::Bytes;
 use oxetcd_api::KeyRange;
@@ -20,29 +20,6 @@ pub enum Resumption {
     Unchecked,
     /// One is still catching up, or would end as compacted, or would get an event from before its creation.
     Unsafe,
-}
-
-/// Where a client would resume one watcher.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ResumePoint {
-    revision: i64,
-    /// Whether that revision has an event that the watcher must not get; `None` until the history was read.
-    repeats_event: Option<bool>,
-}
-
-impl ResumePoint {
-    /// Of a new watcher that asks for events from `start` on (0: from now on), at the store's `revision`.
-    pub(crate) fn new(start: i64, revision: i64) -> Self {
-        match start {
-            0 => ResumePoint { revision, repeats_event: None },
-            _ => ResumePoint { revision: start, repeats_event: Some(false) },
-        }
-    }
-
-    /// Records that an event or a progress notification of `revision` was queued.
-    pub(crate) fn advance_past(&mut self, revision: i64) {
-        *self = ResumePoint { revision: revision.saturating_add(1), repeats_event: Some(false) };
-    }
 }
 
 impl Watcher {

@@ -11,9 +11,7 @@ use crate::{
     ReplyBody, Sink, WatchReply,
     budget::Budget,
     index::Index,
-    progress::DeferredProgress,
-    resumption::ResumePoint,
-    watcher::{Status, Ticket, WatchOptions, Watcher},
+    watcher::{ResumePoint, Status, Ticket, WatchOptions, Watcher},
 };
 use slab::Slab;
 use std::{
@@ -38,6 +36,16 @@ pub(crate) struct StreamState {
     blocked: BTreeMap<Ticket, usize>,
     /// Number of its watchers that are ready or being read for. Each may soon need one slot in the sink.
     queued: usize,
+}
+
+/// The progress requests of one stream that wait for the hub to reach the store's revision.
+///
+/// The store is ahead between a write and its publication. A reply at the hub's revision could then be older than a watcher's
+/// creation, or than what its client has read.
+#[derive(Default)]
+pub(crate) struct DeferredProgress {
+    pub(crate) revision: i64,
+    pub(crate) requests: usize,
 }
 
 pub(crate) struct State {

@@ -2,7 +2,6 @@
 
 use crate::{
     ReplyBody, Sink, SinkError, WatchReply, budget::Budget, chunk::EventSet, chunk::Filter, index::Position,
-    resumption::ResumePoint,
 };
 use oxetcd_api::KeyRange;
 use std::sync::Arc;
@@ -35,6 +34,29 @@ pub(crate) enum Status {
     Reading(Ticket),
     /// Behind, and its sink is full.
     Blocked(Ticket),
+}
+
+/// Where a client would resume a watcher: see `resumption.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ResumePoint {
+    pub(crate) revision: i64,
+    /// Whether that revision has an event that the watcher must not get; `None` until the history was read.
+    pub(crate) repeats_event: Option<bool>,
+}
+
+impl ResumePoint {
+    /// Of a new watcher that asks for events from `start` on (0: from now on), at the store's `revision`.
+    pub(crate) fn new(start: i64, revision: i64) -> Self {
+        match start {
+            0 => ResumePoint { revision, repeats_event: None },
+            _ => ResumePoint { revision: start, repeats_event: Some(false) },
+        }
+    }
+
+    /// Records that an event or a progress notification of `revision` was queued.
+    pub(crate) fn advance_past(&mut self, revision: i64) {
+        *self = ResumePoint { revision: revision.saturating_add(1), repeats_event: Some(false) };
+    }
 }
 
 pub(crate) struct Watcher {
