@@ -7,7 +7,7 @@ use crate::cluster::harness::{
     v2::{self, Answer},
 };
 use fastrand::Rng;
-use oxetcd_testkit::{env_number, poll};
+use oxetcd_testkit::{env_number, http::Streamed, poll};
 
 /// Frequent snapshots, with few log entries kept after each.
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
@@ -166,6 +166,37 @@ async fn a_member_that_was_away_for_long_gets_the_tree_in_a_snapshot() {
     cluster.kill(follower);
     cluster.restart(follower).await;
     assert_same(&mut cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_wait_gets_a_change_from_a_snapshot_or_fails() {
+    let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(&[leader])[0];
+    let (url, behind) = (cluster.member(leader).url(), cluster.member(follower).url());
+    // The history keeps 1,000 changes.
+    for (others_per_writer, is_in_history) in [(10, true), (55, false)] {
+        answered(&behind, "GET", "/v2/keys?quorum=true").await;
+        let address = behind.trim_start_matches("http://").parse().unwrap();
+        let mut wait = Streamed::open(address, ("GET", "/v2/keys/k?wait=true"), &[], "", LIMIT).unwrap();
+        let received = cluster.member(follower).metric(SNAPSHOTS_RECEIVED, "");
+        cluster.isolate(follower, Fault::Refused);
+        answered(&url, "PUT", "/v2/keys/k?value=new").await;
+        for _ in 0..others_per_writer {
+            futures::future::join_all((0..20).map(|_| answered(&url, "PUT", "/v2/keys/other?value=1"))).await;
+        }
+        cluster.heal();
+        answered(&behind, "GET", "/v2/keys?quorum=true").await;
+        let has_snapshot = async || cluster.member(follower).metric(SNAPSHOTS_RECEIVED, "") > received;
+        poll::wait_until("it has received a snapshot", has_snapshot).await;
+        match wait.rest() {
+            Ok(body) => assert!(body.contains(r#""value":"new""#), "{body:?}"),
+            Err(error) => {
+                assert!(!is_in_history && error.kind() != std::io::ErrorKind::WouldBlock, "{error}")
+            }
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -73,6 +73,25 @@ impl Hub {
         }
     }
 
+    /// Drops the watchers that want changes before `index`.
+    pub(crate) fn drop_waiting_before(&mut self, index: u64) {
+        let watchers = self.by_path.values().flatten();
+        let ids: Vec<_> = watchers.filter(|(_, watcher)| watcher.since < index).map(|(id, _)| *id).collect();
+        ids.into_iter().for_each(|id| self.remove(id));
+    }
+
+    /// Notifies the watchers of a past event. The contents of a removed directory are no longer known, so the watchers of
+    /// all paths below it are notified, as they are by a wait for a past index.
+    pub(crate) fn replay(&mut self, event: &Arc<Event>) {
+        if let Some(dir) = event.removed_dir() {
+            let prefix = format!("{dir}/");
+            let below: Vec<_> =
+                self.by_path.keys().filter(|path| path.starts_with(&prefix)).cloned().collect();
+            below.iter().for_each(|path| self.notify_at(event, path, true));
+        }
+        self.notify(event);
+    }
+
     /// Notifies the watchers of the changed path and of the directories above it.
     pub(crate) fn notify(&mut self, event: &Arc<Event>) {
         if self.paths.is_empty() {

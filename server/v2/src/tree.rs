@@ -315,8 +315,16 @@ impl Tree {
         self.hub.remove(id);
     }
 
-    /// Takes over the watchers of a tree that this one replaces.
+    /// Takes over the watchers of a tree that this one replaces, and sends them the changes that they have missed. Those
+    /// whose changes may have left the history are dropped, which ends their responses.
     pub fn adopt_watchers(&mut self, of: &mut Tree) {
         self.hub = std::mem::take(&mut of.hub);
+        let oldest = self.history.events().next().map_or(self.index + 1, |event| event.index());
+        if oldest > of.index + 1 {
+            self.hub.drop_waiting_before(oldest);
+        }
+        for event in self.history.events().filter(|event| event.index() > of.index && !event.refresh) {
+            self.hub.replay(event);
+        }
     }
 }

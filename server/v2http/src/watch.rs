@@ -61,7 +61,10 @@ impl Watching {
     /// Waits for an event, and encodes it. Waits for memory only while the budget is congested, because the
     /// watch's queue is short.
     async fn receive(&mut self) -> Option<io::Result<Bytes>> {
-        let event = self.events.recv().await?;
+        let Some(event) = self.events.recv().await else {
+            // After an empty response, clients poll again without knowing of the gap.
+            return (!self.stream).then(|| Err(io::Error::other("the watch has missed changes")));
+        };
         let encode = || std::future::ready(Ok(self.encode(&event)));
         let account = self.account.as_ref().filter(|account| account.is_congested());
         // The connection charges the frame, so the reservation only waits for room.

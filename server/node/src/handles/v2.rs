@@ -9,7 +9,7 @@ use crate::{
 };
 use oxetcd_api::{etcdserverpb::Request, limits};
 use oxetcd_machine::Response;
-use oxetcd_v2::{Event, Sink, Stats, V2Error, Watch, WatchId};
+use oxetcd_v2::{Event, Sink, Stats, Tree, V2Error, Watch, WatchId};
 use std::{sync::Arc, time::Duration};
 
 /// Reads above this size run on a background thread.
@@ -104,14 +104,25 @@ impl V2<'_> {
     /// Sends the events that `request` waits for to `sink`.
     pub fn watch(self, request: &Request, sink: Box<dyn Sink>) -> Result<Watch, V2Error> {
         self.0.metrics().store.watch_requests.inc();
-        let machine = self.0.machine();
-        let mut store = machine.v2().lock();
-        store.watch(request.path(), request.recursive(), request.stream(), request.since(), sink)
+        self.with_watchers(|tree| {
+            tree.watch(request.path(), request.recursive(), request.stream(), request.since(), sink)
+        })
     }
 
     /// Cancels a watch.
     pub fn unwatch(self, id: WatchId) {
-        self.0.machine().v2().lock().unwatch(id);
+        self.with_watchers(|tree| tree.unwatch(id));
+    }
+
+    /// Runs `change` on the tree that has the watchers. A snapshot may replace a tree while its lock is awaited.
+    fn with_watchers<T>(self, change: impl FnOnce(&mut Tree) -> T) -> T {
+        loop {
+            let machine = self.0.machine();
+            let mut tree = machine.v2().lock();
+            if Arc::ptr_eq(&machine, &self.0.machine()) {
+                return change(&mut tree);
+            }
+        }
     }
 
     /// The store's operation counters.

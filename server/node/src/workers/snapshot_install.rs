@@ -57,8 +57,11 @@ impl SnapshotInstall {
         shared.meter(&machine);
         let machine = Arc::new(machine);
         machine.store().set_part_bytes(shared.admission.memory.part_bytes());
+        // Locked before the swap, so that no watch starts or ends on the new tree before it has the old one's watchers.
+        let mut tree = machine.v2().lock();
         let old = shared.machine.swap(machine.clone());
-        machine.v2().lock().adopt_watchers(&mut old.v2().lock());
+        tree.adopt_watchers(&mut old.v2().lock());
+        drop(tree);
         shared.update_role();
         let old_dir = std::mem::replace(&mut self.dir, installed.dir);
         retire(&old, old_dir);

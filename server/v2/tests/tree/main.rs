@@ -100,6 +100,41 @@ fn watch_replays_history_until_it_is_cleared() -> Result<(), V2Error> {
     Ok(())
 }
 
+#[test]
+fn adopted_watchers_get_the_changes_of_a_snapshot_or_are_dropped() -> Result<(), V2Error> {
+    for (others, is_covered) in [(0, true), (HISTORY_CAPACITY - 4, true), (HISTORY_CAPACITY - 3, false)] {
+        let (mut behind, mut ahead) = (Tree::default(), Tree::default());
+        for tree in [&mut behind, &mut ahead] {
+            tree.set("/1/d/a", Some("old"), NEVER, NOW)?;
+        }
+        // The path, whether it is a recursive stream, the first wanted index, and the indexes in a complete history.
+        let watchers = [
+            ("/1/d/a", false, 0, &[2][..]),
+            ("/1/d", true, 0, &[2, 4, 5]),
+            ("/1/d/b", false, 5, &[5]),
+            ("/1/quiet", false, 0, &[]),
+        ];
+        let sinks = watchers.map(|_| Kept::new(9));
+        for ((path, stream, since, _), sink) in watchers.iter().zip(&sinks) {
+            behind.watch(path, *stream, *stream, *since, Box::new(sink.clone()))?;
+        }
+        ahead.set("/1/d/a", Some("new"), NEVER, NOW)?;
+        ahead.set("/1/d/a", Some(""), Expiry { at: None, refresh: true }, NOW)?;
+        ahead.set("/1/d/b", Some("new"), NEVER, NOW)?;
+        ahead.delete("/1/d", true, true, NOW)?;
+        for _ in 0..others {
+            ahead.set("/1/other", Some(""), NEVER, NOW)?;
+        }
+        ahead.adopt_watchers(&mut behind);
+        for ((path, _, since, indexes), sink) in watchers.iter().zip(&sinks) {
+            let expected = if is_covered || *since > 0 { *indexes } else { &[] };
+            assert_eq!(sink.indexes(), expected, "{path} after {others} other changes");
+        }
+        assert_eq!(ahead.stats().watchers, if is_covered { 2 } else { 0 });
+    }
+    Ok(())
+}
+
 /// A quarter of the usual number of cases, so that `PROPTEST_CASES` still asks for more.
 fn cases() -> ProptestConfig {
     let usual = ProptestConfig::default();
