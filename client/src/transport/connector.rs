@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{Stream, TlsConnector};
 use oxetcd_dns::{Proxies, Traffic};
+use oxetcd_transport::client::keep_alive;
 use std::sync::Arc;
 use tokio::net::UnixStream;
 
@@ -20,7 +21,12 @@ pub(crate) async fn connect(
     let stream: Box<dyn Stream> = match &endpoint.address {
         Address::Tcp(address) => {
             let stream = Proxies::of_environment().connect(address, traffic, None).await;
-            let stream = stream.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
+            let stream = stream.and_then(|stream| {
+                stream.set_nodelay(true)?;
+                // Plain HTTP has no pings, and a long poll sends nothing.
+                keep_alive(&stream)?;
+                Ok(stream)
+            });
             Box::new(stream.map_err(|source| DialError::Socket {
                 network: "tcp",
                 address: address.clone(),

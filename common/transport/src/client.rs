@@ -1,6 +1,8 @@
 //! The HTTP/2 settings of outgoing connections.
 
 pub use crate::corked::Corked;
+#[doc(hidden)]
+pub use crate::keepalive::keep_alive;
 
 use crate::limits::{self, client::*};
 use hyper::client::conn::http2::Builder;
@@ -25,7 +27,7 @@ pub fn grpc_endpoint(uri: hyper::Uri, ping_interval: Duration, ping_timeout: Dur
     }
 }
 
-/// The same limits for a connection that carries a single plain request.
+/// The same limits for a connection that carries plain requests.
 pub fn http2_builder<E: Clone>(executor: E) -> Builder<E> {
     let mut builder = Builder::new(executor);
     builder

@@ -11,6 +11,7 @@ mod corked;
 mod deprecated;
 #[cfg(feature = "server")]
 mod http2;
+mod keepalive;
 mod limits;
 pub mod messages;
 #[cfg(feature = "server")]

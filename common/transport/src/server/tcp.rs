@@ -4,21 +4,17 @@
 //! `localhost` often does, binds its IPv4 address. TCP keepalive is on, or the connection of a client that lost power would
 //! never close.
 
+pub use crate::keepalive::keep_alive;
+
 use rustix::net::sockopt;
 use std::{
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
-    os::fd::AsFd,
-    time::Duration,
 };
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
 /// The length of the accept queue. A thousand clients may reconnect at once when a member restarts.
 const BACKLOG: u32 = 4096;
-/// TCP keepalive: the idle time before the first probe, the time between probes, and their number.
-const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
-const KEEPALIVE_PROBES: u32 = 9;
 
 /// Listens on `address`, which is `host:port`. `reuse_port` sets `SO_REUSEPORT`.
 ///
@@ -72,20 +68,10 @@ fn open(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Enables TCP keepalive. Accepted connections inherit it from their listener.
-///
-/// # Errors
-/// When the system rejects a socket option.
-pub fn keep_alive(socket: impl AsFd) -> io::Result<()> {
-    sockopt::set_socket_keepalive(&socket, true)?;
-    sockopt::set_tcp_keepidle(&socket, KEEPALIVE_IDLE)?;
-    sockopt::set_tcp_keepintvl(&socket, KEEPALIVE_INTERVAL)?;
-    Ok(sockopt::set_tcp_keepcnt(&socket, KEEPALIVE_PROBES)?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::keepalive::KEEPALIVE_IDLE;
     use tokio::net::TcpStream;
 
     #[test]
