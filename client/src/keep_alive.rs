@@ -6,13 +6,16 @@ mod keeper;
 
 use crate::{
     Client,
-    shared::renewal::{Command, Confirmed},
+    shared::renewal::{Command, Confirmed, Holder},
 };
 use futures::Stream;
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseKeepAliveResponse};
 use std::{
     pin::Pin,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
     task::{Context, Poll},
     time::Duration,
 };
@@ -35,13 +38,20 @@ pub struct KeepAlive {
     holder: u64,
     responses: mpsc::Receiver<Confirmed>,
     commands: mpsc::UnboundedSender<Command>,
+    is_lease_gone: Arc<AtomicBool>,
 }
 
 impl KeepAlive {
     /// The next confirmed renewal; `None` when the lease has ended, or when its TTL has passed without a confirmation,
-    /// whatever the reason. Cancel-safe.
+    /// whatever the reason. [`is_lease_gone`](KeepAlive::is_lease_gone) tells which. Cancel-safe.
     pub async fn next(&mut self) -> Option<LeaseKeepAliveResponse> {
         self.next_confirmed().await.map(|confirmed| confirmed.response)
+    }
+
+    /// Whether a member has reported that the lease has expired or was revoked. If renewals end without that, none was
+    /// confirmed in time, and the lease may still exist.
+    pub fn is_lease_gone(&self) -> bool {
+        self.is_lease_gone.load(Ordering::Acquire)
     }
 
     pub(crate) async fn next_confirmed(&mut self) -> Option<Confirmed> {
@@ -78,8 +88,10 @@ impl Client {
             Some(kind) => self.inner.renewals.find(kind, start),
             None => start(),
         };
+        let is_lease_gone = Arc::new(AtomicBool::new(false));
+        let theirs = Holder { id: holder, sender, is_lease_gone: is_lease_gone.clone() };
         // If the task has exited, the command and its sender are dropped, which ends the handle.
-        let _ = commands.send(Command::Keep { id, holder, sender, deadline: Instant::now() + first });
-        KeepAlive { id, holder, responses, commands }
+        let _ = commands.send(Command::Keep { id, holder: theirs, deadline: Instant::now() + first });
+        KeepAlive { id, holder, responses, commands, is_lease_gone }
     }
 }

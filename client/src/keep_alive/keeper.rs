@@ -7,7 +7,7 @@
 use crate::{
     Client, Error, ErrorKind,
     refusals::Refusals,
-    shared::renewal::{Command, Confirmed},
+    shared::renewal::{Command, Confirmed, Holder},
 };
 use oxetcd_api::{
     LeaseId,
@@ -16,6 +16,7 @@ use oxetcd_api::{
 use std::{
     collections::{BTreeSet, HashMap},
     future::Future,
+    sync::atomic::Ordering,
     time::Duration,
 };
 use tokio::{sync::mpsc, time::Instant};
@@ -52,7 +53,7 @@ struct Keeper {
 }
 
 struct Lease {
-    holders: Vec<(u64, mpsc::Sender<Confirmed>)>,
+    holders: Vec<Holder>,
     /// The earliest time at which the lease may expire.
     deadline: Instant,
     /// When the pending renewal was sent.
@@ -141,12 +142,12 @@ impl Keeper {
 
     fn apply(&mut self, command: Command) {
         match command {
-            Command::Keep { id, holder, sender, deadline } => {
+            Command::Keep { id, holder, deadline } => {
                 let lease = self.leases.entry(id).or_insert_with(|| {
                     let interval = deadline.saturating_duration_since(Instant::now()) / 3;
                     Lease { holders: Vec::new(), deadline, sent_at: None, interval, timer: deadline }
                 });
-                lease.holders.push((holder, sender));
+                lease.holders.push(holder);
                 self.timers.insert((lease.timer, id));
                 // A later holder gets its own confirmation too.
                 if lease.sent_at.is_none() {
@@ -155,7 +156,7 @@ impl Keeper {
             }
             Command::Leave { id, holder } => {
                 let Some(lease) = self.leases.get_mut(&id) else { return };
-                lease.holders.retain(|(other, _)| *other != holder);
+                lease.holders.retain(|other| other.id != holder);
                 if lease.holders.is_empty() {
                     self.remove(id);
                 }
@@ -198,7 +199,10 @@ impl Keeper {
     fn on_response(&mut self, response: LeaseKeepAliveResponse) {
         let id = response.id;
         let Some(lease) = self.leases.get_mut(&id) else { return };
-        let Ok(seconds @ 1..) = u64::try_from(response.ttl) else { return self.remove(id) };
+        let Ok(seconds @ 1..) = u64::try_from(response.ttl) else {
+            lease.holders.iter().for_each(|holder| holder.is_lease_gone.store(true, Ordering::Release));
+            return self.remove(id);
+        };
         // A response without a pending request is stale.
         let Some(sent_at) = lease.sent_at.take() else { return };
         let ttl = Duration::from_secs(seconds);
@@ -206,7 +210,7 @@ impl Keeper {
         lease.interval = ttl / 3;
         let confirmed = Confirmed { response, valid_until: lease.deadline };
         // A full queue drops the confirmation.
-        lease.holders.iter().for_each(|(_, sender)| drop(sender.try_send(confirmed.clone())));
+        lease.holders.iter().for_each(|holder| drop(holder.sender.try_send(confirmed.clone())));
         let next = Instant::now().checked_add(lease.interval.max(PAUSE));
         self.set_timer(id, next);
     }

@@ -2,6 +2,7 @@
 
 use super::Shared;
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseKeepAliveResponse};
+use std::sync::{Arc, atomic::AtomicBool};
 use tokio::{sync::mpsc, time::Instant};
 
 /// The shared tasks of a client.
@@ -10,8 +11,17 @@ pub(crate) type Renewals = Shared<Command>;
 /// Commands from holders to the task.
 #[derive(Debug)]
 pub(crate) enum Command {
-    Keep { id: LeaseId, holder: u64, sender: mpsc::Sender<Confirmed>, deadline: Instant },
+    Keep { id: LeaseId, holder: Holder, deadline: Instant },
     Leave { id: LeaseId, holder: u64 },
+}
+
+/// The task's side of a `KeepAlive`.
+#[derive(Debug)]
+pub(crate) struct Holder {
+    pub(crate) id: u64,
+    pub(crate) sender: mpsc::Sender<Confirmed>,
+    /// Set before `sender` is dropped, if a member reported that the lease does not exist.
+    pub(crate) is_lease_gone: Arc<AtomicBool>,
 }
 
 /// A confirmed renewal.
