@@ -8,16 +8,17 @@ use crate::{
     transport::{Address, TlsNeed, connect},
 };
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::{FutureExt as _, future::BoxFuture};
 use http::{
     Request, Response, Uri,
     header::{HOST, HeaderValue},
 };
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use oxetcd_dns::{Proxies, Traffic};
 use oxetcd_transport::client::http2_builder;
-use std::{error::Error, io, sync::Arc};
+use std::{error::Error, fmt, io, sync::Arc};
 
 /// The maximum response size in bytes. Metrics can reach a megabyte, a v2 tree many.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024 * 1024;
@@ -62,46 +63,100 @@ fn is_encrypted(endpoint: &Endpoint, tls: Option<&Arc<dyn TlsConnector>>) -> boo
     }
 }
 
-/// Boxed, so that other crates do not compile hyper's client again.
-fn exchange<'a>(
-    endpoint: &'a Endpoint,
-    tls: Option<&'a Arc<dyn TlsConnector>>,
-    request: Request<Bytes>,
-    uses_http2: bool,
-) -> BoxFuture<'a, io::Result<Response<Bytes>>> {
-    Box::pin(connect_and_send(endpoint, tls, request, uses_http2))
-}
-
-async fn connect_and_send(
+async fn exchange(
     endpoint: &Endpoint,
     tls: Option<&Arc<dyn TlsConnector>>,
-    mut request: Request<Bytes>,
+    request: Request<Bytes>,
     uses_http2: bool,
 ) -> io::Result<Response<Bytes>> {
-    let encrypted = is_encrypted(endpoint, tls);
-    let traffic = if encrypted { Traffic::Https } else { Traffic::Http };
-    let stream = TokioIo::new(connect(traffic, endpoint, tls).await?);
-    let name = &endpoint.server_name;
-    request.headers_mut().insert(HOST, HeaderValue::from_str(name).map_err(failed)?);
-    let response = if uses_http2 {
-        let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
-        let uri: Uri = format!("https://{name}{path}").parse().map_err(failed)?;
-        *request.uri_mut() = uri;
-        let (mut sender, connection) =
-            http2_builder(TokioExecutor::new()).handshake(stream).await.map_err(failed)?;
-        tokio::spawn(connection);
-        sender.send_request(request.map(Full::new)).await
-    } else {
-        if let (Address::Tcp(address), false) = (&endpoint.address, encrypted) {
-            Proxies::of_environment().prepare(address, &mut request).map_err(failed)?;
-        }
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.map_err(failed)?;
-        tokio::spawn(connection);
-        sender.send_request(request.map(Full::new)).await
-    };
-    let (head, body) = response.map_err(failed)?.into_parts();
-    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(failed)?;
-    Ok(Response::from_parts(head, body.to_bytes()))
+    let mut connection = HttpConnection::open_with(endpoint, tls, uses_http2).await?;
+    let (head, body) = connection.send(request).await?.into_parts();
+    Ok(Response::from_parts(head, body.await?))
+}
+
+/// The body of a response whose headers have arrived.
+type PendingBody = BoxFuture<'static, io::Result<Bytes>>;
+
+/// A connection to one member, for one request after another.
+///
+/// Its futures are boxed, so that other crates do not compile hyper's client again.
+pub struct HttpConnection {
+    endpoint: Endpoint,
+    is_encrypted: bool,
+    sender: Sender,
+}
+
+enum Sender {
+    Http1(http1::SendRequest<Full<Bytes>>),
+    Http2(http2::SendRequest<Full<Bytes>>),
+}
+
+impl HttpConnection {
+    /// Connects to the member at `endpoint`. The future fails when the member cannot be reached.
+    pub fn open<'a>(
+        endpoint: &'a Endpoint,
+        tls: Option<&'a Arc<dyn TlsConnector>>,
+    ) -> BoxFuture<'a, io::Result<Self>> {
+        Self::open_with(endpoint, tls, is_encrypted(endpoint, tls))
+    }
+
+    fn open_with<'a>(
+        endpoint: &'a Endpoint,
+        tls: Option<&'a Arc<dyn TlsConnector>>,
+        uses_http2: bool,
+    ) -> BoxFuture<'a, io::Result<Self>> {
+        Box::pin(async move {
+            let is_encrypted = is_encrypted(endpoint, tls);
+            let traffic = if is_encrypted { Traffic::Https } else { Traffic::Http };
+            let stream = TokioIo::new(connect(traffic, endpoint, tls).await?);
+            let sender = if uses_http2 {
+                let (sender, connection) =
+                    http2_builder(TokioExecutor::new()).handshake(stream).await.map_err(failed)?;
+                tokio::spawn(connection);
+                Sender::Http2(sender)
+            } else {
+                let (sender, connection) = http1::handshake(stream).await.map_err(failed)?;
+                tokio::spawn(connection);
+                Sender::Http1(sender)
+            };
+            Ok(HttpConnection { endpoint: endpoint.clone(), is_encrypted, sender })
+        })
+    }
+
+    /// Sends a request as [`http_exchange`] does, but waits only for the response's headers. The future fails when the
+    /// connection has closed or breaks.
+    pub fn send(&mut self, mut request: Request<Bytes>) -> BoxFuture<'_, io::Result<Response<PendingBody>>> {
+        Box::pin(async move {
+            let name = &self.endpoint.server_name;
+            request.headers_mut().insert(HOST, HeaderValue::from_str(name).map_err(failed)?);
+            let response = match &mut self.sender {
+                Sender::Http2(sender) => {
+                    let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
+                    let uri: Uri = format!("https://{name}{path}").parse().map_err(failed)?;
+                    *request.uri_mut() = uri;
+                    sender.send_request(request.map(Full::new)).await
+                }
+                Sender::Http1(sender) => {
+                    if let (Address::Tcp(address), false) = (&self.endpoint.address, self.is_encrypted) {
+                        Proxies::of_environment().prepare(address, &mut request).map_err(failed)?;
+                    }
+                    sender.ready().await.map_err(failed)?;
+                    sender.send_request(request.map(Full::new)).await
+                }
+            };
+            Ok(response.map_err(failed)?.map(|body| read_body(body).boxed()))
+        })
+    }
+}
+
+impl fmt::Debug for HttpConnection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HttpConnection").field("endpoint", &self.endpoint).finish_non_exhaustive()
+    }
+}
+
+async fn read_body(body: hyper::body::Incoming) -> io::Result<Bytes> {
+    Ok(Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(failed)?.to_bytes())
 }
 
 fn failed(error: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {

@@ -132,6 +132,8 @@ mod token_store;
 mod transport;
 mod watch;
 
+#[doc(hidden)]
+pub use self::http::HttpConnection;
 pub use self::http::http_exchange;
 pub use client::Client;
 pub use config::{Config, Credentials};
