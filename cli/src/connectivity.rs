@@ -7,7 +7,7 @@ use crate::print::Window;
 use oxetcd_client::{Client, Config, Error};
 use std::{
     collections::BTreeMap,
-    io::{self, Write as _},
+    io,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -57,7 +57,7 @@ async fn report_to_terminal() {
         tokio::time::sleep(INTERVAL).await;
         let failures = failures();
         if let (Some(failures), false) = (&failures, reported) {
-            let _ = writeln!(io::stderr(), "\rcannot reach {failures}; still trying");
+            errln!("\rcannot reach {failures}; still trying");
         }
         reported = failures.is_some();
     }

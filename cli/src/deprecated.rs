@@ -1,10 +1,11 @@
-//! Released functions that return their errors as strings.
+//! Released functions that the programs no longer use.
 #![allow(deprecated)]
 
 use crate::{
     args::{Command, Flag, Found, Matches, Value, find_command, parse_flags},
     ctl::Session,
     go::scan::split_line,
+    print::Output,
 };
 
 // Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails cargo-semver-checks.
@@ -28,6 +29,17 @@ pub fn find(root: &'static Command, args: &[Vec<u8>]) -> Result<Found, String> {
 #[doc(hidden)]
 pub fn split_words(line: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
     split_line(line).map_err(|_| "invalid syntax")
+}
+
+#[deprecated(note = "use `ProgressBar::suspend`")]
+#[doc(hidden)]
+pub fn show_position(bar: &indicatif::ProgressBar, out: &Output) {
+    // Read first: the bar is locked while it is suspended.
+    let position = bar.position();
+    bar.suspend(|| {
+        out.line(position);
+        out.flush();
+    });
 }
 
 impl Flag {

@@ -1,6 +1,6 @@
 //! The check and the output of `cluster-health`, for both API versions.
 
-use crate::{args::Failure, exit, interrupt::Interrupt, print::Output};
+use crate::{args::Failure, exit, interrupt::exit_on_interrupt, print::Output};
 use bytes::Bytes;
 use std::{fmt::Display, time::Duration};
 
@@ -26,7 +26,9 @@ pub(crate) async fn check_cluster<E: Display>(
     check: impl AsyncFn(&str) -> Result<Bytes, E>,
 ) -> Result<(), Failure> {
     // Listen before printing the first line: a user who has seen it may press ^C.
-    let mut interrupt = if forever { Some(Interrupt::listen()?) } else { None };
+    if forever {
+        exit_on_interrupt()?;
+    }
     loop {
         let mut healthy = 0;
         for member in members {
@@ -37,16 +39,13 @@ pub(crate) async fn check_cluster<E: Display>(
             0 => "cluster is unavailable",
             _ => "cluster is degraded",
         });
-        let Some(interrupt) = &mut interrupt else {
+        if !forever {
             let all = healthy == members.len();
             return if all { Ok(()) } else { Err(Failure::silent(exit::INTERRUPTED)) };
-        };
+        }
         out.line("\nnext check after 10 second...\n");
         out.flush();
-        tokio::select! {
-            () = tokio::time::sleep(PAUSE) => {}
-            () = interrupt.received() => return Ok(()),
-        }
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

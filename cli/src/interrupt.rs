@@ -1,4 +1,4 @@
-//! Termination signals, for commands that must clean up before they exit, and for a container's first process.
+//! Termination signals: for commands that run until interrupted, for those that must clean up, and for a container's first process.
 
 use crate::{args::Failure, exit};
 use std::{
@@ -17,7 +17,7 @@ pub fn exit_on_signals_as_init() {
     if process::id() == 1
         && let Err(error) = spawn_signal_thread()
     {
-        eprintln!("Warning: cannot listen for signals: {error}");
+        errln!("Warning: cannot listen for signals: {error}");
     }
 }
 
@@ -37,6 +37,20 @@ fn spawn_signal_thread() -> io::Result<()> {
     }
     let wait = move || runtime.block_on(std::future::pending::<()>());
     thread::Builder::new().name("signals".to_owned()).spawn(wait).map(drop)
+}
+
+/// Makes SIGINT and SIGTERM end the program with code 0, even while it waits for the reader of its output. For commands
+/// that run until interrupted and have nothing to clean up.
+///
+/// # Errors
+/// When a handler cannot be installed.
+pub(crate) fn exit_on_interrupt() -> Result<(), Failure> {
+    let mut interrupt = Interrupt::listen()?;
+    tokio::spawn(async move {
+        interrupt.received().await;
+        process::exit(0);
+    });
+    Ok(())
 }
 
 /// Listens for SIGINT and SIGTERM. Once it is created, neither terminates the process.

@@ -4,6 +4,10 @@
 //! prints responses in five formats, and [`go`] has the Go text formats that etcd's tools use. [`ctl`] is etcdctl,
 //! [`utl`] is etcdutl, and [`v2ctl`] is etcdctl for the v2 API.
 
+// First, so that all other modules have its macros.
+#[macro_use]
+mod stdio;
+
 pub mod args;
 mod build_info;
 mod completion;

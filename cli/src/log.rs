@@ -4,6 +4,7 @@
 //! back, and shown only if the command fails and is one of etcd's. A person at a terminal gets them only with `--debug`, and
 //! gets the other events as plain text.
 
+use crate::stdio::write_stderr;
 use oxetcd_gotext::hint;
 use std::{
     collections::VecDeque,
@@ -66,7 +67,7 @@ pub(crate) fn show_failed_calls() {
         return;
     }
     for line in HELD.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
-        let _ = io::stderr().write_all(&line);
+        write_stderr(&line);
     }
 }
 
@@ -77,7 +78,7 @@ impl MakeWriter<'_> for Destination {
     type Writer = Box<dyn Write>;
 
     fn make_writer(&self) -> Self::Writer {
-        Box::new(io::stderr())
+        Box::new(Stderr)
     }
 
     fn make_writer_for(&self, metadata: &Metadata<'_>) -> Self::Writer {
@@ -86,6 +87,20 @@ impl MakeWriter<'_> for Destination {
             DOWNLOAD if hint::is_enabled() && *metadata.level() == Level::INFO => Box::new(io::sink()),
             _ => self.make_writer(),
         }
+    }
+}
+
+/// Prints log lines; each write is one line.
+struct Stderr;
+
+impl Write for Stderr {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        write_stderr(line);
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

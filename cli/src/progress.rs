@@ -3,7 +3,9 @@
 //! Bars go to stderr, so that stdout can be piped, and are drawn only on a terminal. indicatif omits colours if the
 //! terminal lacks them or `NO_COLOR` is set.
 
-use crate::print::Output;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::deprecated::show_position;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use std::time::Duration;
 
@@ -54,16 +56,6 @@ pub fn clock(what: &'static str) -> ProgressBar {
     bar
 }
 
-/// Prints the bar's position to `out` and flushes, hiding the bar while it does.
-pub fn show_position(bar: &ProgressBar, out: &Output) {
-    // Read first: the bar is locked while it is suspended.
-    let position = bar.position();
-    bar.suspend(|| {
-        out.line(position);
-        out.flush();
-    });
-}
-
 fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
     let style = ProgressStyle::with_template(template).expect("the templates are constants, and tested");
     bar.with_style(style)
@@ -78,21 +70,5 @@ mod tests {
             assert_eq!(bar.position(), 2);
             bar.finish_and_clear();
         }
-    }
-
-    /// Runs on a thread, so that a deadlock fails the test instead of hanging it.
-    #[test]
-    fn show_position_does_not_deadlock() {
-        let (sender, shown) = std::sync::mpsc::channel();
-        std::thread::spawn(move || {
-            let (bar, out) = (super::keys("keys"), crate::print::Output::memory());
-            for _ in 0..2 {
-                bar.inc(1);
-                super::show_position(&bar, &out);
-            }
-            sender.send(out.contents())
-        });
-        let shown = shown.recv_timeout(std::time::Duration::from_secs(60));
-        assert_eq!(shown.expect("the bar does not wait for itself"), b"1\n2\n");
     }
 }

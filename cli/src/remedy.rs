@@ -72,8 +72,7 @@ pub(crate) fn readable(error: impl ToString) -> String {
 
 /// Prints a `Hint:` line if a person reads it.
 pub(crate) fn show(text: &str) {
-    use std::io::Write as _;
     if hint::is_enabled() {
-        let _ = writeln!(std::io::stderr(), "Hint: {text}");
+        errln!("Hint: {text}");
     }
 }

@@ -7,7 +7,6 @@ use super::{
 };
 use crate::{connectivity, exit, failure::Failure, log, remedy};
 use oxetcd_gotext::hint;
-use std::io::{self, Write as _};
 
 /// Commands of the v2 API, of other stores and of our other program, and what to type instead.
 const ELSEWHERE: [(&[&str], &str); 7] = [
@@ -23,7 +22,7 @@ const ELSEWHERE: [(&[&str], &str); 7] = [
 /// Prints an error in the command line of the command at the end of `path`.
 pub(super) fn usage_error(path: &[&'static Command], error: &UsageError) {
     if let UsageError::UnknownCommand { name, program, .. } = error {
-        eprint!("Error: {error}\nRun '{program} --help' for usage.\n");
+        err!("Error: {error}\nRun '{program} --help' for usage.\n");
         if let Some(other) = elsewhere(path, &String::from_utf8_lossy(name)) {
             remedy::show(&format!("did you mean `{other}`?"));
         }
@@ -35,10 +34,10 @@ pub(super) fn usage_error(path: &[&'static Command], error: &UsageError) {
 /// Prints `message` and the command's usage. A person gets `advice` instead, or else the usage in one line.
 pub(crate) fn with_usage(path: &[&'static Command], message: &str, advice: Option<String>) {
     if hint::is_enabled() {
-        eprintln!("Error: {message}");
+        errln!("Error: {message}");
         remedy::show(&advice.unwrap_or_else(|| synopsis(path)));
     } else {
-        eprint!("Error: {message}\n{}\n", usage_text(path));
+        err!("Error: {message}\n{}\n", usage_text(path));
     }
 }
 
@@ -58,7 +57,7 @@ pub(super) fn failure(path: &[&'static Command], failure: Failure) {
     log::show_failed_calls();
     let message = failure.message.map(connectivity::with_cause);
     if let Some(message) = &message {
-        let _ = writeln!(io::stderr(), "Error: {}", remedy::readable(message));
+        errln!("Error: {}", remedy::readable(message));
     }
     let message = message.unwrap_or_default();
     if !hint::is_enabled() || message.contains("\nHint: ") {

@@ -92,7 +92,7 @@ pub async fn run(root: &'static Command, args: Vec<Vec<u8>>, out: Output) -> u8 
         Ok(()) => 0,
         Err(failure) => {
             // Flush first, so that the output precedes the error message.
-            invocation.out.flush();
+            invocation.out.drain();
             let code = failure.code;
             report::failure(&invocation.path, failure);
             code
@@ -119,7 +119,7 @@ pub(crate) async fn show_help(invocation: &mut Invocation) -> Result<(), Failure
         Ok(Found { path, .. }) => invocation.out.write(help_text(&path).as_bytes()),
         Err(_) => {
             let topics: Vec<_> = invocation.matches.args.iter().map(|arg| back_quote(arg)).collect();
-            eprint!("Unknown help topic [{}]\n{}", topics.join(" "), usage_text(&[root]));
+            err!("Unknown help topic [{}]\n{}", topics.join(" "), usage_text(&[root]));
         }
     }
     Ok(())

@@ -50,7 +50,7 @@ fn without_insecure(mut found: Vec<String>, allow_insecure: bool) -> Vec<String>
     found.retain(|endpoint| {
         let kept = allow_insecure || !endpoint.starts_with("http://");
         if !kept {
-            eprintln!("ignoring discovered insecure endpoint {}", quote(endpoint));
+            errln!("ignoring discovered insecure endpoint {}", quote(endpoint));
         }
         kept
     });

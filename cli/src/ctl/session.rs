@@ -80,7 +80,7 @@ impl Session {
         environment::apply(path, matches, std::env::vars_os(), known)?;
         if matches.bool(&global::DEBUG) {
             for flag in global::ALL {
-                eprintln!("{}={}", environment::variable(flag.name), matches.value(flag));
+                errln!("{}={}", environment::variable(flag.name), matches.value(flag));
             }
         } else if oxetcd_gotext::hint::is_enabled() {
             log::hide_failed_calls();

@@ -1,6 +1,11 @@
 //! Standard output, buffered.
 
 use super::{Style, Window};
+use crate::{
+    exit,
+    failure::Failure,
+    stdio::{self, Blocking, LossyWriter, PIPE_CLOSED},
+};
 use std::{
     cell::{RefCell, RefMut},
     fmt,
@@ -10,8 +15,6 @@ use std::{
 
 /// The buffer size.
 const BUFFER_BYTES: usize = 64 * 1024;
-/// The exit status of a process killed by SIGPIPE.
-const PIPE_CLOSED: i32 = 141;
 
 /// Buffered output. Nothing is written before the buffer is full or [`Output::flush`] is called.
 #[derive(Clone, Debug)]
@@ -19,14 +22,19 @@ pub struct Output(Rc<RefCell<Sink>>);
 
 #[derive(Debug)]
 enum Sink {
-    Stdout(BufWriter<Stdout>),
+    Stdout(BufWriter<Blocking<Stdout>>),
+    /// Standard output of a lease's holder. What is written between two flushes is kept or dropped as a whole.
+    Lossy {
+        message: Vec<u8>,
+        writer: LossyWriter,
+    },
     Memory(Vec<u8>),
 }
 
 impl Output {
     /// Standard output.
     pub fn stdout() -> Self {
-        let sink = Sink::Stdout(BufWriter::with_capacity(BUFFER_BYTES, io::stdout()));
+        let sink = Sink::Stdout(BufWriter::with_capacity(BUFFER_BYTES, Blocking(io::stdout())));
         Output(Rc::new(RefCell::new(sink)))
     }
 
@@ -39,7 +47,7 @@ impl Output {
     pub fn contents(&self) -> Vec<u8> {
         match &*self.0.borrow() {
             Sink::Memory(bytes) => bytes.clone(),
-            Sink::Stdout(_) => Vec::new(),
+            Sink::Stdout(_) | Sink::Lossy { .. } => Vec::new(),
         }
     }
 
@@ -50,7 +58,7 @@ impl Output {
 
     /// Whether a terminal is written to, even one without a size.
     pub(crate) fn is_terminal(&self) -> bool {
-        matches!(&*self.0.borrow(), Sink::Stdout(out) if out.get_ref().is_terminal())
+        !matches!(&*self.0.borrow(), Sink::Memory(_)) && io::stdout().is_terminal()
     }
 
     /// A writer for one response in this style. Only one may exist at a time.
@@ -75,29 +83,65 @@ impl Output {
 
     /// Flushes and returns `code`. Exits the process if flushing fails.
     pub fn finish(&self, code: u8) -> u8 {
-        self.flush();
+        self.drain();
+        stdio::drain_stderr();
         code
+    }
+
+    /// Flushes. A [lossy](Output::make_lossy) output also waits a moment for its reader.
+    pub(crate) fn drain(&self) {
+        self.flush();
+        if let Sink::Lossy { writer, .. } = &*self.0.borrow() {
+            writer.drain();
+        }
+    }
+
+    /// From now on, drops what standard output and standard error do not take, instead of waiting or exiting. For
+    /// holders of leases, which must end by themselves when the pipe is [closed](Output::closed).
+    pub(crate) fn make_lossy(&self) -> Result<(), Failure> {
+        self.flush();
+        let mut sink = self.0.borrow_mut();
+        if let Sink::Stdout(_) = *sink {
+            let writer = stdio::lossy_stdout().map_err(|error| Failure::new(exit::ERROR, error))?;
+            *sink = Sink::Lossy { message: Vec::new(), writer };
+        }
+        Ok(())
+    }
+
+    /// Resolves to the command's failure once a lossy output has found its pipe closed. Cancel-safe.
+    pub(crate) async fn closed(&self) -> Failure {
+        let writer = match &*self.0.borrow() {
+            Sink::Lossy { writer, .. } => Some(writer.clone()),
+            Sink::Stdout(_) | Sink::Memory(_) => None,
+        };
+        match writer {
+            Some(writer) => writer.closed().await,
+            None => std::future::pending().await,
+        }
+        Failure::silent(PIPE_CLOSED)
     }
 }
 
 impl Sink {
     fn window(&self) -> Option<Window> {
         match self {
-            Sink::Stdout(out) => Window::of(out.get_ref()),
+            Sink::Stdout(_) | Sink::Lossy { .. } => Window::of(io::stdout()),
             Sink::Memory(_) => None,
         }
     }
 
     fn flush(&mut self) {
-        if let Sink::Stdout(out) = self {
-            exit_on_error(out.flush());
+        match self {
+            Sink::Stdout(out) => exit_on_error(out.flush()),
+            Sink::Lossy { message, writer } if !message.is_empty() => writer.send(&std::mem::take(message)),
+            Sink::Lossy { .. } | Sink::Memory(_) => {}
         }
     }
 
     fn write(&mut self, bytes: &[u8]) {
         match self {
             Sink::Stdout(out) => exit_on_error(out.write_all(bytes)),
-            Sink::Memory(out) => out.extend_from_slice(bytes),
+            Sink::Lossy { message: out, .. } | Sink::Memory(out) => out.extend_from_slice(bytes),
         }
     }
 }
@@ -106,9 +150,9 @@ impl Sink {
 fn exit_on_error(result: io::Result<()>) {
     if let Err(error) = result {
         if error.kind() != ErrorKind::BrokenPipe {
-            let _ = writeln!(io::stderr(), "Error: write to standard output: {error}");
+            errln!("Error: write to standard output: {error}");
         }
-        std::process::exit(PIPE_CLOSED);
+        std::process::exit(PIPE_CLOSED.into());
     }
 }
 
@@ -136,7 +180,7 @@ impl Page<'_> {
     pub fn complaint(&mut self, text: &str) {
         self.sink.flush();
         match &mut *self.sink {
-            Sink::Stdout(_) => eprintln!("{text}"),
+            Sink::Stdout(_) | Sink::Lossy { .. } => errln!("{text}"),
             Sink::Memory(out) => out.extend_from_slice(format!("stderr: {text}\n").as_bytes()),
         }
     }

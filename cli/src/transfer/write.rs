@@ -61,7 +61,7 @@ impl<'a> Writer<'a> {
         self.out.flush();
         self.bar.finish_and_clear();
         if self.count == 0 {
-            eprintln!("Warning: no key has the prefix {}", quote(self.prefix));
+            errln!("Warning: no key has the prefix {}", quote(self.prefix));
         }
     }
 }

@@ -39,7 +39,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     invocation.out.line(format!("In use: {before} bytes before, {after} bytes after"));
     if after > before {
         invocation.out.flush();
-        eprintln!(
+        errln!(
             "Warning: the data counts {}% more against the quota. Keep --quota-backend-bytes well above {after}: one \
              member over its quota raises NOSPACE for the whole cluster",
             ((after - before) * 100).div_ceil(before.max(1))

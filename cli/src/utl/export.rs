@@ -58,7 +58,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     export(&store, prefix, revision, &invocation.out).map_err(failed)?;
     let data_dir = data_dir_of(path);
     if lacks_checksum && data_dir.is_none() {
-        eprintln!(
+        errln!(
             "Warning: the file has no checksum, so it is not verified. It is a snapshot that lost its end, or a copy of a \
              member's database, which may lack the last writes. --skip-hash-check reads it without this warning."
         );
@@ -67,12 +67,12 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     if let Some(data_dir) = data_dir.filter(|_| revision == 0) {
         match lags_its_wal(&store, &data_dir) {
             Ok(false) => {}
-            Ok(true) => eprintln!(
+            Ok(true) => errln!(
                 "Warning: the export may lack the member's last writes: its WAL has entries that are not in the database. \
                  The member applies them when it starts and has a quorum."
             ),
             Err(error) => {
-                eprintln!("Warning: cannot tell whether the export has the member's last writes: {error}")
+                errln!("Warning: cannot tell whether the export has the member's last writes: {error}")
             }
         }
     }

@@ -17,12 +17,18 @@ use crate::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{
-    Method, Request, Response,
+    HeaderMap, Method, Request, Response,
     header::{AUTHORIZATION, CONTENT_TYPE},
 };
-use oxetcd_client::{Endpoint, TlsConnector, TlsOptions, http_exchange};
+use oxetcd_client::{Endpoint, HttpConnection, TlsConnector, TlsOptions, http_exchange};
 use oxetcd_gotext::url::{Parts, Url};
-use std::{cell::RefCell, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    io,
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 use tokio::time::Instant;
 
 /// A request that any member may serve.
@@ -34,8 +40,9 @@ pub(crate) struct Call {
     pub(super) body: Option<String>,
     /// The request may have been applied even without a response, so it must not be retried.
     pub(super) once: bool,
-    /// A long poll, which has no timeout.
-    pub(super) waits: bool,
+    /// Makes the call a long poll, which has no timeout, for the first change at or after this index. 0 means the next
+    /// change, and becomes an index once a member has accepted the poll, so that a repeated poll misses nothing.
+    pub(super) wait_index: Option<Cell<u64>>,
 }
 
 impl Call {
@@ -44,7 +51,14 @@ impl Call {
     }
 
     pub(super) fn new(method: Method, path: impl Into<String>) -> Self {
-        Call { method, path: path.into(), content_type: None, body: None, once: false, waits: false }
+        Call { method, path: path.into(), content_type: None, body: None, once: false, wait_index: None }
+    }
+
+    fn path_and_query(&self) -> String {
+        match &self.wait_index {
+            Some(index) => format!("{}&waitIndex={}", self.path, index.get()),
+            None => self.path.clone(),
+        }
     }
 
     pub(super) fn json(self, body: String) -> Self {
@@ -64,6 +78,8 @@ pub(crate) struct Cluster {
     authorization: Option<String>,
     timeout: Duration,
     total_timeout: Duration,
+    /// The endpoint and connection of the last long poll. A watch that connects for each change falls behind in a burst.
+    idle: RefCell<Option<(String, HttpConnection)>>,
     /// Whether requests are printed.
     debug: bool,
 }
@@ -109,6 +125,7 @@ impl Cluster {
             authorization: credentials.map(|(user, password)| basic(&user, &password)),
             timeout: matches.duration(&global::TIMEOUT).wait(),
             total_timeout: matches.duration(&global::TOTAL_TIMEOUT).wait(),
+            idle: RefCell::new(None),
             debug: matches.bool(&global::DEBUG),
         })
     }
@@ -120,7 +137,7 @@ impl Cluster {
             cluster.sync().await?;
         }
         if cluster.debug {
-            eprintln!("Cluster-Endpoints: {}", cluster.endpoints.borrow().join(", "));
+            errln!("Cluster-Endpoints: {}", cluster.endpoints.borrow().join(", "));
         }
         Ok(cluster)
     }
@@ -133,6 +150,7 @@ impl Cluster {
             authorization: None,
             timeout,
             total_timeout: timeout,
+            idle: RefCell::new(None),
             debug: false,
         }
     }
@@ -145,7 +163,7 @@ impl Cluster {
     async fn sync(&self) -> Result<(), Failure> {
         let given = self.endpoints.borrow().join(",");
         if self.debug {
-            eprintln!("start to sync cluster using endpoints({given})");
+            errln!("start to sync cluster using endpoints({given})");
         }
         match Members(self).list(self.deadline()).await {
             Ok(members) => {
@@ -155,7 +173,7 @@ impl Cluster {
                         "etcd cluster has no published client endpoints.\nTry '--no-sync' if you want to access \
                          non-published client endpoints({given})."
                     );
-                    eprintln!("{message}");
+                    errln!("{message}");
                     return Err(super::failed(exit::BAD_FEATURE, RequestError::NoEndpoints.detailed()));
                 }
                 self.endpoints.replace(urls);
@@ -167,7 +185,7 @@ impl Cluster {
             Err(_) => {}
         }
         if self.debug {
-            eprintln!("got endpoints({}) after sync", self.endpoints.borrow().join(","));
+            errln!("got endpoints({}) after sync", self.endpoints.borrow().join(","));
         }
         Ok(())
     }
@@ -232,29 +250,35 @@ impl Cluster {
     async fn send(&self, endpoint: &str, call: &Call) -> Result<Response<Bytes>, MemberError> {
         if self.debug {
             let body = call.body.as_ref().map(|body| format!(" -d {}", crate::go::quote::quote(body)));
-            eprintln!(
+            errln!(
                 "cURL Command: curl -X {} {endpoint}{}{}",
                 call.method,
-                call.path,
+                call.path_and_query(),
                 body.unwrap_or_default()
             );
         }
         self.exchange(endpoint, call).await
     }
 
-    async fn exchange(&self, endpoint: &str, call: &Call) -> Result<Response<Bytes>, MemberError> {
-        let mut request = Request::builder().method(&call.method).uri(&call.path);
+    fn request(&self, call: &Call) -> Result<Request<Bytes>, http::Error> {
+        let mut request = Request::builder().method(&call.method).uri(call.path_and_query());
         if let Some(content_type) = call.content_type {
             request = request.header(CONTENT_TYPE, content_type);
         }
         if let Some(authorization) = &self.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
-        let body = Bytes::from(call.body.clone().unwrap_or_default());
-        let request = request.body(body)?;
+        request.body(Bytes::from(call.body.clone().unwrap_or_default()))
+    }
+
+    async fn exchange(&self, endpoint: &str, call: &Call) -> Result<Response<Bytes>, MemberError> {
+        let request = self.request(call)?;
+        if let Some(index) = &call.wait_index {
+            return Ok(self.long_poll(endpoint, request, index).await?);
+        }
         let parsed = Endpoint::parse(endpoint);
         let response = http_exchange(&parsed, self.tls.as_ref(), request);
-        let response = if call.waits || self.timeout.is_zero() {
+        let response = if self.timeout.is_zero() {
             response.await
         } else {
             tokio::time::timeout(self.timeout, response)
@@ -263,6 +287,37 @@ impl Cluster {
         };
         Ok(response?)
     }
+
+    async fn long_poll(
+        &self,
+        endpoint: &str,
+        request: Request<Bytes>,
+        index: &Cell<u64>,
+    ) -> io::Result<Response<Bytes>> {
+        let (connection, response) = if let Some((last, mut connection)) = self.idle.take()
+            && last == endpoint
+            // The member may have closed the connection meanwhile.
+            && let Ok(response) = connection.send(request.clone()).await
+        {
+            (connection, response)
+        } else {
+            let mut connection = HttpConnection::open(&Endpoint::parse(endpoint), self.tls.as_ref()).await?;
+            let response = connection.send(request).await?;
+            (connection, response)
+        };
+        let (head, body) = response.into_parts();
+        if index.get() == 0 && head.status.is_success() {
+            index.set(store_index(&head.headers).map_or(0, |current| current.saturating_add(1)));
+        }
+        let body = body.await?;
+        self.idle.replace(Some((endpoint.to_owned(), connection)));
+        Ok(Response::from_parts(head, body))
+    }
+}
+
+/// The store's index when a member began its response.
+pub(super) fn store_index(headers: &HeaderMap) -> Option<u64> {
+    headers.get("X-Etcd-Index")?.to_str().ok()?.parse().ok()
 }
 
 /// The `Authorization` header for HTTP basic authentication.

@@ -1,7 +1,7 @@
 //! The keys, over `/v2/keys`.
 
 use super::{
-    cluster::{Call, Cluster},
+    cluster::{Call, Cluster, store_index},
     error::RequestError,
     urls::{canonical, form},
 };
@@ -171,12 +171,8 @@ impl Keys<'_> {
         index: u64,
         recursive: bool,
     ) -> Result<KeysResponse, RequestError> {
-        let query = [
-            ("wait", "true".to_owned()),
-            ("waitIndex", index.to_string()),
-            ("recursive", recursive.to_string()),
-        ];
-        let call = Call { waits: true, ..Call::get(path(key, &query)) };
+        let query = [("wait", "true".to_owned()), ("recursive", recursive.to_string())];
+        let call = Call { wait_index: Some(index.into()), ..Call::get(path(key, &query)) };
         loop {
             match self.call(&call, None).await {
                 // A member that shuts down sends an empty body; poll again.
@@ -203,8 +199,7 @@ fn decode_response(response: &Response<Bytes>) -> Result<KeysResponse, RequestEr
         200 | 201 if body.is_empty() => Err(RequestError::EmptyBody),
         200 | 201 => {
             let mut decoded: KeysResponse = serde_json::from_slice(body).map_err(RequestError::KeysJson)?;
-            let index = response.headers().get("X-Etcd-Index").and_then(|index| index.to_str().ok());
-            decoded.index = index.and_then(|index| index.parse().ok()).unwrap_or(0);
+            decoded.index = store_index(response.headers()).unwrap_or(0);
             Ok(decoded)
         }
         _ => Err(RequestError::Keys(serde_json::from_slice(body).map_err(RequestError::KeysJson)?)),

@@ -46,7 +46,7 @@ pub async fn run(args: Vec<Vec<u8>>, out: Output) -> u8 {
             // Flush first, so that the output precedes the error message.
             out.flush();
             if let Some(message) = failure.message {
-                eprintln!("{message}");
+                errln!("{message}");
                 if message.starts_with("No help topic")
                     || message.starts_with("flag provided but not defined")
                 {

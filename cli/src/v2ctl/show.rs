@@ -33,7 +33,7 @@ pub(super) fn show(invocation: &Invocation, response: &KeysResponse) {
         "json" => out.line(oxetcd_v2::to_json(response)),
         other => {
             out.flush();
-            eprintln!("Unsupported output format: {other}");
+            errln!("Unsupported output format: {other}");
         }
     }
 }

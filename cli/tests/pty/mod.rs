@@ -3,6 +3,7 @@
 //! No test here sleeps. A client that waits for a lock is detected by its key in the store, and output is detected on
 //! the screen of the pseudo-terminal.
 
+mod backlogs;
 mod browsing;
 mod container;
 mod convert;
@@ -21,6 +22,7 @@ mod hints;
 mod import;
 mod messages;
 mod operations;
+mod pipes;
 mod prompts;
 mod proxies;
 mod screen;
@@ -31,4 +33,5 @@ mod signals;
 mod store;
 mod terminal;
 mod typed;
+mod v2_watches;
 mod words;

@@ -1,7 +1,8 @@
 //! A member in a temporary directory, and etcdctl calls to it.
 
 use super::deadline::OutputInTime as _;
-use oxetcd_testkit::poll;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use oxetcd_testkit::{http::http, poll};
 use std::{
     path::PathBuf,
     process::{Command, Stdio},
@@ -69,6 +70,12 @@ impl Server {
             .expect("etcdctl can be started");
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         (output.status.code(), text(output.stdout), text(output.stderr))
+    }
+
+    /// Writes a key without starting a process, and so without its limit on arguments.
+    pub(crate) fn put(&self, key: &str, value: &str) {
+        let request = format!(r#"{{"key":"{}","value":"{}"}}"#, STANDARD.encode(key), STANDARD.encode(value));
+        assert_eq!(http(self.endpoint(), "POST", "/v3/kv/put", &request).status, 200);
     }
 
     /// Waits until this many keys have this prefix, and returns them.

@@ -45,7 +45,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
                 session.out.line(format_args!("Finished defragmenting etcd member[{endpoint}]. took {took}"));
             }
             Err(error) => {
-                eprintln!(
+                errln!(
                     "Failed to defragment etcd member[{endpoint}]. took {took}. ({})",
                     crate::remedy::readable(&error)
                 );

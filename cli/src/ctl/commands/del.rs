@@ -54,7 +54,7 @@ pub(super) async fn delete_request(matches: &Matches) -> Result<DeleteRangeReque
             ));
         }
         if !matches.bool(&RANGE) {
-            eprintln!(
+            errln!(
                 "Warning: Keys between {} and {} will be deleted. Please interrupt the command within next 2 \
                  seconds to cancel. You can provide `--range` flag to avoid the delay.",
                 quote(key),

@@ -4,7 +4,7 @@ use super::{bad_args, close_session, failed, held_key::HeldKey};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{CONCURRENCY, Session},
-    interrupt::Interrupt,
+    interrupt::{Interrupt, exit_on_interrupt},
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse};
 use oxetcd_client::Client;
@@ -45,15 +45,12 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 async fn observe(invocation: &mut Invocation, name: &[u8]) -> Result<(), Failure> {
     let session = Session::begin(invocation)?;
     let client = session.connect().await?;
-    let mut interrupt = Interrupt::listen()?;
+    exit_on_interrupt()?;
     // An observer needs no lease; the id does not matter.
     let observer = concurrency::Session::detached(client, 0);
     let mut leaders = Election::new(&observer, name).observe();
     loop {
-        let proclaimed = tokio::select! {
-            proclaimed = leaders.next() => proclaimed.map_err(|_| failed("elect: observer lost"))?,
-            () = interrupt.received() => return Ok(()),
-        };
+        let proclaimed = leaders.next().await.map_err(|_| failed("elect: observer lost"))?;
         let (header, kvs) = (Some(proclaimed.header), vec![proclaimed.kv]);
         session.show(&RangeResponse { header, kvs, ..RangeResponse::default() })?;
         session.out.flush();
@@ -62,6 +59,7 @@ async fn observe(invocation: &mut Invocation, name: &[u8]) -> Result<(), Failure
 
 async fn campaign(invocation: &mut Invocation, name: &[u8], proposal: Vec<u8>) -> Result<(), Failure> {
     let session = Session::begin(invocation)?;
+    session.out.make_lossy()?;
     // No timeout: a candidate also waits for the cluster to become reachable.
     let client = session.connect().await?;
     let lease_session = concurrency::Session::new(client.clone(), TTL_S).await.map_err(failed)?;
@@ -72,20 +70,23 @@ async fn campaign(invocation: &mut Invocation, name: &[u8], proposal: Vec<u8>) -
         () = interrupt.received() => Err(failed("context canceled")),
     };
     let result = match elected {
-        Ok(()) => lead(&session, &client, &election, &lease_session, &mut interrupt).await,
+        Ok(()) => tokio::select! {
+            lost = lead(&session, &client, &election, &lease_session) => lost,
+            closed = session.out.closed() => Err(closed),
+            () = interrupt.received() => Ok(()),
+        },
         Err(failure) => Err(failure),
     };
     close_session(&session, lease_session).await;
     result
 }
 
-/// Prints the leader's key, and leads until interrupted or the leadership is lost.
+/// Prints the leader's key, and leads until the leadership is lost.
 async fn lead(
     session: &Session,
     client: &Client,
     election: &Election<Client>,
     lease_session: &concurrency::Session<Client>,
-    interrupt: &mut Interrupt,
 ) -> Result<(), Failure> {
     let (key, create_revision) =
         election.leader_key().map(|leader| (leader.key.clone(), leader.rev)).unwrap_or_default();
@@ -93,8 +94,6 @@ async fn lead(
     let found = client.range(RangeRequest { key, ..RangeRequest::default() }).await.map_err(failed)?;
     session.show(&found)?;
     session.out.flush();
-    tokio::select! {
-        () = interrupt.received() => Ok(()),
-        () = held.lost() => Err(failed("elect: session expired")),
-    }
+    held.lost().await;
+    Err(failed("elect: session expired"))
 }

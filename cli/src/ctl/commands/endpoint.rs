@@ -97,7 +97,7 @@ async fn status(invocation: &mut Invocation) -> Result<(), Failure> {
         match client.status(StatusRequest {}).await {
             Ok(status) => list.0.push((endpoint, status)),
             Err(error) => {
-                eprintln!("Failed to get the status of endpoint {endpoint} ({})", readable(&error));
+                errln!("Failed to get the status of endpoint {endpoint} ({})", readable(&error));
                 failed = true;
             }
         }
@@ -115,7 +115,7 @@ async fn hash_kv(invocation: &mut Invocation) -> Result<(), Failure> {
         match client.hash_kv(HashKvRequest { revision }).await {
             Ok(hash) => list.0.push((endpoint, hash)),
             Err(error) => {
-                eprintln!("Failed to get the hash of endpoint {endpoint} ({})", readable(&error));
+                errln!("Failed to get the hash of endpoint {endpoint} ({})", readable(&error));
                 last_error = Some(error);
             }
         }

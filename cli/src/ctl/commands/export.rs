@@ -72,7 +72,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         if !page.more {
             writer.finish();
             if let Some(error) = lookup_error {
-                eprintln!(
+                errln!(
                     "Warning: leases are exported without their TTLs, which only a leader knows ({error}); \
                      import them with --lease-ttl"
                 );

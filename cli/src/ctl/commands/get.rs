@@ -15,7 +15,7 @@ use oxetcd_api::{
         range_request::{SortOrder, SortTarget},
     },
 };
-use oxetcd_client::Client;
+use oxetcd_client::{Client, Error};
 
 pub(super) static CONSISTENCY: Flag =
     Flag::text("consistency", "l", "l: linearizable; s: serializable, which may be stale")
@@ -69,7 +69,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let request = range_request(&invocation.matches)?;
     let mut session = begin(invocation)?;
     let matches = &invocation.matches;
-    let client = session.connect_briefly().await?;
+    let deadline = session.deadline();
+    let client = session.connect().await?;
     let checked = check_format(matches, &mut session);
     let decoder = matches.bool(&DECODE).then(|| Decoder::new(&session.out, session.style)).transpose()?;
     let mut decoder = decoder.map(|decoder| decoder.for_range(!request.range_end.is_empty()));
@@ -80,10 +81,18 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         }
         None => session.show(response),
     };
-    if matches.bool(&STREAM) {
-        return stream(&client, request, session.style.format, checked, show).await;
+    let is_streamed = matches.bool(&STREAM);
+    // Other formats need the whole response.
+    if is_streamed && session.style.format == Format::Simple && checked.is_ok() {
+        return stream(&session, &client, request, show).await;
     }
-    let response = client.range(request).await.map_err(failed)?;
+    let client = client.with_deadline(deadline);
+    let response = if is_streamed {
+        client.range_stream(request).await.map_err(failed)?.collect().await
+    } else {
+        client.range(request).await
+    };
+    let response = response.map_err(failed)?;
     checked?;
     show(&response)
 }
@@ -97,24 +106,23 @@ pub(super) fn begin(invocation: &mut Invocation) -> Result<Session, Failure> {
     }
 }
 
-/// Prints chunks as they arrive in the simple format; other formats need the whole response.
+/// Prints chunks as they arrive. The command timeout limits the wait for each, so the reader's time does not count.
 async fn stream(
+    session: &Session,
     client: &Client,
     request: RangeRequest,
-    format: Format,
-    checked: Result<(), Failure>,
     mut show: impl FnMut(&RangeResponse) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let mut chunks = client.range_stream(request).await.map_err(failed)?;
-    if format != Format::Simple || checked.is_err() {
-        let response = chunks.collect().await.map_err(failed)?;
-        checked?;
-        return show(&response);
-    }
-    while let Some(chunk) = chunks.next().await.map_err(failed)? {
+    let mut chunks = in_time(session, client.range_stream(request)).await?;
+    while let Some(chunk) = in_time(session, chunks.next()).await? {
         show(&chunk)?;
     }
     Ok(())
+}
+
+async fn in_time<T>(session: &Session, call: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
+    let result = tokio::time::timeout_at(session.deadline(), call).await;
+    result.unwrap_or(Err(Error::DeadlineExceeded)).map_err(failed)
 }
 
 /// Validates flags that require a certain format. As in etcdctl, the error is reported after the call.

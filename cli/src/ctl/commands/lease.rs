@@ -3,6 +3,7 @@
 use super::{bad_args, expect_args, parse_lease_id};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
+    connectivity,
     ctl::{KEY_VALUE, Session},
     exit,
     go::number::parse_int,
@@ -102,10 +103,21 @@ async fn keep_alive(invocation: &mut Invocation) -> Result<(), Failure> {
         let client = session.connect_patiently().await?;
         return session.show(&client.keep_alive_once(id).await.map_err(lost)?);
     }
+    session.out.make_lossy()?;
     let mut renewals = session.connect().await?.keep_alive(id);
-    while let Some(renewal) = renewals.next().await {
+    loop {
+        let renewal = tokio::select! {
+            renewal = renewals.next() => renewal,
+            closed = session.out.closed() => return Err(closed),
+        };
+        let Some(renewal) = renewal else { break };
         session.show(&renewal)?;
         session.out.flush();
+    }
+    if !renewals.is_lease_gone() {
+        let cause = connectivity::failures().map(|causes| format!(": {causes}")).unwrap_or_default();
+        let message = format!("no member renewed lease {id:016x} in time; it may still exist{cause}");
+        return Err(Failure::new(exit::BAD_CONNECTION, message));
     }
     if session.style.format == Format::Simple {
         session.out.line(format_args!("lease {id:016x} expired or revoked."));

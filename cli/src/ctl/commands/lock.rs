@@ -15,7 +15,6 @@ use oxetcd_client::Client;
 use oxetcd_concurrency as concurrency;
 use std::{
     ffi::{OsStr, OsString},
-    io::{self, Write as _},
     os::unix::ffi::{OsStrExt as _, OsStringExt as _},
     process::Stdio,
     time::Duration,
@@ -48,6 +47,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let (name, command) = (name.clone(), command.to_vec());
     let ttl_s = super::session_ttl_s(invocation.matches.int(&TTL));
     let session = Session::begin(invocation)?;
+    session.out.make_lossy()?;
     // No timeout: a waiter also waits for the cluster to become reachable.
     let client = session.connect().await?;
     let lease_session = concurrency::Session::new(client.clone(), ttl_s).await.map_err(failed)?;
@@ -58,7 +58,11 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         () = interrupt.received() => Err(failed("context canceled")),
     };
     let result = match locked {
-        Ok(()) if command.is_empty() => hold(&session, &client, &mutex, &mut interrupt).await,
+        Ok(()) if command.is_empty() => tokio::select! {
+            lost = hold(&session, &client, &mutex) => lost,
+            closed = session.out.closed() => Err(closed),
+            () = interrupt.received() => Ok(()),
+        },
         Ok(()) => run_guarded(&session, &mutex, &command).await,
         Err(failure) => Err(failure),
     };
@@ -66,13 +70,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     result
 }
 
-/// Prints the lock's key, and holds the lock until interrupted or the lock is lost.
-async fn hold(
-    session: &Session,
-    client: &Client,
-    mutex: &Mutex,
-    interrupt: &mut Interrupt,
-) -> Result<(), Failure> {
+/// Prints the lock's key, and holds the lock until it is lost.
+async fn hold(session: &Session, client: &Client, mutex: &Mutex) -> Result<(), Failure> {
     let held = held_key(mutex);
     let key = held.key.clone();
     let found = client.range(RangeRequest { key, ..RangeRequest::default() }).await.map_err(failed)?;
@@ -81,10 +80,8 @@ async fn hold(
     }
     session.show(&found)?;
     session.out.flush();
-    tokio::select! {
-        () = interrupt.received() => Ok(()),
-        () = held.lost() => Err(failed("session expired")),
-    }
+    held.lost().await;
+    Err(failed("session expired"))
 }
 
 /// Runs the command, and fails if the lock did not last as long. The command is not stopped, as that could do more harm.
@@ -107,7 +104,7 @@ async fn run_guarded(session: &Session, mutex: &Mutex, command: &[Vec<u8>]) -> R
             return result.clone();
         }
     }
-    let _ = writeln!(io::stderr(), "Warning: the lock is lost; another holder may run beside the command");
+    errln!("Warning: the lock is lost; another holder may run beside the command");
     match finished {
         Some(result) => result?,
         None => running.await?,

@@ -87,7 +87,7 @@ pub(super) static ALL: &[&Command] = &[
 
 /// Prints the deprecation notice of a command that moved to etcdutl in etcd 3.6.
 fn deprecated(command: &str) {
-    eprintln!("Deprecated: Use `etcdutl {command}` instead.\n");
+    errln!("Deprecated: Use `etcdutl {command}` instead.\n");
 }
 
 /// A failure for invalid arguments.

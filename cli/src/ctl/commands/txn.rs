@@ -152,7 +152,7 @@ async fn parse_operation(line: &[u8]) -> Result<RequestOp, Failure> {
     }
     let found = find_command(&OPERATIONS, &words).map_err(|_| wrong())?;
     let matches = parse_flags(found.command().flags, &found.args).map_err(|_| {
-        eprintln!("{}", usage_text(&found.path));
+        errln!("{}", usage_text(&found.path));
         wrong()
     })?;
     let request = match found.command().name {

@@ -13,6 +13,7 @@ use crate::{
     go::quote::quote,
     print::{Decoder, Output, Style, WatchShown, show},
 };
+use futures::FutureExt as _;
 use oxetcd_api::mvccpb::{Event, event::EventType};
 use oxetcd_client::{Watch, WatchUpdate};
 use std::{
@@ -63,7 +64,7 @@ async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironme
         })?;
         match parse_interactive(&line, &environment).map_err(bad_args)? {
             InteractiveLine::Progress => watcher.request_progress(),
-            InteractiveLine::Invalid(message) => eprintln!("{message}"),
+            InteractiveLine::Invalid(message) => errln!("{message}"),
             InteractiveLine::Watch(mut line) => {
                 line.decode |= invocation.matches.bool(&DECODE);
                 let watch = watcher.watch(line.request().map_err(bad_args)?);
@@ -72,7 +73,7 @@ async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironme
                     if let Err(failure) = show_changes(watch, line, out.clone(), style).await {
                         out.flush();
                         if let Some(message) = failure.message {
-                            eprintln!("Error: {message}");
+                            errln!("Error: {message}");
                         }
                         std::process::exit(failure.code.into());
                     }
@@ -91,8 +92,8 @@ enum InputError {
 }
 
 /// Reads lines of standard input, without line endings, on a thread because reading blocks.
-fn read_lines() -> mpsc::UnboundedReceiver<Result<Vec<u8>, InputError>> {
-    let (sender, lines) = mpsc::unbounded_channel();
+fn read_lines() -> mpsc::Receiver<Result<Vec<u8>, InputError>> {
+    let (sender, lines) = mpsc::channel(1);
     std::thread::spawn(move || {
         let mut input = io::stdin().lock();
         loop {
@@ -103,7 +104,7 @@ fn read_lines() -> mpsc::UnboundedReceiver<Result<Vec<u8>, InputError>> {
                 Ok(_) => Ok(line),
             };
             let last = line.is_err();
-            if sender.send(line).is_err() || last {
+            if sender.blocking_send(line).is_err() || last {
                 return;
             }
         }
@@ -119,7 +120,7 @@ async fn show_changes(
     style: Style,
 ) -> Result<(), Failure> {
     let mut decoder = decode.then(|| Decoder::new(&out, style)).transpose()?;
-    while let Some(update) = watch.next().await {
+    while let Some(update) = next_update(&mut watch, &out).await {
         show_update(&update, &out, style, decoder.as_mut())?;
         if !exec.is_empty() {
             out.flush();
@@ -128,15 +129,18 @@ async fn show_changes(
                 run_command(&exec, revision, event).await?;
             }
         }
-        // A burst of updates is flushed once.
-        let mut next = watch.try_next();
-        while let Some(update) = next.take().filter(|_| exec.is_empty()) {
-            show_update(&update, &out, style, decoder.as_mut())?;
-            next = watch.try_next();
-        }
-        out.flush();
     }
+    out.flush();
     Ok(())
+}
+
+/// The next update. Flushes before it waits, so that a burst of updates is flushed once.
+async fn next_update(watch: &mut Watch, out: &Output) -> Option<WatchUpdate> {
+    if let Some(ready) = watch.next().now_or_never() {
+        return ready;
+    }
+    out.flush();
+    watch.next().await
 }
 
 fn show_update(
@@ -148,7 +152,7 @@ fn show_update(
     if update.response.canceled {
         out.flush();
         let why = update.error.as_ref().map_or("<nil>".to_owned(), ToString::to_string);
-        eprintln!("watch was canceled ({why})");
+        errln!("watch was canceled ({why})");
     }
     if update.is_progress() {
         let revision = update.response.header.map_or(0, |header| header.revision);
@@ -179,6 +183,6 @@ async fn run_command(exec: &[Vec<u8>], revision: i64, event: &Event) -> Result<(
         Err(error) => describe_spawn_error(&exec[0], &error),
     };
     let command: Vec<_> = exec.iter().map(quote).collect();
-    eprintln!("command [{}] error ({problem})", command.join(" "));
+    errln!("command [{}] error ({problem})", command.join(" "));
     Err(Failure::silent(exit::ERROR))
 }

@@ -87,24 +87,24 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
     };
     let (restored, histories) = with_archive(invocation, Some(target), restore).await?;
     for damage in &restored.bypassed {
-        eprintln!("Warning: {damage}; restored without it");
+        errln!("Warning: {damage}; restored without it");
     }
     if restored.log_ends_early {
-        eprintln!(
+        errln!(
             "Warning: the archived log stops before that time, at revision {}; unless the cluster was idle or stopped, changes are missing",
             restored.reached.revision
         );
     }
     if let Some((first, last)) = restored.between {
         let last = last.map_or("the end of the log or later".to_owned(), |last| last.to_string());
-        eprintln!(
+        errln!(
             "Warning: that time lies between revisions {first} and {last}; the archive cannot tell where, because clocks \
              disagreed or the uploading member was behind. Check the result, or use --to-revision"
         );
     }
     if histories > 1 {
         let id = &restored.history;
-        eprintln!(
+        errln!(
             "Warning: the archive has {histories} histories, and {id} was used; see `etcdutl archive list` and --history"
         );
     }
@@ -135,7 +135,7 @@ fn target(invocation: &Invocation) -> Result<Target, Failure> {
             let text = matches.text(&TO_TIME);
             let time = time::parse(&text, &jiff::ZonedDateTime::now())
                 .map_err(|error| Failure::new(exit::ERROR, format!("--to-time {text:?}: {error}")))?;
-            eprintln!("Restoring up to {time}");
+            errln!("Restoring up to {time}");
             Ok(Target::Time(time.as_microsecond()))
         }
         _ => Ok(Target::Newest),

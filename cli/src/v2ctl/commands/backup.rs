@@ -42,6 +42,6 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         seed: u64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or(u64::MAX),
     };
     backup.execute(WAIT).map_err(plain)?;
-    eprintln!("created {}; start it with `etcd --force-new-cluster`", backup.backup_dir.display());
+    errln!("created {}; start it with `etcd --force-new-cluster`", backup.backup_dir.display());
     Ok(())
 }

@@ -20,7 +20,7 @@ pub(super) static CLUSTER_HEALTH: Command = Command {
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let settings = Cluster::new(&invocation.matches, &invocation.out)?;
     if invocation.matches.bool(&crate::v2ctl::global::DEBUG) {
-        eprintln!("Cluster-Endpoints: {}", settings.endpoint_list());
+        errln!("Cluster-Endpoints: {}", settings.endpoint_list());
     }
     let members = Members(&settings).list(settings.deadline()).await.map_err(|error| {
         invocation.out.line("cluster may be unhealthy: failed to list members");

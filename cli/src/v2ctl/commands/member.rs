@@ -84,11 +84,12 @@ async fn remove(invocation: &mut Invocation) -> Result<(), Failure> {
     let all =
         all.map_err(|error| plain(format!("Error while verifying ID against known members: {error}")))?;
     if let Some(member) = all.iter().find(|member| member.name == id) {
-        eprintln!(
+        errln!(
             "Found a member named {}; if this is correct, please use its ID, eg:\n\tetcdctl member remove {}\n\
              For more details, read the documentation at \
              https://github.com/etcd-io/etcd/blob/main/Documentation/runtime-configuration.md#remove-a-member\n",
-            member.name, member.id
+            member.name,
+            member.id
         );
     }
     if !all.iter().any(|member| member.id == id) {

@@ -5,14 +5,14 @@ use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::describe_spawn_error,
     exit,
-    interrupt::Interrupt,
+    interrupt::exit_on_interrupt,
     v2ctl::{
         failed,
         keys::{Keys, KeysResponse},
         show::show,
     },
 };
-use std::{ffi::OsString, os::unix::ffi::OsStringExt as _, process::Command as Program};
+use std::{ffi::OsString, os::unix::ffi::OsStringExt as _, process::Stdio};
 
 static FOREVER: Flag = Flag::switch("forever", "keep watching until interrupted").short('f');
 static AFTER_INDEX: Flag = Flag::int("after-index", "begin with the change after this index");
@@ -36,10 +36,9 @@ async fn watch(invocation: &mut Invocation) -> Result<(), Failure> {
     let key = key(invocation)?;
     let recursive = invocation.matches.bool(&RECURSIVE);
     let mut index = first_index(invocation);
-    let mut interrupt = Interrupt::listen()?;
+    exit_on_interrupt()?;
     loop {
-        let next = next(&Keys(&cluster), &key, &mut index, recursive, &mut interrupt).await?;
-        let Some(response) = next else { return Ok(()) };
+        let response = next(&Keys(&cluster), &key, &mut index, recursive).await?;
         if response.node.dir {
             continue;
         }
@@ -62,22 +61,11 @@ fn first_index(invocation: &Invocation) -> u64 {
     }
 }
 
-/// The next change; `None` after ^C.
-async fn next(
-    keys: &Keys<'_>,
-    key: &str,
-    index: &mut u64,
-    recursive: bool,
-    interrupt: &mut Interrupt,
-) -> Result<Option<KeysResponse>, Failure> {
-    tokio::select! {
-        response = keys.wait(key, *index, recursive) => {
-            let response = response.map_err(key_failure)?;
-            *index = response.node.modified_index + 1;
-            Ok(Some(response))
-        }
-        () = interrupt.received() => Ok(None),
-    }
+/// Waits for the change at or after `index`, and moves `index` past it.
+async fn next(keys: &Keys<'_>, key: &str, index: &mut u64, recursive: bool) -> Result<KeysResponse, Failure> {
+    let response = keys.wait(key, *index, recursive).await.map_err(key_failure)?;
+    *index = response.node.modified_index + 1;
+    Ok(response)
 }
 
 async fn exec_watch(invocation: &mut Invocation) -> Result<(), Failure> {
@@ -99,25 +87,25 @@ async fn exec_watch(invocation: &mut Invocation) -> Result<(), Failure> {
     };
     let recursive = invocation.matches.bool(&RECURSIVE);
     let mut index = first_index(invocation);
-    let mut interrupt = Interrupt::listen()?;
+    exit_on_interrupt()?;
     loop {
-        let next = next(&Keys(&cluster), &key, &mut index, recursive, &mut interrupt).await?;
-        let Some(response) = next else { return Ok(()) };
+        let response = next(&Keys(&cluster), &key, &mut index, recursive).await?;
         if response.node.dir {
-            eprintln!("Ignored dir {} change", response.node.key);
+            errln!("Ignored dir {} change", response.node.key);
             continue;
         }
-        let mut child = Program::new(program)
+        let mut child = tokio::process::Command::new(program)
             .args(program_args)
             .env("ETCD_WATCH_ACTION", &response.action)
             .env("ETCD_WATCH_MODIFIED_INDEX", response.node.modified_index.to_string())
             .env("ETCD_WATCH_KEY", &response.node.key)
             .env("ETCD_WATCH_VALUE", &response.node.value)
+            .stdin(Stdio::null())
             .spawn()
             .map_err(|error| {
                 Failure::new(exit::ERROR, describe_spawn_error(program.as_encoded_bytes(), &error))
             })?;
         // Reaped in the background, so that the next change is not delayed.
-        std::thread::spawn(move || child.wait());
+        tokio::spawn(async move { child.wait().await });
     }
 }

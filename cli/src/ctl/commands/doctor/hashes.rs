@@ -9,11 +9,7 @@ use super::{
 };
 use oxetcd_api::etcdserverpb::{HashKvRequest, MemberListRequest};
 use oxetcd_client::{Client, Code};
-use std::{
-    collections::BTreeMap,
-    io::{self, Write as _},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep};
 
 const COMPACTED: &str = "etcd_debugging_mvcc_compact_revision";
@@ -135,10 +131,7 @@ impl Voters<'_> {
     /// Hashes the members at the first one's revision, one at a time and the leader last, so that a quorum stays unburdened.
     async fn scan(&self) -> Vec<Reading<Hash>> {
         if self.serving().any(|(node, _)| node.engine().is_none()) {
-            let _ = writeln!(
-                io::stderr(),
-                "Warning: each voter in turn hashes all its data; etcd stalls meanwhile"
-            );
+            errln!("Warning: each voter in turn hashes all its data; etcd stalls meanwhile");
         }
         let mut hashes = self.scan_once().await;
         for _ in 1..HASH_ROUNDS {

@@ -62,7 +62,7 @@ pub(super) fn load(
     })?;
     // First, because a wrong encoding also explains a prefix that matches nothing.
     for warning in contents.warnings() {
-        eprintln!("Warning: {warning}");
+        errln!("Warning: {warning}");
     }
     if let Some(prefix) = prefixes.source.as_ref().filter(|_| spool.count() == 0) {
         let problem =

@@ -10,7 +10,7 @@ use super::{bad_args, failed, prefix_range};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     ctl::{Session, UTILITY},
-    interrupt::Interrupt,
+    interrupt::exit_on_interrupt,
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use oxetcd_client::{Client, Error};
@@ -55,30 +55,23 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let interval = matches.duration(&INTERVAL).wait().max(INTERVAL_MIN);
     let (depth, limit) = (number(&DEPTH), number(&LIMIT));
     let redraws = !matches.bool(&ONCE) && std::io::stdout().is_terminal();
-    let mut interrupt = Interrupt::listen()?;
+    exit_on_interrupt()?;
     let client = session.connect().await?;
-    let top = async {
-        let mut top = Top { sums: Sums::new(&prefix, depth), revision: 0, client, prefix };
-        top.read_all().await.map_err(failed)?;
-        top.follow(interval, |top, took| {
-            if redraws {
-                // Moves the cursor home and clears the screen.
-                session.out.write(b"\x1b[H\x1b[2J");
-            }
-            let window = session.out.window().filter(|_| redraws);
-            let limit =
-                window.map_or(limit, |window| limit.min(window.rows.saturating_sub(view::OTHER_LINES)));
-            view::show(&session.out, &top.sums, top.revision, took, order, limit);
-            session.out.flush();
-            redraws
-        })
-        .await
-        .map_err(failed)
-    };
-    tokio::select! {
-        done = top => done,
-        () = interrupt.received() => Ok(()),
-    }
+    let mut top = Top { sums: Sums::new(&prefix, depth), revision: 0, client, prefix };
+    top.read_all().await.map_err(failed)?;
+    top.follow(interval, |top, took| {
+        if redraws {
+            // Moves the cursor home and clears the screen.
+            session.out.write(b"\x1b[H\x1b[2J");
+        }
+        let window = session.out.window().filter(|_| redraws);
+        let limit = window.map_or(limit, |window| limit.min(window.rows.saturating_sub(view::OTHER_LINES)));
+        view::show(&session.out, &top.sums, top.revision, took, order, limit);
+        session.out.flush();
+        redraws
+    })
+    .await
+    .map_err(failed)
 }
 
 struct Top {

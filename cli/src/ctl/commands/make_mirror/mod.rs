@@ -1,4 +1,9 @@
 //! `make-mirror`: copies keys to another cluster, then replicates every change.
+//!
+//! Reading and writing run side by side with a [`Backlog`] between them, so that the mirror outlasts an outage of the
+//! destination.
+
+mod backlog;
 
 use super::{bad_args, failed};
 use crate::{
@@ -7,7 +12,9 @@ use crate::{
     exit,
     print::Output,
     progress,
+    stdio::{self, Blocking, PIPE_CLOSED},
 };
+use backlog::Backlog;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
@@ -15,11 +22,23 @@ use oxetcd_api::{
     etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op::Request},
     mvccpb::{Event, event::EventType},
 };
-use oxetcd_client::{Client, Credentials, Error, TlsConnector, TlsOptions, mirror::Syncer};
-use std::{sync::Arc, time::Duration};
+use oxetcd_client::{Client, Code, Credentials, Error, ErrorKind, TlsConnector, TlsOptions, mirror::Syncer};
+use prost::Message as _;
+use std::{
+    cell::Cell,
+    io::{self, IsTerminal as _, Write as _},
+    process,
+    sync::Arc,
+    thread,
+    time::Duration,
+};
 
 /// Concurrent writes during the initial copy, whose order does not matter.
 const CONCURRENT_WRITES: usize = 32;
+/// Keys in one batch of the initial copy.
+const COPY_BATCH_KEYS: usize = 256;
+/// The pause before a call is repeated during an outage.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How often the number of mirrored changes is shown.
 const REPORT_EVERY: Duration = Duration::from_secs(30);
 
@@ -76,8 +95,11 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         ));
     }
     let mirror = Mirror::new(from, to, matches);
-    report(session.out.clone(), mirror.total.clone());
-    mirror.run((matches.int(&REV) - 1).max(0)).await.map_err(failed)?;
+    stdio::make_stderr_lossy().map_err(failed)?;
+    spawn_reporter(mirror.total.clone()).map_err(failed)?;
+    let ended = mirror.run((matches.int(&REV) - 1).max(0)).await;
+    mirror.total.finish_and_clear();
+    ended?;
     Err(Failure::new(exit::ERROR, "<nil>"))
 }
 
@@ -103,14 +125,34 @@ fn tls(matches: &Matches, destination: &str) -> Result<Option<Arc<dyn TlsConnect
     tls_connector(options, matches.bool(&DEST_INSECURE_TRANSPORT), &[destination.to_owned()])
 }
 
-/// Prints the number of mirrored keys periodically; a terminal also gets a live counter.
-fn report(out: Output, total: ProgressBar) {
-    tokio::task::spawn_local(async move {
+/// Prints the number of mirrored keys periodically; a terminal also gets a live counter. Uses a thread, so that an unread
+/// output does not stop the mirror. Of all write errors, only a closed pipe ends it.
+fn spawn_reporter(total: ProgressBar) -> io::Result<()> {
+    let report = move || {
         loop {
-            tokio::time::sleep(REPORT_EVERY).await;
-            progress::show_position(&total, &out);
+            thread::sleep(REPORT_EVERY);
+            let line = format!("{}\n", total.position());
+            let write = || Blocking(io::stdout()).write_all(line.as_bytes());
+            // The bar is locked while it is suspended, so a pipe must not be written then.
+            let written = if io::stdout().is_terminal() { total.suspend(write) } else { write() };
+            match written {
+                Ok(()) => {}
+                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => process::exit(PIPE_CLOSED.into()),
+                Err(error) => errln!("Warning: write to standard output: {error}"),
+            }
         }
-    });
+    };
+    thread::Builder::new().name("report".to_owned()).spawn(report).map(drop)
+}
+
+/// A record of the backlog.
+#[derive(prost::Message)]
+struct Batch {
+    #[prost(message, repeated, tag = "1")]
+    operations: Vec<RequestOp>,
+    /// Whether the operations are one transaction. If not, they are independent.
+    #[prost(bool, tag = "2")]
+    is_atomic: bool,
 }
 
 struct Mirror {
@@ -120,6 +162,8 @@ struct Mirror {
     destination_prefix: Vec<u8>,
     max_operations: usize,
     total: ProgressBar,
+    /// Whether the last call failed, so that an outage is reported once.
+    is_failing: Cell<bool>,
 }
 
 impl Mirror {
@@ -137,41 +181,99 @@ impl Mirror {
             destination_prefix,
             max_operations,
             total: progress::keys("keys mirrored"),
+            is_failing: Cell::new(false),
         }
     }
 
     /// Mirrors the changes after `revision`. With 0, copies the current keys first.
-    async fn run(&self, revision: i64) -> Result<(), Error> {
+    async fn run(&self, revision: i64) -> Result<(), Failure> {
+        let backlog = Backlog::new(std::env::temp_dir());
+        // If reading fails, what was read before is still written.
+        let read = async {
+            let ended = self.read(revision, &backlog).await;
+            backlog.close();
+            Ok(ended)
+        };
+        let (ended, ()) = tokio::try_join!(read, self.write(&backlog))?;
+        ended.map_err(failed)
+    }
+
+    async fn read(&self, revision: i64, backlog: &Backlog) -> Result<(), Error> {
         let mut syncer = Syncer::new(self.from.clone(), self.prefix.clone(), revision).await?;
-        if revision == 0 {
-            self.copy_state(&mut syncer).await?;
+        while revision == 0
+            && let Some(page) = self.retry("source", async || syncer.next_page().await).await?
+        {
+            for kvs in page.chunks(COPY_BATCH_KEYS) {
+                let operations =
+                    kvs.iter().map(|kv| self.put(kv.key.clone(), kv.value.clone()).into()).collect();
+                backlog.push(&Batch { operations, is_atomic: false }.encode_to_vec()).await;
+            }
         }
         let mut watch = syncer.updates();
         while let Some(update) = watch.next().await {
             if let Some(error) = update.error {
                 return Err(error);
             }
-            for operations in group(&update.response.events, self.max_operations) {
-                let operations: Vec<_> = operations.iter().map(|event| self.operation(event)).collect();
-                self.total.inc(operations.len() as u64);
-                self.to.txn(TxnRequest { success: operations, ..TxnRequest::default() }).await?;
+            for events in group(&update.response.events, self.max_operations) {
+                let operations = events.iter().map(|event| self.operation(event)).collect();
+                backlog.push(&Batch { operations, is_atomic: true }.encode_to_vec()).await;
             }
         }
         Ok(())
     }
 
-    async fn copy_state(&self, syncer: &mut Syncer) -> Result<(), Error> {
-        while let Some(page) = syncer.next_page().await? {
-            let puts = page.into_iter().map(|kv| self.put(kv.key, kv.value));
-            let writes = stream::iter(puts.map(|put| self.to.put(put))).buffer_unordered(CONCURRENT_WRITES);
+    async fn write(&self, backlog: &Backlog) -> Result<(), Failure> {
+        let unreadable = |error| failed(format!("cannot read the buffered changes: {error}"));
+        while let Some(record) = backlog.pop().await.map_err(unreadable)? {
+            let batch = Batch::decode(Bytes::from(record)).map_err(|error| unreadable(error.into()))?;
+            let size = if batch.is_atomic { self.max_operations } else { 1 };
+            let writes = stream::iter(batch.operations.chunks(size)).map(Ok);
             writes
-                .try_for_each(|_| async {
-                    self.total.inc(1);
-                    Ok(())
-                })
-                .await?;
+                .try_for_each_concurrent(CONCURRENT_WRITES, |ops| self.commit(ops))
+                .await
+                .map_err(failed)?;
         }
         Ok(())
+    }
+
+    /// Writes to the destination. A write whose response was lost is repeated, which leaves the same keys and values.
+    async fn commit(&self, operations: &[RequestOp]) -> Result<(), Error> {
+        let send = async || match operations {
+            // A transaction around the largest possible put would be too large.
+            [RequestOp { request: Some(Request::RequestPut(put)) }] => {
+                self.to.put(put.clone()).await.map(drop)
+            }
+            _ => self
+                .to
+                .txn(TxnRequest { success: operations.to_vec(), ..TxnRequest::default() })
+                .await
+                .map(drop),
+        };
+        self.retry("destination", send).await?;
+        self.total.inc(operations.len() as u64);
+        Ok(())
+    }
+
+    /// Repeats `call` while its cluster is down or overloaded.
+    async fn retry<T>(
+        &self,
+        side: &str,
+        mut call: impl AsyncFnMut() -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        loop {
+            match call().await {
+                Err(error) if is_transient(&error) => {
+                    if !self.is_failing.replace(true) {
+                        errln!("Warning: the {side} is unavailable ({error}); retrying");
+                    }
+                    tokio::time::sleep(RETRY_DELAY).await;
+                }
+                result => {
+                    self.is_failing.set(false);
+                    return result;
+                }
+            }
+        }
     }
 
     fn operation(&self, event: &Event) -> RequestOp {
@@ -195,6 +297,12 @@ impl Mirror {
         let rest = key.strip_prefix(&self.prefix[..]).unwrap_or(key);
         [&self.destination_prefix[..], rest].concat().into()
     }
+}
+
+fn is_transient(error: &Error) -> bool {
+    // A member that is stopping may cancel its calls.
+    matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
+        || error.kind() == Some(ErrorKind::TooManyRequests)
 }
 
 /// Groups events into transactions: one per revision, split at `limit`.
