@@ -14,6 +14,8 @@ pub struct WatchUpdate {
 
 impl WatchUpdate {
     /// Whether this is a progress notification: all events up to its header's revision have been delivered.
+    ///
+    /// Old servers, such as etcd 3.5.1, may answer a progress *request* before some of those events, which then follow.
     pub fn is_progress(&self) -> bool {
         let response = &self.response;
         let revision = response.header.map_or(0, |header| header.revision);

@@ -6,6 +6,7 @@
 
 mod call;
 mod driver;
+mod position;
 mod session;
 
 use crate::{

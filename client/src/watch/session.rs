@@ -1,9 +1,9 @@
 //! The state machine of a watch stream, without I/O.
 //!
-//! Watches are created one at a time, because a create response does not identify its request. Every delivered response
-//! advances the watch's start revision, so after a reconnect the same requests resume exactly where the stream ended:
-//! no event is lost or duplicated.
+//! Watches are created one at a time, because a create response does not identify its request. Each watch keeps its
+//! [`Position`], so after a reconnect it resumes exactly where the stream ended: no event is lost or duplicated.
 
+use super::position::Position;
 use crate::{Error, ErrorKind, WatchUpdate};
 use oxetcd_api::etcdserverpb::{
     ResponseHeader, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest,
@@ -41,18 +41,28 @@ pub(super) struct Session {
 }
 
 struct Entry {
+    /// The latest create request.
     request: WatchCreateRequest,
+    position: Position,
     /// The watch's id on this stream, once the server has assigned one.
     id: Option<i64>,
     /// The watch is cancelled on the server, because its queue is full.
     paused: bool,
 }
 
+impl Entry {
+    fn create_request(&mut self, start_revision: i64) -> Action {
+        self.request.start_revision = start_revision;
+        Action::Send(WatchRequest { request_union: Some(RequestUnion::CreateRequest(self.request.clone())) })
+    }
+}
+
 impl Session {
     /// A new watch.
     pub(super) fn create(&mut self, key: u64, mut request: WatchCreateRequest) -> Option<Action> {
         request.watch_id = 0;
-        self.watches.insert(key, Entry { request, id: None, paused: false });
+        let position = Position::new(request.start_revision);
+        self.watches.insert(key, Entry { request, position, id: None, paused: false });
         self.start(key)
     }
 
@@ -73,6 +83,7 @@ impl Session {
     pub(super) fn pause(&mut self, key: u64) -> Option<Action> {
         let entry = self.watches.get_mut(&key)?;
         entry.paused = true;
+        entry.position.cancel();
         let id = entry.id.take()?;
         self.keys.remove(&id);
         Some(cancel_request(id))
@@ -82,7 +93,8 @@ impl Session {
     pub(super) fn resume(&mut self, key: u64) -> Option<Action> {
         let entry = self.watches.get_mut(&key).filter(|entry| entry.paused)?;
         entry.paused = false;
-        self.start(key)
+        // It may have been paused while it was starting.
+        if self.starting.contains(&key) { None } else { self.start(key) }
     }
 
     /// Requests progress for all watches, once the server has confirmed them.
@@ -97,6 +109,7 @@ impl Session {
         self.partial = None;
         for entry in self.watches.values_mut() {
             entry.id = None;
+            entry.position.disconnect();
         }
         let wanted = self.watches.iter().filter(|(_, entry)| !entry.paused);
         self.starting = wanted.map(|(key, _)| *key).collect();
@@ -126,55 +139,62 @@ impl Session {
             return vec![Action::Deliver(key, WatchUpdate { response, error }), Action::End(key)];
         }
         let Some(response) = self.defragment(response) else { return Vec::new() };
-        let header_revision = response.header.map_or(0, |header| header.revision);
-        let update = WatchUpdate { error: end_of(&response), response };
-        if update.response.watch_id == NO_ID && update.is_progress() {
-            return self.progressed(&update, header_revision);
-        }
+        let mut update = WatchUpdate { error: end_of(&response), response };
         let id = update.response.watch_id;
+        if id == NO_ID && update.is_progress() {
+            return self.progressed(&update);
+        }
         let Some(&key) = self.keys.get(&id) else { return Vec::new() };
         if update.error.is_some() {
-            self.forget(id);
-            return vec![Action::Deliver(key, update), Action::End(key)];
+            return self.compacted(key, update);
         }
-        if let Some(entry) = self.watches.get_mut(&key) {
-            let last = update.response.events.last().and_then(|event| event.kv.as_ref());
-            let seen = last.map_or(header_revision, |kv| kv.mod_revision);
-            // Never decrease it: a watch on a future revision may get progress notifications.
-            entry.request.start_revision = entry.request.start_revision.max(seen + 1);
-            // A member sends one unasked before it redirects the stream.
-            if update.is_progress() && !entry.request.progress_notify {
-                return Vec::new();
-            }
+        let Some(entry) = self.watches.get_mut(&key) else { return Vec::new() };
+        // A member may send a progress notification unasked before it redirects the stream.
+        let is_wanted = entry.request.progress_notify || !update.is_progress();
+        let is_new = entry.position.advance(&mut update.response);
+        if is_new && is_wanted { vec![Action::Deliver(key, update)] } else { Vec::new() }
+    }
+
+    /// Ends a compacted watch, or creates it again if it has missed nothing.
+    fn compacted(&mut self, key: u64, update: WatchUpdate) -> Vec<Action> {
+        let Some(entry) = self.watches.get_mut(&key) else { return Vec::new() };
+        let WatchResponse { watch_id, compact_revision, .. } = update.response;
+        entry.id = None;
+        self.keys.remove(&watch_id);
+        // A server keeps a compacted watcher until it is cancelled, and etcd ignores progress requests meanwhile.
+        let cancel = cancel_request(watch_id);
+        if compact_revision > entry.request.start_revision && entry.position.skip_compacted(compact_revision)
+        {
+            return std::iter::once(cancel).chain(self.start(key)).collect();
         }
-        vec![Action::Deliver(key, update)]
+        self.watches.remove(&key);
+        vec![Action::Deliver(key, update), Action::End(key), cancel]
     }
 
     fn created(&mut self, response: WatchResponse) -> Vec<Action> {
         self.partial = None;
         let mut actions = Vec::new();
         if let Some(key) = self.starting.pop_front() {
-            let refusal =
-                response.watch_id == NO_ID || (response.canceled && !response.cancel_reason.is_empty());
+            let (id, header) = (response.watch_id, response.header.unwrap_or_default());
+            let refusal = id == NO_ID || (response.canceled && !response.cancel_reason.is_empty());
             match self.watches.get_mut(&key) {
-                // Cancelled while it was being created.
-                None if !refusal => actions.push(cancel_request(response.watch_id)),
-                None => {}
                 Some(_) if refusal => {
                     self.watches.remove(&key);
                     actions.extend(refused(key, Error::from_reason(&response.cancel_reason)));
                 }
-                Some(entry) => {
-                    entry.id = Some(response.watch_id);
-                    self.keys.insert(response.watch_id, key);
-                    let header = response.header.unwrap_or_default();
-                    if entry.request.start_revision == 0 {
-                        // Resume at the header's revision, not the next one: a server reads its revision after
-                        // registering the watch, so the first event may have that revision.
-                        entry.request.start_revision = header.revision;
+                Some(entry) if !entry.paused => {
+                    if entry.position.rewind(entry.request.start_revision, header.revision) {
+                        self.starting.push_front(key);
+                        return vec![cancel_request(id), entry.create_request(header.revision)];
                     }
+                    entry.id = Some(id);
+                    entry.position.confirm(header.revision);
+                    self.keys.insert(id, key);
                     actions.push(Action::Confirm(key, header));
                 }
+                None if refusal => {}
+                // Cancelled or paused while it was being created.
+                _ => actions.push(cancel_request(id)),
             }
         }
         actions.extend(self.next_create());
@@ -195,12 +215,14 @@ impl Session {
         Some(response)
     }
 
-    /// Everything up to this revision has been sent to every watch.
-    fn progressed(&mut self, update: &WatchUpdate, revision: i64) -> Vec<Action> {
+    /// Delivers the response to a progress request to all watches.
+    fn progressed(&mut self, update: &WatchUpdate) -> Vec<Action> {
+        let revision = update.response.header.map_or(0, |header| header.revision);
         let mut actions = Vec::new();
         for (key, entry) in self.watches.iter_mut().filter(|(_, entry)| entry.id.is_some()) {
-            entry.request.start_revision = entry.request.start_revision.max(revision + 1);
-            actions.push(Action::Deliver(*key, update.clone()));
+            if entry.position.report(revision) {
+                actions.push(Action::Deliver(*key, update.clone()));
+            }
         }
         actions
     }
@@ -213,9 +235,8 @@ impl Session {
 
     fn next_create(&mut self) -> Option<Action> {
         while let Some(key) = self.starting.front() {
-            if let Some(entry) = self.watches.get(key) {
-                let request = Some(RequestUnion::CreateRequest(entry.request.clone()));
-                return Some(Action::Send(WatchRequest { request_union: request }));
+            if let Some(entry) = self.watches.get_mut(key) {
+                return Some(entry.create_request(entry.position.next()));
             }
             self.starting.pop_front();
         }

@@ -22,6 +22,35 @@ fn events(id: i64, revisions: &[i64]) -> WatchResponse {
     WatchResponse { header: header(last), watch_id: id, events, ..WatchResponse::default() }
 }
 
+/// The response to a progress request.
+fn progress(revision: i64) -> WatchResponse {
+    WatchResponse { header: header(revision), watch_id: NO_ID, ..WatchResponse::default() }
+}
+
+fn compacted(id: i64, compact_revision: i64) -> WatchResponse {
+    WatchResponse { watch_id: id, canceled: true, compact_revision, ..WatchResponse::default() }
+}
+
+/// A session whose watch 0 starts at revision 5, and was confirmed with the id 0 at revision 10.
+fn watching() -> Session {
+    let mut session = Session::default();
+    session.create(0, WatchCreateRequest { start_revision: 5, ..Default::default() });
+    session.received(created(0, 10));
+    session
+}
+
+/// Reconnects to a server that has compacted. Returns where the watch continues; `None` if it ends.
+fn resume_after_compaction(session: &mut Session, compact_revision: i64) -> Option<i64> {
+    session.connected();
+    session.received(created(1, 100));
+    let mut actions = session.received(compacted(1, compact_revision));
+    assert!(actions.contains(&cancel_request(1)));
+    let has_ended = actions.contains(&Action::End(0));
+    let start = asked_from(&actions.pop());
+    assert_eq!(has_ended, start.is_none());
+    start
+}
+
 fn confirmed(key: u64, revision: i64) -> Action {
     Action::Confirm(key, header(revision).unwrap_or_default())
 }
@@ -97,16 +126,81 @@ fn fragments_are_put_together() {
 }
 
 #[test]
-fn broadcast_progress_advances_all_watches() {
+fn requested_progress_reaches_all_watches_and_ends_their_first_revision() {
     let mut session = Session::default();
     for key in 0..2 {
         session.create(key, WatchCreateRequest::default());
     }
     session.received(created(0, 1));
     session.received(created(1, 1));
-    let progress = WatchResponse { header: header(40), watch_id: -1, ..WatchResponse::default() };
-    assert_eq!(session.received(progress).len(), 2);
-    assert_eq!(asked_from(&session.connected()), Some(41));
+    assert_eq!(session.received(progress(40)).len(), 2);
+    assert_eq!(asked_from(&session.connected()), Some(2));
+}
+
+#[test]
+fn early_progress_response_skips_no_event() {
+    let mut session = watching();
+    session.received(progress(40));
+    assert_eq!(delivered(&session.received(events(0, &[6])), 0), [6]);
+    session.received(progress(41));
+    assert_eq!(asked_from(&session.connected()), Some(7));
+}
+
+#[test]
+fn idle_watch_survives_compaction_up_to_requested_progress() {
+    for (compact_revision, expected) in [(30, Some(30)), (41, Some(41)), (42, None)] {
+        let mut session = watching();
+        session.received(progress(40));
+        assert_eq!(resume_after_compaction(&mut session, compact_revision), expected);
+    }
+}
+
+#[test]
+fn early_progress_response_hides_no_compaction() {
+    let mut session = watching();
+    session.received(progress(40));
+    assert!(session.received(compacted(0, 8)).contains(&Action::End(0)), "on the same stream");
+    // After an early response, only the second one without an event is believed.
+    for (responses, expected) in [(0, None), (1, None), (2, Some(30))] {
+        let mut session = watching();
+        session.received(progress(40));
+        session.received(events(0, &[6]));
+        for _ in 0..responses {
+            session.received(progress(40));
+        }
+        assert_eq!(resume_after_compaction(&mut session, 30), expected);
+    }
+    let mut session = watching();
+    session.received(progress(40));
+    session.pause(0);
+    session.resume(0);
+    assert_eq!(resume_after_compaction(&mut session, 30), None, "events in flight were dropped");
+}
+
+#[test]
+fn watch_that_resumes_in_the_future_is_rewound_and_repeats_nothing() {
+    let mut session = watching();
+    session.received(events(0, &[9, 10]));
+    assert_eq!(asked_from(&session.connected()), Some(11));
+    let mut actions = session.received(created(1, 8));
+    assert_eq!((asked_from(&actions.pop()), actions), (Some(8), vec![cancel_request(1)]));
+    session.received(created(2, 8));
+    assert_eq!(session.received(progress(8)), []);
+    assert_eq!(session.received(events(2, &[9])), []);
+    assert_eq!(delivered(&session.received(events(2, &[10, 11])), 0), [11]);
+}
+
+#[test]
+fn watch_paused_while_it_starts_is_created_once() {
+    let mut session = watching();
+    session.connected();
+    session.pause(0);
+    assert_eq!(session.resume(0), None);
+    assert_eq!(session.received(created(1, 10)), [confirmed(0, 10)]);
+    session.connected();
+    session.pause(0);
+    assert_eq!(session.received(created(2, 10)), [cancel_request(2)]);
+    assert_eq!(asked_from(&session.resume(0)), Some(5));
 }
 
 #[test]
@@ -188,25 +282,31 @@ proptest! {
     #[test]
     fn no_event_is_lost_or_doubled(
         from in 0i64..5,
-        steps in prop::collection::vec((1i64..6, prop::bool::ANY, prop::bool::ANY), 1..40),
+        steps in prop::collection::vec((1i64..6, prop::bool::ANY, prop::bool::ANY, prop::bool::ANY), 1..40),
     ) {
         let mut session = Session::default();
         let mut head = 5;
         let mut next = asked_from(&session.create(0, WatchCreateRequest { start_revision: from, ..Default::default() }));
         let mut got = Vec::new();
         let mut first = if from == 0 { head + 1 } else { from };
-        for (id, (grow, disconnect, progress)) in (1..).zip(steps) {
+        for (id, (grow, disconnect, progress, early)) in (1..).zip(steps) {
             if disconnect {
                 next = asked_from(&session.connected());
             }
-            if let Some(asked) = next.take() {
-                session.received(created(id, head));
+            if let Some(mut asked) = next.take() {
+                if let Some(rewound) = asked_from(&session.received(created(id, head)).pop()) {
+                    asked = rewound;
+                    session.received(created(id, head));
+                }
                 // An uncompacted server first sends all existing events.
                 let start = if asked == 0 { head + 1 } else { asked };
                 if from == 0 && got.is_empty() {
                     // Once more from the revision of the first confirmation, whose event may be new or not.
                     prop_assert!((first - 1..=first).contains(&start), "{} is not where it began", start);
                     first = start;
+                }
+                if early {
+                    session.received(self::progress(head + 9));
                 }
                 let old: Vec<_> = (start..=head).collect();
                 if !old.is_empty() {

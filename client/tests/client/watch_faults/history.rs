@@ -8,7 +8,7 @@ use oxetcd_api::{
 };
 use oxetcd_grpc::etcdserverpb::watch_server::{Watch, WatchServer};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard},
 };
@@ -102,8 +102,8 @@ impl History {
         }
     }
 
-    /// Where a watch begins.
-    fn begin(&self, request: &WatchCreateRequest) -> (i64, i64) {
+    /// Where a watch begins. A rewound one drops the events that it asks for again.
+    fn begin(&self, request: &WatchCreateRequest, is_rewound: bool) -> (i64, i64) {
         let mut state = self.state();
         let now = state.revision;
         let start = if request.start_revision == 0 { now + 1 } else { request.start_revision };
@@ -114,7 +114,7 @@ impl History {
         } else {
             let began = state.began.entry(number).or_insert(start);
             // A watch without a start revision or events may resume at the revision of its confirmation.
-            if start + 1 == *began {
+            if start + 1 == *began && !is_rewound {
                 *began = start;
             }
         }
@@ -169,10 +169,10 @@ impl Watch for History {
         let history = self.clone();
         tokio::spawn(async move {
             let mut watches = tokio::task::JoinSet::new();
-            let mut id = 0;
+            let (mut id, mut seen) = (0, BTreeSet::new());
             while let Ok(Some(request)) = requests.message().await {
                 let Some(RequestUnion::CreateRequest(create)) = request.request_union else { continue };
-                let (start, now) = history.begin(&create);
+                let (start, now) = history.begin(&create, !seen.insert(create.range_end.clone()));
                 let header = Some(ResponseHeader { revision: now, ..Default::default() });
                 let created = WatchResponse { header, watch_id: id, created: true, ..Default::default() };
                 let _ = sender.send(Ok(created));
