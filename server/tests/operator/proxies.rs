@@ -40,7 +40,11 @@ impl Between {
 }
 
 pub(crate) fn proxy(server: &Server, extra: &[&str]) -> Between {
-    let endpoints = format!("--endpoints={}", server.endpoint());
+    proxy_at(server.endpoint(), extra)
+}
+
+pub(crate) fn proxy_at(endpoint: &str, extra: &[&str]) -> Between {
+    let endpoints = format!("--endpoints={endpoint}");
     Between::start("grpc-proxy", "started gRPC proxy", &[&[endpoints.as_str()], extra].concat())
 }
 

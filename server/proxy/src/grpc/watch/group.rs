@@ -1,6 +1,9 @@
 //! Watchers of the same keys, and the one watch that they share.
 
-use super::backlog::{Backlog, Cursor};
+use super::{
+    NO_WATCH_ID,
+    backlog::{Backlog, Cursor},
+};
 use crate::grpc::metrics::Metrics;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{WatchCreateRequest, WatchResponse};
@@ -58,6 +61,11 @@ pub(super) struct Subscription {
 impl Groups {
     pub(super) fn new(metrics: Arc<Metrics>) -> Self {
         Groups { by_key: Mutex::default(), backlog_bytes: Arc::default(), metrics }
+    }
+
+    /// Joins the group of `key`, if there is one.
+    pub(super) fn join_existing(&self, key: &Key) -> Option<Subscription> {
+        self.by_key.lock().get(key)?.upgrade()?.join()
     }
 
     /// Joins the group of `key`, or creates it for events after the revision `now`.
@@ -151,7 +159,8 @@ pub(super) fn last_revision(response: &WatchResponse) -> i64 {
     // The header has the member's current revision, which can be ahead of the events.
     match response.events.last() {
         Some(event) => event.kv.as_ref().map_or(0, |kv| kv.mod_revision),
-        None if response.created || response.canceled => 0,
+        // etcd 3.5.1, for one, answers a progress request ahead of queued events. A watch's own notifications are in order.
+        None if response.created || response.canceled || response.watch_id == NO_WATCH_ID => 0,
         None => response.header.map_or(0, |header| header.revision),
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! Before a watcher joins, a member checks its permission and reports the current revision: in response to its dedicated
 //! watch, or else to a count-only read of its keys. Without a start revision, it gets only events after that revision.
+//! The group may be further, for example after a restore from a snapshot, and then the watcher too begins on a dedicated watch.
 //!
 //! [`progress`] answers progress requests, for all watchers of a stream together.
 
@@ -23,6 +24,9 @@ use oxetcd_transport::server::streaming;
 use responses::Responses;
 use std::{collections::HashMap, hash::Hash, sync::Arc};
 use tonic::{Status, body::Body, metadata::MetadataMap};
+
+/// The watch id of responses that concern no watcher, or all of them.
+const NO_WATCH_ID: i64 = -1;
 
 /// Removes dead entries when the map is about to grow, which costs amortized constant time per insertion.
 fn sweep<K: Eq + Hash, V>(map: &mut HashMap<K, V>, is_alive: impl Fn(&V) -> bool) {

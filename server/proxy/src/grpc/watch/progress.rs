@@ -2,11 +2,14 @@
 //!
 //! The response is a revision up to which the client has all events of all its watchers. Members report progress for the upstream
 //! watches, and each watcher records that report after it has sent the preceding events. Once all have, the lowest revision is sent.
+//!
+//! Meanwhile a watcher may have sent a later event. Go clients resume after the response's revision, and would get that event
+//! twice, so the members are asked again instead.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
 
-/// The watchers of one stream, and the revision that each has reported since the client's request.
+/// The watchers of one stream, and how far each has come.
 #[derive(Default)]
 pub(super) struct Progress(Mutex<State>);
 
@@ -14,29 +17,59 @@ pub(super) struct Progress(Mutex<State>);
 struct State {
     /// A progress request is pending.
     pending: bool,
-    reported: HashMap<i64, Option<i64>>,
-    /// The watchers that have not reported.
+    watchers: HashMap<i64, Revisions>,
+    /// The watchers that have not reported in this round.
     missing: usize,
+    /// The lowest revision of the pending request's previous round.
+    previous: i64,
+}
+
+/// What is known about one watcher.
+#[derive(Default)]
+struct Revisions {
+    /// Its report in this round.
+    reported: Option<i64>,
+    /// The latest revision that it has sent to the client.
+    sent: i64,
+}
+
+/// The state of a round of reports.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Round {
+    /// Nothing is due.
+    Open,
+    /// The request is answered.
+    Answered,
+    /// The caller must request progress from the members again.
+    Repeat,
+}
+
+impl State {
+    fn begin_round(&mut self) {
+        self.missing = self.watchers.len();
+        self.watchers.values_mut().for_each(|watcher| watcher.reported = None);
+    }
 }
 
 impl Progress {
     pub(super) fn add(&self, watcher: i64) {
         let mut state = self.0.lock();
-        state.missing += usize::from(state.reported.insert(watcher, None) != Some(None));
+        let replaced = state.watchers.insert(watcher, Revisions::default());
+        state.missing += usize::from(replaced.is_none_or(|replaced| replaced.reported.is_some()));
     }
 
     pub(super) fn remove(&self, watcher: i64) {
         let mut state = self.0.lock();
-        state.missing -= usize::from(state.reported.remove(&watcher) == Some(None));
+        let removed = state.watchers.remove(&watcher);
+        state.missing -= usize::from(removed.is_some_and(|removed| removed.reported.is_none()));
     }
 
     /// Starts a progress request. Requests that arrive while one is pending share its response.
     pub(super) fn request(&self) {
         let mut state = self.0.lock();
         if !state.pending {
-            state.pending = true;
-            state.missing = state.reported.len();
-            state.reported.values_mut().for_each(|revision| *revision = None);
+            (state.pending, state.previous) = (true, 0);
+            state.begin_round();
         }
     }
 
@@ -45,16 +78,32 @@ impl Progress {
         self.0.lock().pending
     }
 
-    /// Records that all of this watcher's events up to `revision` were sent. Returns the revision for the response, if it is due.
-    pub(super) fn report(&self, watcher: i64, revision: i64) -> Option<i64> {
-        let mut state = self.0.lock();
-        state.missing -= usize::from(state.reported.get_mut(&watcher)?.replace(revision).is_none());
-        if !state.pending || state.missing > 0 {
-            return None;
+    /// Records that this watcher is about to send events or a notification up to `revision`.
+    pub(super) fn sent(&self, watcher: i64, revision: i64) {
+        if let Some(watcher) = self.0.lock().watchers.get_mut(&watcher) {
+            watcher.sent = watcher.sent.max(revision);
         }
-        let lowest = state.reported.values().flatten().copied().min()?;
-        state.pending = false;
-        Some(lowest)
+    }
+
+    /// Records that all of this watcher's events up to `revision` were sent. If the response is due, calls `respond` with its
+    /// revision, under the lock.
+    pub(super) fn report(&self, watcher: i64, revision: i64, respond: impl FnOnce(i64)) -> Round {
+        let mut state = self.0.lock();
+        let Some(watcher) = state.watchers.get_mut(&watcher) else { return Round::Open };
+        let is_first = watcher.reported.replace(revision).is_none();
+        state.missing -= usize::from(is_first);
+        if !state.pending || state.missing > 0 {
+            return Round::Open;
+        }
+        let lowest = state.watchers.values().filter_map(|watcher| watcher.reported).fold(revision, i64::min);
+        if state.watchers.values().all(|watcher| watcher.sent <= lowest) {
+            state.pending = false;
+            respond(lowest);
+            return Round::Answered;
+        }
+        state.begin_round();
+        // A member that does not advance is not asked in a loop.
+        if std::mem::replace(&mut state.previous, lowest) < lowest { Round::Repeat } else { Round::Open }
     }
 }
 
@@ -62,18 +111,37 @@ impl Progress {
 mod tests {
     use super::*;
 
+    fn report(progress: &Progress, watcher: i64, revision: i64) -> Option<i64> {
+        let mut response = None;
+        progress.report(watcher, revision, |revision| response = Some(revision));
+        response
+    }
+
     #[test]
     fn progress_is_minimum_over_watchers() {
         let progress = Progress::default();
         (1..4).for_each(|watcher| progress.add(watcher));
-        assert_eq!(progress.report(1, 5), None, "no request is pending");
+        assert_eq!(report(&progress, 1, 5), None, "no request is pending");
         progress.request();
-        assert_eq!(progress.report(1, 9), None);
+        assert_eq!(report(&progress, 1, 9), None);
         progress.request();
-        assert_eq!(progress.report(2, 7), None, "the third has not reported");
+        assert_eq!(report(&progress, 2, 7), None, "the third has not reported");
         progress.remove(3);
-        assert_eq!(progress.report(1, 10), Some(7));
-        assert_eq!(progress.report(2, 11), None, "already answered");
-        assert_eq!(progress.report(3, 11), None, "it was removed");
+        assert_eq!(report(&progress, 1, 10), Some(7));
+        assert_eq!(report(&progress, 2, 11), None, "already answered");
+        assert_eq!(report(&progress, 3, 11), None, "it was removed");
+    }
+
+    #[test]
+    fn progress_is_never_below_a_sent_event() {
+        let progress = Progress::default();
+        (1..3).for_each(|watcher| progress.add(watcher));
+        progress.request();
+        progress.sent(1, 8);
+        for expected in [Round::Repeat, Round::Open] {
+            assert_eq!(report(&progress, 1, 8), None);
+            assert_eq!(progress.report(2, 7, |_| panic!("below the event")), expected);
+        }
+        assert_eq!((report(&progress, 1, 8), report(&progress, 2, 8)), (None, Some(8)));
     }
 }

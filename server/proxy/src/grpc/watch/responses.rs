@@ -48,10 +48,20 @@ impl Responses {
             // The Go client of 3.5 panics on a refusal without a header.
             response.header.get_or_insert_default();
         }
-        let length = response.encoded_len();
+        let Some(room) = self.reserve(response.encoded_len()).await else { return false };
+        self.send_into(room, response)
+    }
+
+    /// Waits for room for a response of `length` bytes.
+    pub(super) async fn reserve(&self, length: usize) -> Option<OwnedSemaphorePermit> {
         let cost = (length + OVERHEAD_BYTES).min(QUEUE_BYTES) as u32;
-        let Ok(_room) = self.room.clone().acquire_many_owned(cost).await else { return false };
-        self.queue.send(Ok(Box::new(Queued { response, length, step: 0, _room }))).is_ok()
+        self.room.clone().acquire_many_owned(cost).await.ok()
+    }
+
+    /// Queues a response at once. `false` when the client has disconnected.
+    pub(super) fn send_into(&self, room: OwnedSemaphorePermit, response: WatchResponse) -> bool {
+        let length = response.encoded_len();
+        self.queue.send(Ok(Box::new(Queued { response, length, step: 0, _room: room }))).is_ok()
     }
 
     /// Waits until the queue is not full.

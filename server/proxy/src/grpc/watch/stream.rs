@@ -1,10 +1,11 @@
 //! One client's stream: its watchers by id, each in its own task.
 
 use super::{
+    NO_WATCH_ID,
     group::Groups,
     progress::Progress,
     responses::Responses,
-    watcher::{DedicatedStream, NO_WATCH_ID, Sink, Watcher},
+    watcher::{DedicatedStream, Sink, Watcher},
 };
 use crate::grpc::upstream::{Upstream, requires_leader, token};
 use bytes::Bytes;
@@ -88,10 +89,7 @@ impl ClientStream {
             }
             RequestUnion::ProgressRequest(_) => {
                 self.progress.request();
-                if let Some(dedicated) = self.dedicated.opened() {
-                    dedicated.request_progress();
-                }
-                self.keys.client().request_progress();
+                self.dedicated.request_all_progress();
             }
         }
     }

@@ -1,8 +1,9 @@
 //! One watcher of a client: served by its group, or by a dedicated upstream watch while it is behind.
 
 use super::{
+    NO_WATCH_ID,
     group::{Groups, Key, Subscription, last_revision},
-    progress::Progress,
+    progress::{Progress, Round},
     responses::Responses,
 };
 use bytes::Bytes;
@@ -15,9 +16,6 @@ use oxetcd_api::{
 use oxetcd_client::{Code, Error, ErrorKind, Namespace, Watch, WatchUpdate, Watcher as UpstreamStream};
 use std::sync::{Arc, OnceLock};
 use tonic::Status;
-
-/// The watch id of responses that concern no watcher, or all of them.
-pub(super) const NO_WATCH_ID: i64 = -1;
 
 /// Sends a watcher's responses to its client.
 pub(super) struct Sink {
@@ -38,17 +36,24 @@ impl Sink {
     }
 
     /// Records a member's response to a progress request, and answers the client once all its watchers have reported.
-    async fn report_progress(&self, header: ResponseHeader) {
-        if let Some(revision) = self.progress.report(self.id, header.revision) {
+    async fn report_progress(&self, header: ResponseHeader) -> Round {
+        if !self.progress.is_pending() {
+            return Round::Open;
+        }
+        // Reserves room first, so that no event of another watcher is queued between the decision and the response.
+        let Some(room) = self.responses.reserve(0).await else { return Round::Open };
+        self.progress.report(self.id, header.revision, |revision| {
             let header = Some(ResponseHeader { revision, ..header });
             // Sending fails if the client has disconnected, which the next event notices.
-            self.responses.send(WatchResponse { header, watch_id: NO_WATCH_ID, ..Default::default() }).await;
-        }
+            self.responses
+                .send_into(room, WatchResponse { header, watch_id: NO_WATCH_ID, ..Default::default() });
+        })
     }
 
     /// `false` when the client has disconnected.
     async fn send(&self, mut response: WatchResponse) -> bool {
         response.watch_id = self.id;
+        self.progress.sent(self.id, last_revision(&response));
         self.responses.send(response).await
     }
 }
@@ -70,8 +75,12 @@ impl DedicatedStream {
         DedicatedStream { keys: keys.clone(), stream: OnceLock::new() }
     }
 
-    pub(super) fn opened(&self) -> Option<&UpstreamStream> {
-        self.stream.get()
+    /// Requests progress on this stream, and on the one that has the client's groups.
+    pub(super) fn request_all_progress(&self) {
+        if let Some(stream) = self.stream.get() {
+            stream.request_progress();
+        }
+        self.keys.client().request_progress();
     }
 
     fn open(&self) -> &UpstreamStream {
@@ -115,31 +124,36 @@ impl Watcher {
     }
 
     async fn source(&self) -> Result<(ResponseHeader, Source), Error> {
-        let start = self.create.start_revision;
-        let dedicated = (start != 0).then(|| self.open_dedicated(start));
-        let mut header = match &dedicated {
-            Some(watch) => watch.created().await?,
-            None => self.current_header().await?,
-        };
         let key = Key {
             key: self.create.key.clone(),
             range_end: self.create.range_end.clone(),
             token: self.token.clone(),
             requires_leader: self.requires_leader,
         };
-        let subscription = self.groups.join(key, &self.keys, header.revision);
-        if start == 0 {
-            // The watcher starts after the events that the group has already broadcast.
-            header.revision = header.revision.max(subscription.from - 1);
+        let start = self.create.start_revision;
+        if start != 0 {
+            let dedicated = self.open_dedicated(start);
+            let header = dedicated.created().await?;
+            let subscription = self.groups.join(key, &self.keys, header.revision);
+            return Ok((header, Source { subscription, dedicated: Some(dedicated), next: start }));
         }
-        let next = if start == 0 { header.revision + 1 } else { start };
+        // Joins before the read, so that a busy group does not pass the watcher's first revision meanwhile.
+        let joined = self.groups.join_existing(&key);
+        let header = self.current_header().await?;
+        let (now, next) = (header.revision, header.revision + 1);
+        let mut subscription = joined
+            .filter(|joined| joined.from <= next)
+            .unwrap_or_else(|| self.groups.join(key, &self.keys, now));
+        // From `now`, as a group's watch is.
+        let dedicated = (!subscription.covers(next)).then(|| self.open_dedicated(now));
         Ok((header, Source { subscription, dedicated, next }))
     }
 
-    /// Opens a dedicated upstream watch. It has no filters, because every event shows how far the watcher has
-    /// caught up.
+    /// Opens a dedicated upstream watch. It has no filters and asks for progress notifications, because every event and
+    /// notification shows how far the watcher has caught up.
     fn open_dedicated(&self, start_revision: i64) -> Box<Watch> {
-        let create = WatchCreateRequest { start_revision, filters: Vec::new(), ..self.create.clone() };
+        let (filters, progress_notify) = (Vec::new(), true);
+        let create = WatchCreateRequest { start_revision, filters, progress_notify, ..self.create.clone() };
         Box::new(self.dedicated.open().watch(create))
     }
 
@@ -161,7 +175,13 @@ impl Watcher {
                     // Waits for room first: taking an update makes the upstream watch read another, of up to
                     // a megabyte.
                     self.sink.responses.has_room().await;
-                    return watch.next().await.map(Arc::new);
+                    let update = watch.next().await?;
+                    let next = source.next.max(last_revision(&update.response) + 1);
+                    if !(update.is_progress() && source.subscription.covers(next)) {
+                        return Some(Arc::new(update));
+                    }
+                    // A notification that returns the watcher to its group is not sent: the group has its own.
+                    source.next = next;
                 }
                 source.dedicated = None;
                 self.repeat_progress_request();
@@ -178,10 +198,10 @@ impl Watcher {
     }
 
     /// Sends a pending progress request upstream again, because the client may have made it before the
-    /// watcher began to read from its group.
+    /// watcher began to read from its present source.
     fn repeat_progress_request(&self) {
         if self.sink.progress.is_pending() {
-            self.keys.client().request_progress();
+            self.dedicated.request_all_progress();
         }
     }
 
@@ -215,12 +235,16 @@ impl Watcher {
         }
         let (from, last) = (*next, last_revision(&update.response));
         *next = from.max(last + 1);
-        // A progress revision below the events already sent would make a reconnecting client receive them twice.
-        if last + 1 < from {
+        if update.response.watch_id == NO_WATCH_ID && update.is_progress() {
+            let header = update.response.header.unwrap_or_default();
+            // The member may be behind the watcher's start revision.
+            if header.revision + 1 >= from && self.sink.report_progress(header).await == Round::Repeat {
+                self.dedicated.request_all_progress();
+            }
             return true;
         }
-        if update.response.watch_id == NO_WATCH_ID && update.is_progress() {
-            self.sink.report_progress(update.response.header.unwrap_or_default()).await;
+        // A progress revision below the events already sent would make a reconnecting client receive them twice.
+        if last + 1 < from {
             return true;
         }
         let Some(response) = self.filter(&update.response, from) else { return true };
