@@ -19,10 +19,10 @@ use tokio_tungstenite::{
         self, Message,
         handshake::derive_accept_key,
         protocol::{
-            Role, WebSocketConfig,
+            CloseFrame, Role, WebSocketConfig,
             frame::{
                 self,
-                coding::{Data, OpCode},
+                coding::{CloseCode, Data, OpCode},
             },
         },
     },
@@ -144,10 +144,7 @@ async fn serve<S>(
             }
         }
     };
-    let writing = async {
-        send_lines(respond(gateway, request, remote).await.into_body(), &mut out).await?;
-        out.send(Message::Close(None)).await
-    };
+    let writing = async { send_lines(respond(gateway, request, remote).await.into_body(), &mut out).await };
     // When either direction ends, so does the other: a call whose client has disconnected is dropped.
     tokio::select! {
         () = reading => {}
@@ -155,15 +152,18 @@ async fn serve<S>(
     }
 }
 
-/// Sends each line of a response as a message. A line of several pieces is fragmented, because the library's write buffer
-/// would keep the size of the largest frame.
+/// Sends each line of a response as a message, and closes the socket. A line of several pieces is fragmented, because the
+/// library's write buffer would keep the size of the largest frame.
 async fn send_lines<S: Sink<Message> + Unpin>(mut body: Body, out: &mut S) -> Result<(), S::Error> {
     let fragment =
         |piece, data, is_final| Message::Frame(frame::Frame::message(piece, OpCode::Data(data), is_final));
     let mut data = Data::Text;
     while let Some(frame) = body.frame().await {
-        // A line that was cut short stays unfinished.
-        let Ok(Ok(piece)) = frame.map(Frame::into_data) else { return Ok(()) };
+        let Ok(Ok(piece)) = frame.map(Frame::into_data) else {
+            // A line that was cut short stays unfinished. Browsers drop it, so only the close code shows the failure.
+            let failure = CloseFrame { code: CloseCode::Error, reason: "the response was cut short".into() };
+            return out.send(Message::Close(Some(failure))).await;
+        };
         let text = piece.slice(..piece.strip_suffix(b"\n").map_or(piece.len(), <[u8]>::len));
         let is_final = text.len() < piece.len() || body.is_end_stream();
         out.send(fragment(text, data, is_final)).await?;
@@ -172,12 +172,20 @@ async fn send_lines<S: Sink<Message> + Unpin>(mut body: Body, out: &mut S) -> Re
     if data == Data::Continue {
         out.send(fragment(Bytes::new(), data, true)).await?;
     }
-    Ok(())
+    out.send(Message::Close(None)).await
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn failure_within_a_line_closes_with_an_error_code() {
+        let frames = [Ok(Frame::data(Bytes::from_static(b"{"))), Err(Status::unavailable("stopped"))];
+        let mut sent = Vec::new();
+        let Ok(()) = send_lines(Body::new(StreamBody::new(futures::stream::iter(frames))), &mut sent).await;
+        assert!(matches!(sent.last(), Some(Message::Close(Some(close))) if close.code == CloseCode::Error));
+    }
 
     #[test]
     fn an_upgrade_needs_two_headers() {
