@@ -49,6 +49,7 @@ mod third_party_client;
 mod traces;
 mod upkeep;
 mod v2;
+mod watch_consumers;
 mod watch_memory;
 mod watch_previous;
 mod watch_reasons;
