@@ -43,6 +43,8 @@ pub(super) struct Session {
 struct Entry {
     /// The latest create request.
     request: WatchCreateRequest,
+    /// Whether the caller has asked for progress notifications.
+    wants_progress: bool,
     position: Position,
     /// The watch's id on this stream, once the server has assigned one.
     id: Option<i64>,
@@ -61,8 +63,10 @@ impl Session {
     /// A new watch.
     pub(super) fn create(&mut self, key: u64, mut request: WatchCreateRequest) -> Option<Action> {
         request.watch_id = 0;
+        // Notifications keep an idle watch ahead of compactions, and let a sick member redirect its stream.
+        let wants_progress = std::mem::replace(&mut request.progress_notify, true);
         let position = Position::new(request.start_revision);
-        self.watches.insert(key, Entry { request, position, id: None, paused: false });
+        self.watches.insert(key, Entry { request, wants_progress, position, id: None, paused: false });
         self.start(key)
     }
 
@@ -149,8 +153,7 @@ impl Session {
             return self.compacted(key, update);
         }
         let Some(entry) = self.watches.get_mut(&key) else { return Vec::new() };
-        // A member may send a progress notification unasked before it redirects the stream.
-        let is_wanted = entry.request.progress_notify || !update.is_progress();
+        let is_wanted = entry.wants_progress || !update.is_progress();
         let is_new = entry.position.advance(&mut update.response);
         if is_new && is_wanted { vec![Action::Deliver(key, update)] } else { Vec::new() }
     }

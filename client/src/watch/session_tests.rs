@@ -255,7 +255,10 @@ fn paused_watch_resumes_at_next_revision() {
 fn progress_that_was_not_asked_for_only_advances_the_watch() {
     for progress_notify in [false, true] {
         let mut session = Session::default();
-        session.create(0, WatchCreateRequest { progress_notify, ..Default::default() });
+        let sent = session.create(0, WatchCreateRequest { progress_notify, ..Default::default() });
+        let always_notified =
+            RequestUnion::CreateRequest(WatchCreateRequest { progress_notify: true, ..Default::default() });
+        assert_eq!(sent, Some(Action::Send(WatchRequest { request_union: Some(always_notified) })));
         session.received(created(4, 1));
         let actions =
             session.received(WatchResponse { header: header(7), watch_id: 4, ..Default::default() });
