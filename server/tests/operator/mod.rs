@@ -36,7 +36,7 @@ mod peers;
 mod priority;
 mod probes;
 mod proxied_watches;
-mod proxies;
+pub(crate) mod proxies;
 mod quota;
 mod readiness;
 mod rightful_clients;

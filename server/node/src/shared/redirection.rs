@@ -4,7 +4,9 @@
 //! must never have one later.
 
 use crate::Error;
+use oxetcd_transport::server::Remote;
 use std::{
+    collections::HashMap,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
@@ -15,6 +17,10 @@ use tokio::{
 
 /// A call is held for this fraction of its remaining time. Its attempts then outlast a deadline of two minutes.
 const HOLDS_PER_DEADLINE: u32 = 20;
+
+/// A connection is turned away this many times in a row with a watcher that asks for no stored history. A client with a
+/// healthy endpoint seldom picks this member as often.
+const WATCH_REFUSALS: u32 = 4;
 
 /// What a caller does about [`Error::Withdrawn`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +41,8 @@ pub(crate) struct Redirection {
     election: Duration,
     /// When the members were last asked whether they have a leader, and whether all had.
     pub(super) leader_survey: Mutex<Option<(Instant, bool)>>,
+    /// By connection: when it last asked for a watcher without stored history, and how often in a row.
+    watch_attempts: parking_lot::Mutex<HashMap<Remote, (Instant, u32)>>,
 }
 
 impl Redirection {
@@ -44,6 +52,7 @@ impl Redirection {
             changed: Notify::new(),
             election,
             leader_survey: Mutex::default(),
+            watch_attempts: parking_lot::Mutex::default(),
         }
     }
 
@@ -66,6 +75,21 @@ impl Redirection {
         let Retries::Limited { remaining_ms } = retries else { return self.shortest_hold() };
         let share = Duration::from_millis(remaining_ms.into()) / HOLDS_PER_DEADLINE;
         share.clamp(self.shortest_hold(), 2 * self.election)
+    }
+
+    /// Counts a request for a watcher without stored history. Returns whether `client` keeps coming back with such requests, and
+    /// so seems to have nowhere else to go. This member cannot tell by itself whether the others have a quorum.
+    pub(crate) fn insists_on_watch(&self, client: Remote) -> bool {
+        // Long enough for an attempt at each member of a large cluster.
+        let is_recent = |(at, _): &(Instant, u32)| at.elapsed() <= 2 * self.election;
+        let mut attempts = self.watch_attempts.lock();
+        if attempts.len() == attempts.capacity() {
+            attempts.retain(|_, attempt| is_recent(attempt));
+        }
+        let earlier =
+            attempts.get(&client).filter(|attempt| is_recent(attempt)).map_or(0, |(_, count)| *count);
+        attempts.insert(client, (Instant::now(), earlier.saturating_add(1)));
+        earlier >= WATCH_REFUSALS
     }
 
     /// Lets a new call in, unless it is to be redirected. Calls that are turned away here queue nothing behind a hung disk.
@@ -102,7 +126,7 @@ impl Redirection {
         Box::pin(tokio::time::timeout(self.hold(retries), self.becomes(false))).await.is_err()
     }
 
-    async fn becomes(&self, is_on: bool) {
+    pub(crate) async fn becomes(&self, is_on: bool) {
         loop {
             // Created before the check, so that no change is missed.
             let changed = self.changed.notified();
@@ -146,6 +170,20 @@ mod tests {
             assert_eq!(are_served(retries, hold_ms + 1).await, [false; 2], "{retries:?}");
         }
         assert_eq!(are_served(Retries::Never, 5000).await, [true; 2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_insists_with_its_fifth_watch_in_a_row() {
+        let redirection = Redirection::new(Duration::from_secs(1));
+        let [client, other] = [1, 2].map(|port| Remote::Tcp(([127, 0, 0, 1], port).into()));
+        for _ in 0..2 {
+            for attempt in 1..=6 {
+                sleep(Duration::from_secs(2)).await;
+                assert_eq!(redirection.insists_on_watch(client), attempt >= 5);
+            }
+            assert!(!redirection.insists_on_watch(other));
+            sleep(Duration::from_millis(1)).await;
+        }
     }
 
     /// The limits that the manual states.

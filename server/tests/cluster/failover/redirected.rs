@@ -28,7 +28,7 @@ const ENDED: &str = "no longer redirecting clients";
 
 /// A connection, and the metadata of its calls.
 #[derive(Clone)]
-pub(super) struct Caller(pub(super) Channel, Vec<(&'static str, String)>);
+pub(super) struct Caller(pub(super) Channel, pub(super) Vec<(&'static str, String)>);
 
 impl Caller {
     pub(super) async fn plain(member: &Member) -> Caller {

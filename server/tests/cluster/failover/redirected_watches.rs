@@ -13,11 +13,16 @@ use crate::cluster::harness::{
     network::Fault,
     verdict::ask_until,
 };
+use crate::operator::proxies::proxy_at;
 use futures::FutureExt;
 use oxetcd_api::etcdserverpb::{
-    AuthEnableRequest, AuthUserChangePasswordRequest, WatchCreateRequest, WatchResponse,
+    AuthEnableRequest, AuthRoleAddRequest, AuthUserChangePasswordRequest, WatchCreateRequest, WatchRequest,
+    WatchResponse, watch_request::RequestUnion,
 };
-use oxetcd_grpc::etcdserverpb::auth_client::AuthClient;
+use oxetcd_api::mvccpb::Event;
+use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, watch_client::WatchClient};
+use std::time::Duration;
+use tokio_stream::StreamExt;
 use tonic::Streaming;
 
 type Stream = Streaming<WatchResponse>;
@@ -115,8 +120,9 @@ async fn a_stream_that_requires_a_leader_moves_only_if_all_members_have_one() {
         until("the member has no leader", is_leaderless).await;
     }
     until_streams_were_considered(cluster.member(sick)).await;
-    let mut staying = ask_until(|| strict.watch("key")).await;
-    assert_moves(ask_until(|| caller.watch("key")).await).await;
+    let from_the_start = WatchCreateRequest { key: "key".into(), start_revision: 1, ..Default::default() };
+    let mut staying = ask_until(|| strict.watch_with(from_the_start.clone())).await;
+    assert_moves(ask_until(|| caller.watch_with(from_the_start.clone())).await).await;
     until_streams_were_considered(cluster.member(sick)).await;
     assert!(staying.message().now_or_never().is_none(), "the stream has ended");
 
@@ -168,6 +174,100 @@ async fn a_stream_stays_if_its_client_may_be_unable_to_log_in_again() {
     until_streams_were_considered(cluster.member(sick)).await;
     cluster.heal();
     assert_stayed(&root, "key", [anonymous, with_old_password]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_stream_with_an_outdated_token_moves_only_if_that_is_no_jwt() {
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
+    let jwt = format!("--auth-token=jwt,priv-key={keys}/es256.pem,sign-method=ES256,ttl=1h");
+    for (flag, moves) in [("--auth-token-ttl=2", true), (&jwt, false)] {
+        let (mut cluster, _) = start_controlled(&["--bcrypt-cost=4", flag]).await;
+        let [_, sick, _] = roles(&mut cluster).await;
+        let url = cluster.member(sick).url();
+        let caller = Caller::clientv3(cluster.member(sick)).await;
+        let log_in = async || caller.with("token", &ask_until(|| ask::log_in_as_root(&url, "secret")).await);
+        ask::add_root(&url, "secret").await;
+        let mut auth = AuthClient::new(caller.0.clone());
+        auth.auth_enable(AuthEnableRequest {}).await.unwrap();
+        let root = log_in().await;
+        let stream = root.watch("key").await.unwrap();
+        // This outdates a JWT. A simple token expires before the member redirects.
+        auth.role_add(root.request(AuthRoleAddRequest { name: "another".into() })).await.unwrap();
+
+        cluster.isolate(sick, Fault::Silent);
+        if moves {
+            assert_moves(stream).await;
+        } else {
+            until_streams_were_considered(cluster.member(sick)).await;
+            cluster.heal();
+            assert_stayed(&log_in().await, "key", [stream]).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_watcher_without_history_opens_at_a_sick_member_only_if_its_client_insists() {
+    let (mut cluster, _) = start_controlled(&[]).await;
+    let [_, sick, _] = roles(&mut cluster).await;
+    cluster.isolate(sick, Fault::Silent);
+    until_redirecting(cluster.member(sick), true).await;
+    for start_revision in [0, 1000] {
+        let caller = Caller::clientv3(cluster.member(sick)).await;
+        let create = WatchCreateRequest { key: "key".into(), start_revision, ..Default::default() };
+        for _ in 0..4 {
+            assert_redirected(caller.watch_with(create.clone()).await);
+        }
+        ask_until(|| caller.watch_with(create.clone())).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_stream_moves_although_its_client_keeps_creating_watchers() {
+    let (mut cluster, _) = start_controlled(&[]).await;
+    let [_, sick, _] = roles(&mut cluster).await;
+    let caller = Caller::clientv3(cluster.member(sick)).await;
+    let create = WatchCreateRequest { key: "key".into(), start_revision: 1, ..Default::default() };
+    let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let requests = futures::stream::repeat(request).throttle(Duration::from_millis(50));
+    let mut stream =
+        WatchClient::new(caller.0.clone()).watch(caller.request(requests)).await.unwrap().into_inner();
+    cluster.isolate(sick, Fault::Silent);
+    let end = async {
+        while stream.message().await?.is_some() {}
+        Ok(())
+    };
+    assert_redirected(answered(end).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_watcher_from_now_gets_nothing_older_through_a_proxy() {
+    let (mut cluster, _) = start_controlled(&[]).await;
+    let [healthy, sick, _] = roles(&mut cluster).await;
+    let writer = Caller::plain(cluster.member(healthy)).await;
+    let proxy = proxy_at(&cluster.running_urls().join(","), &[]);
+    let caller = Caller(ask::connect(&format!("http://{}", proxy.address)).await.unwrap(), Vec::new());
+    cluster.isolate(sick, Fault::Silent);
+    until_redirecting(cluster.member(sick), true).await;
+    // The proxy takes the members in turn. The first watcher founds a group, and the later ones join it.
+    let mut streams = Vec::new();
+    for _ in 0..6 {
+        ask_until(|| writer.clone().put("key")).await;
+        let mut stream = caller.watch("key").await.unwrap();
+        let url = cluster.member(healthy).url();
+        let before = ask_until(|| ask::get(&url, "key")).await.kvs[0].mod_revision;
+        ask_until(|| writer.clone().put("key")).await;
+        // The put at `before` may have been on its way to the member that the proxy has asked.
+        let mut revisions = Vec::new();
+        while revisions.last().is_none_or(|last| *last <= before) {
+            revisions.extend(next(&mut stream).await.events.iter().map(Event::revision));
+        }
+        assert!(revisions[0] >= before, "{revisions:?} precede the watch");
+        streams.push(stream);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

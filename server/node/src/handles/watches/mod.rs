@@ -12,18 +12,13 @@ mod redirector;
 
 pub use later::LaterEvents;
 
-use crate::{
-    Error, ErrorKind,
-    authz::Context,
-    shared::{Retries, Shared},
-};
+use crate::{Error, ErrorKind, authz::Context, shared::Shared};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use later::Message;
 use meter::{Kind, WatchMeter};
 use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use oxetcd_watch::{Frame, Frames, Header, QueueLimit, ReplyQueue, WatchReply};
-use parking_lot::Mutex;
 use permissions::Permissions;
 use previous::{Lookups, Pending};
 use prost::Message as _;
@@ -38,7 +33,7 @@ use std::{
     },
     task::{self, Poll, ready},
 };
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The most replies taken from the queue at once.
@@ -69,8 +64,6 @@ struct Session {
     /// Notified when replies were taken from the queue.
     taken: Notify,
     closing: CancellationToken,
-    /// When the client last created a watcher that this member's history can serve.
-    history_requested: Mutex<Option<Instant>>,
     /// Set before the queue is closed, if the client is to resume at another member.
     is_redirected: AtomicBool,
 }
@@ -110,16 +103,10 @@ impl Watches<'_> {
             permissions,
             taken: Notify::new(),
             closing,
-            history_requested: Mutex::default(),
             is_redirected: AtomicBool::new(false),
         });
         let done = CancellationToken::new();
-        let redirector = (context.retries != Retries::Never).then(|| Redirector {
-            shared: self.0.clone(),
-            session: session.clone(),
-            token: context.credentials.as_ref().and_then(|credentials| credentials.token.clone()),
-            requires_leader: options.requires_leader,
-        });
+        let redirector = Redirector::new(self.0, &session, &context, options.requires_leader);
         // Only the whole stream is redirected. A single watcher's error would cancel it for good.
         let context = context.with_retries(false);
         let lookups = Lookups::new(self.0.clone(), &context);

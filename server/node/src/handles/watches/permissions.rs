@@ -156,11 +156,12 @@ impl Permissions {
         if !auth.is_enabled() {
             return true;
         }
-        // A client with a password logs in again. One that was given its token has nothing else.
-        let can_log_in = watchers
-            .login
-            .as_ref()
-            .is_some_and(|(user, known)| auth.password_of(user).is_ok_and(|(hash, _)| hash == *known));
+        // A client with a password logs in again. But clientv3 can be given a JWT instead, and then has nothing else.
+        let can_log_in = self.shared.logins().are_simple()
+            && watchers
+                .login
+                .as_ref()
+                .is_some_and(|(user, known)| auth.password_of(user).is_ok_and(|(hash, _)| hash == *known));
         let is_valid = |token| {
             let caller = self.shared.logins().caller(token, self.shared.now_ms());
             caller.is_some_and(|caller| caller.revision >= auth.revision())

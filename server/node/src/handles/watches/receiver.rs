@@ -43,12 +43,12 @@ impl Receiver {
     pub(super) async fn run(mut self, requests: Requests, redirector: Option<Redirector>) {
         let redirected = OptionFuture::from(redirector.as_ref().map(Redirector::run));
         tokio::select! {
-            () = self.receive(requests) => {}
+            () = self.receive(requests, redirector.as_ref()) => {}
             Some(()) = redirected => {}
         }
     }
 
-    async fn receive(&mut self, mut requests: Requests) {
+    async fn receive(&mut self, mut requests: Requests, redirector: Option<&Redirector>) {
         let session = self.session.clone();
         let Session { queue, stream, permissions, taken, closing, .. } = &*session;
         let mut auth_changes = self.shared.logins().changes();
@@ -69,7 +69,7 @@ impl Receiver {
             }
             tokio::select! {
                 request = requests.next(), if is_receiving => match request {
-                    Some(Ok(request)) => self.serve(request).await,
+                    Some(Ok(request)) => self.serve(request, redirector).await,
                     // The client has half-closed the stream, and still reads.
                     None => is_receiving = false,
                     Some(Err(())) => return queue.close(),
@@ -86,18 +86,17 @@ impl Receiver {
         }
     }
 
-    async fn serve(&mut self, request: WatchRequest) {
-        let Session { stream, permissions, history_requested, .. } = &*self.session;
+    async fn serve(&mut self, request: WatchRequest, redirector: Option<&Redirector>) {
+        let Session { stream, permissions, .. } = &*self.session;
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
+                if let Some(redirector) = redirector {
+                    redirector.admit(&create).await;
+                }
                 let span = spans::watch(self.context.span.as_ref(), &create);
                 let created = permissions.create(stream, &self.context, &create).await;
                 self.spans.extend(created.ok().zip(span));
                 self.on_create.iter().for_each(|on_create| on_create(&create, created.map(drop)));
-                // A later start revision shows that the other members work, and have what the client wants.
-                if (1..=stream.history().current_revision() + 1).contains(&create.start_revision) {
-                    *history_requested.lock() = Some(Instant::now());
-                }
             }
             Some(RequestUnion::CancelRequest(cancel)) => {
                 self.spans.remove(&cancel.watch_id);

@@ -5,23 +5,71 @@
 
 use super::Session;
 use crate::{
+    authz::Context,
     overload::background,
     shared::{Retries, Shared},
 };
+use oxetcd_api::etcdserverpb::WatchCreateRequest;
+use oxetcd_transport::server::Remote;
 use oxetcd_watch::Resumption;
+use parking_lot::Mutex;
 use std::sync::{Arc, atomic::Ordering};
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 
 /// The redirection of one stream.
 pub(super) struct Redirector {
-    pub(super) shared: Arc<Shared>,
-    pub(super) session: Arc<Session>,
+    shared: Arc<Shared>,
+    session: Arc<Session>,
+    client: Remote,
     /// The token with which the stream was opened.
-    pub(super) token: Option<String>,
-    pub(super) requires_leader: bool,
+    token: Option<String>,
+    requires_leader: bool,
+    /// When the client last asked for a watcher that this member's history can serve.
+    history_requested: Mutex<Option<Instant>>,
+    /// Notified each time that the stream was considered, and stays.
+    stays: Notify,
 }
 
 impl Redirector {
+    /// `None` for a client that would not resume its stream.
+    pub(super) fn new(
+        shared: &Arc<Shared>,
+        session: &Arc<Session>,
+        context: &Context,
+        requires_leader: bool,
+    ) -> Option<Self> {
+        (context.retries != Retries::Never).then(|| Redirector {
+            shared: shared.clone(),
+            session: session.clone(),
+            client: context.client,
+            token: context.credentials.as_ref().and_then(|credentials| credentials.token.clone()),
+            requires_leader,
+            history_requested: Mutex::default(),
+            stays: Notify::new(),
+        })
+    }
+
+    /// Resolves when a watcher may be created here.
+    ///
+    /// One that asks for no stored history gains nothing here. Without a start revision it would even begin at this member's stale
+    /// revision, and then get past events or end as compacted. So it first waits for its stream to move. It does not if its client
+    /// insists: without a quorum it must open here, as with etcd.
+    pub(super) async fn admit(&self, create: &WatchCreateRequest) {
+        let redirection = &self.shared.redirection;
+        let (start, current) = (create.start_revision, self.session.stream.history().current_revision());
+        // A later start revision shows that the other members work, and have what the client wants.
+        if (1..=current + 1).contains(&start) {
+            *self.history_requested.lock() = Some(Instant::now());
+        }
+        let has_no_history = start == 0 || start > current;
+        if has_no_history && redirection.is_on() && !redirection.insists_on_watch(self.client) {
+            tokio::select! {
+                () = self.stays.notified() => {}
+                () = redirection.becomes(false) => {}
+            }
+        }
+    }
+
     /// Resolves when it has ended the stream. A stream that stays is considered again after each hold.
     pub(super) async fn run(&self) {
         loop {
@@ -30,6 +78,7 @@ impl Redirector {
             if Box::pin(self.may_move()).await {
                 break;
             }
+            self.stays.notify_waiters();
         }
         self.session.stream.prepare_resumption();
         self.session.is_redirected.store(true, Ordering::SeqCst);
@@ -38,7 +87,8 @@ impl Redirector {
 
     async fn may_move(&self) -> bool {
         let Session { stream, .. } = &*self.session;
-        self.until_idle().await;
+        // The limit is for a client that never stops creating watchers.
+        let _ = tokio::time::timeout(self.shared.leadership.election, self.until_idle()).await;
         // Such a stream loses nothing, and its first watcher may wait for a login that this member has not applied.
         if stream.is_empty() {
             return self.shared.redirection.is_on();
@@ -57,7 +107,7 @@ impl Redirector {
     /// other member would keep the stream longer.
     async fn until_idle(&self) {
         let hold = self.shared.redirection.shortest_hold();
-        let idle_at = || self.session.history_requested.lock().map(|requested| requested + hold);
+        let idle_at = || self.history_requested.lock().map(|requested| requested + hold);
         while let Some(at) = idle_at().filter(|at| *at > Instant::now()) {
             tokio::time::sleep_until(at).await;
         }

@@ -14,8 +14,14 @@ use oxetcd_api::{
     mvccpb::event::EventType,
 };
 use oxetcd_client::{Code, Error, ErrorKind, Namespace, Watch, WatchUpdate, Watcher as UpstreamStream};
-use std::sync::{Arc, OnceLock};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tonic::Status;
+
+/// How long a new watcher waits for a linearizable read. Without a quorum it then opens anyway, as it would at a member.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends a watcher's responses to its client.
 pub(super) struct Sink {
@@ -137,13 +143,18 @@ impl Watcher {
             let subscription = self.groups.join(key, &self.keys, header.revision);
             return Ok((header, Source { subscription, dedicated: Some(dedicated), next: start }));
         }
-        // Joins before the read, so that a busy group does not pass the watcher's first revision meanwhile.
+        // Joins before the reads, so that a busy group does not pass the watcher's first revision meanwhile.
         let joined = self.groups.join_existing(&key);
-        let header = self.current_header().await?;
+        let mut header = self.current_header(true).await?;
+        // Unless a group serves it, the watcher reads the history from this revision on, so that must not be a lagging member's.
+        if joined.as_ref().is_none_or(|joined| joined.from > header.revision + 1) {
+            match tokio::time::timeout(QUORUM_TIMEOUT, self.current_header(false)).await {
+                Ok(Ok(confirmed)) => header = confirmed,
+                _ => header.revision = joined.as_ref().map_or(header.revision, |joined| joined.from - 1),
+            }
+        }
         let (now, next) = (header.revision, header.revision + 1);
-        let mut subscription = joined
-            .filter(|joined| joined.from <= next)
-            .unwrap_or_else(|| self.groups.join(key, &self.keys, now));
+        let mut subscription = joined.unwrap_or_else(|| self.groups.join(key, &self.keys, now));
         // From `now`, as a group's watch is.
         let dedicated = (!subscription.covers(next)).then(|| self.open_dedicated(now));
         Ok((header, Source { subscription, dedicated, next }))
@@ -206,12 +217,12 @@ impl Watcher {
     }
 
     /// Reads the watcher's keys, which checks its permission. The header has the current revision.
-    async fn current_header(&self) -> Result<ResponseHeader, Error> {
+    async fn current_header(&self, serializable: bool) -> Result<ResponseHeader, Error> {
         let (key, range_end) = match self.create.key.is_empty() {
             true => (Bytes::from_static(b"\0"), Bytes::from_static(b"\0")),
             false => (self.create.key.clone(), self.create.range_end.clone()),
         };
-        let (limit, count_only, serializable) = (1, true, true);
+        let (limit, count_only) = (1, true);
         let range = RangeRequest { key, range_end, limit, count_only, serializable, ..Default::default() };
         Ok(self.keys.range(range).await?.header.unwrap_or_default())
     }
