@@ -168,7 +168,15 @@ impl Session {
         let cancel = cancel_request(watch_id);
         if compact_revision > entry.request.start_revision && entry.position.skip_compacted(compact_revision)
         {
-            return std::iter::once(cancel).chain(self.start(key)).collect();
+            // A caller that tracks the position, as the proxy does, must learn that it has moved.
+            let header = Some(ResponseHeader {
+                revision: entry.position.next() - 1,
+                ..update.response.header.unwrap_or_default()
+            });
+            let response = WatchResponse { header, watch_id, ..WatchResponse::default() };
+            let progress =
+                entry.wants_progress.then_some(Action::Deliver(key, WatchUpdate { response, error: None }));
+            return progress.into_iter().chain([cancel]).chain(self.start(key)).collect();
         }
         self.watches.remove(&key);
         vec![Action::Deliver(key, update), Action::End(key), cancel]

@@ -252,6 +252,20 @@ fn paused_watch_resumes_at_next_revision() {
 }
 
 #[test]
+fn a_watch_that_skips_a_compaction_reports_its_progress() {
+    let mut session = Session::default();
+    session.create(0, WatchCreateRequest { start_revision: 5, progress_notify: true, ..Default::default() });
+    session.received(created(0, 10));
+    session.received(progress(40));
+    session.connected();
+    session.received(created(1, 100));
+    let actions = session.received(compacted(1, 30));
+    let Some(Action::Deliver(0, update)) = actions.first() else { panic!("{actions:?}") };
+    assert!(update.is_progress());
+    assert_eq!((update.response.watch_id, update.response.header), (1, header(29)));
+}
+
+#[test]
 fn progress_that_was_not_asked_for_only_advances_the_watch() {
     for progress_notify in [false, true] {
         let mut session = Session::default();
