@@ -64,6 +64,13 @@ pub(crate) struct KeysError {
     index: u64,
 }
 
+impl KeysError {
+    /// Whether the requested index has left the history.
+    pub(super) fn is_index_cleared(&self) -> bool {
+        self.error_code == 401
+    }
+}
+
 impl RequestError {
     /// The message that key commands print, which lists the members' errors a second time.
     pub(super) fn detailed(&self) -> String {

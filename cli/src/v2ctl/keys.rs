@@ -173,10 +173,16 @@ impl Keys<'_> {
     ) -> Result<KeysResponse, RequestError> {
         let query = [("wait", "true".to_owned()), ("recursive", recursive.to_string())];
         let call = Call { wait_index: Some(index.into()), ..Call::get(path(key, &query)) };
+        let is_pinned = || call.wait_index.as_ref().is_some_and(|index| index.get() != 0);
         loop {
             match self.call(&call, None).await {
                 // A member that shuts down sends an empty body; poll again.
                 Err(RequestError::EmptyBody) => {}
+                // A quiet key's first index leaves the history. etcd's watch would go on, so this one does too.
+                Err(RequestError::Keys(error)) if index == 0 && error.is_index_cleared() && is_pinned() => {
+                    errln!("Warning: a change since the last poll may have been missed ({error})");
+                    call.wait_index.iter().for_each(|index| index.set(0));
+                }
                 done => return done,
             }
         }

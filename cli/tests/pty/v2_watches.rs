@@ -38,11 +38,15 @@ impl Watcher {
     }
 }
 
-/// Reads a poll for `wait_index`, and sends the headers of a store at index 7.
-fn accept_poll(mut connection: &TcpStream, wait_index: u64) {
+fn read_poll(connection: &TcpStream, wait_index: u64) {
     let lines = BufReader::new(connection).lines().map(Result::unwrap);
     let head = lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>().join("\n");
     assert!(head.contains(&format!("&waitIndex={wait_index} ")), "{head:?}");
+}
+
+/// Reads a poll for `wait_index`, and sends the headers of a store at index 7.
+fn accept_poll(mut connection: &TcpStream, wait_index: u64) {
+    read_poll(connection, wait_index);
     connection
         .write_all(b"HTTP/1.1 200 OK\r\nX-Etcd-Index: 7\r\nTransfer-Encoding: chunked\r\n\r\n")
         .unwrap();
@@ -77,6 +81,28 @@ fn a_repeated_poll_starts_where_the_first_did() {
     accept_poll(&connection, 8);
     send_change(&connection, 9);
     assert!(watcher.process.wait().success());
+}
+
+#[test]
+fn a_cleared_history_ends_only_a_watch_that_was_given_its_index() {
+    const CLEARED: &str =
+        r#"{"errorCode":401,"message":"The event in requested index is outdated and cleared"}"#;
+    for (args, first_index) in [(&["watch", "k"][..], 0), (&["watch", "--after-index=7", "k"], 8)] {
+        let watcher = Watcher::start(args);
+        let mut connection = watcher.accept(0);
+        accept_poll(&connection, first_index);
+        connection.write_all(b"0\r\n\r\n").unwrap();
+        read_poll(&connection, 8);
+        let response =
+            format!("HTTP/1.1 400 Bad Request\r\nContent-Length: {}\r\n\r\n{CLEARED}", CLEARED.len());
+        connection.write_all(response.as_bytes()).unwrap();
+        if first_index == 0 {
+            accept_poll(&connection, 0);
+            send_change(&connection, 2000);
+            watcher.process.wait_for_log("may have been missed");
+        }
+        assert_eq!(watcher.process.wait().success(), first_index == 0);
+    }
 }
 
 #[test]

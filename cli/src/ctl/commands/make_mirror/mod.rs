@@ -236,7 +236,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// Writes to the destination. A write whose response was lost is repeated, which leaves the same keys and values.
+    /// Writes to the destination. A write whose response was lost is repeated. Its first copy, if a network still delivers
+    /// it after later writes, can leave an outdated value.
     async fn commit(&self, operations: &[RequestOp]) -> Result<(), Error> {
         let send = async || match operations {
             // A transaction around the largest possible put would be too large.
@@ -303,6 +304,8 @@ fn is_transient(error: &Error) -> bool {
     // A member that is stopping may cancel its calls.
     matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
         || error.kind() == Some(ErrorKind::TooManyRequests)
+        // etcd says this, with the code `Unknown`, while its leader hands over.
+        || error.message() == "raft proposal dropped"
 }
 
 /// Groups events into transactions: one per revision, split at `limit`.
@@ -315,6 +318,13 @@ fn group(events: &[Event], limit: usize) -> impl Iterator<Item = &[Event]> {
 mod tests {
     use super::*;
     use oxetcd_api::mvccpb::KeyValue;
+
+    #[test]
+    fn a_leader_transfer_of_etcd_is_transient() {
+        let unknown = |message: &str| Error::Rpc { code: Code::Unknown, message: message.to_owned() };
+        assert!(is_transient(&unknown("raft proposal dropped")));
+        assert!(!is_transient(&unknown("something else")));
+    }
 
     #[test]
     fn changes_of_one_revision_stay_together_up_to_the_limit() {
