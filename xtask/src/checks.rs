@@ -140,6 +140,9 @@ pub(crate) fn rocksdb() -> Result<()> {
 /// The programs with each engine's feature alone, and with none; RocksDB if it needs no compiling.
 pub(crate) fn single_engines() -> Result<()> {
     let rocksdb = env::var_os("ROCKSDB_LIB_DIR").map(|_| "rocksdb");
+    if rocksdb.is_none() {
+        oxetcd_testkit::skip("the build with RocksDB alone, because ROCKSDB_LIB_DIR is not set");
+    }
     for feature in ["", "lmdb", "sled"].into_iter().chain(rocksdb) {
         let mut check = command::cargo(&["check", "--quiet", "-p", "oxetcd-server", "-p", "oxetcd-cli"]);
         command::run(check.args(["--no-default-features", "--features", feature]))?;

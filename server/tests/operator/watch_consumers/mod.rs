@@ -13,7 +13,10 @@ use futures::{
     stream::BoxStream,
 };
 use oxetcd_testkit::{Member, Signal, server_program};
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
 use tokio::{sync::watch, time::timeout};
 use writes::{Sequence, Writer};
 
@@ -80,6 +83,9 @@ const CONSUMERS: [(&str, Api, MayFail, Open); 13] = [
     ("v2 exec-watch", Api::V2Unordered, MayFail::AtRestart, |to| ready(commands::v2_exec_watch(&to)).boxed()),
 ];
 
+/// The consumers that can request progress.
+const REQUESTERS: [&str; 6] = ["client", "proxy", "proxy, from before", "gateway", "WebSocket", "watch -i"];
+
 /// What a consumer watches, and where.
 #[derive(Clone)]
 struct Target {
@@ -131,6 +137,21 @@ impl Received {
         }
     }
 
+    /// Requests progress until a response follows the last change. A server ignores requests while a watcher is behind.
+    async fn read_progress(&mut self, feed: &mut Feed, writer: &Writer) {
+        let deadline = Instant::now() + PATIENCE;
+        while self.end.is_none() && self.progress.last().is_none_or(|(_, count)| *count < self.changes.len())
+        {
+            writer.request_progress();
+            match timeout(Duration::from_millis(100), feed.next()).await {
+                Ok(Some(Item::Progress(revision))) => self.progress.push((revision, self.changes.len())),
+                Ok(_) => self.end = Some(Err("got something else than progress")),
+                Err(_) if Instant::now() > deadline => self.end = Some(Err("got no progress")),
+                Err(_) => {}
+            }
+        }
+    }
+
     fn judge(&self, expected: &Sequence, may_fail: bool) -> Result<(), String> {
         for (at, change) in self.changes.iter().enumerate() {
             if *change != expected[at].1 {
@@ -144,7 +165,9 @@ impl Received {
         }
         let count = self.changes.len();
         match &self.end {
-            Some(Ok(error)) if !may_fail => Err(format!("failed after {count} changes: {error}")),
+            Some(Ok(error)) if !may_fail || count == 0 => {
+                Err(format!("failed after {count} changes: {error}"))
+            }
             Some(Err(how)) => Err(format!("{how} after {count} changes")),
             _ => Ok(()),
         }
@@ -200,6 +223,11 @@ async fn run(scenario: &Scenario, member: &mut Member, proxy: SocketAddr, mirror
         writer.delete().await;
     };
     tokio::join!(rest, read_all(&mut readers, first + BURST.changes, writes::DELETED));
+    for ((name, ..), Reader { feed, received, .. }) in CONSUMERS.iter().zip(&mut readers) {
+        if scenario.requests_progress && REQUESTERS.contains(name) {
+            received.read_progress(feed, &writer).await;
+        }
+    }
     let verdicts = CONSUMERS.iter().zip(&mut readers).filter_map(|((name, api, may_fail, _), reader)| {
         if *api == Api::V2Unordered {
             reader.received.changes.sort();

@@ -82,8 +82,13 @@ impl Writer {
         };
         let txn = TxnRequest { success: changes.iter().map(put).collect(), ..Default::default() };
         let revision = self.client.txn(txn).await.expect("a transaction").revision();
-        self.progress.iter().for_each(|progress| progress.send_replace(()));
+        self.request_progress();
         changes.into_iter().map(|change| (revision, change)).collect()
+    }
+
+    /// Lets the consumers request progress, if the scenario has such requests.
+    pub(super) fn request_progress(&self) {
+        self.progress.iter().for_each(|progress| progress.send_replace(()));
     }
 
     /// Deletes the first keys of v3 in one revision.
