@@ -192,8 +192,10 @@ async fn a_stream_with_an_outdated_token_moves_only_if_that_is_no_jwt() {
         auth.auth_enable(AuthEnableRequest {}).await.unwrap();
         let root = log_in().await;
         let stream = root.watch("key").await.unwrap();
-        // This outdates a JWT. A simple token expires before the member redirects.
-        auth.role_add(root.request(AuthRoleAddRequest { name: "another".into() })).await.unwrap();
+        // A simple token expires before the member redirects. A JWT is outdated by any change of roles.
+        if !moves {
+            auth.role_add(root.request(AuthRoleAddRequest { name: "another".into() })).await.unwrap();
+        }
 
         cluster.isolate(sick, Fault::Silent);
         if moves {
