@@ -24,6 +24,8 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) async fn read(peer: &Peer, kind: Kind) {
     let mut mismatch_logged = false;
     let mut has_lost_stream = false;
+    // The first timeout since the last stream was opened.
+    let mut timed_out_at: Option<Instant> = None;
     loop {
         let begun = Instant::now();
         let dialed = if has_lost_stream && peer.ability.declares_failover() {
@@ -35,6 +37,9 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
         has_lost_stream = dialed.is_ok();
         let error = match dialed {
             Ok(body) => {
+                if let Some(timed_out_at) = timed_out_at.take() {
+                    unread::close_after(peer, timed_out_at.elapsed());
+                }
                 let _reading = peer.status.reads();
                 // Keep this log text: Bitnami's entrypoint treats it as proof that the member still belongs to the
                 // cluster.
@@ -53,6 +58,7 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
             unread::report(peer, kind);
         }
         match &error {
+            Some(PeerError::Timeout) => timed_out_at = timed_out_at.or(Some(Instant::now())),
             Some(PeerError::Removed) => peer.common.host.this_member_was_removed(),
             Some(PeerError::OtherCluster(cluster)) if !mismatch_logged => log_cluster_mismatch(peer, cluster),
             Some(error) if error.is_port_closed() && peer.status.take_loss() => {

@@ -241,6 +241,26 @@ async fn a_member_behind_a_firewall_posts_its_messages() {
     tokio::time::timeout(Duration::from_secs(40), arrivals).await.expect("messages go into dead streams");
 }
 
+#[tokio::test]
+#[ignore = "full tier"]
+async fn the_first_message_after_a_partition_arrives() {
+    let (a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let (to_a, to_b) = (Wire::to(a.address).await, Wire::to(b.address).await);
+    a.peers.add(b.id, &to_b.urls());
+    b.peers.add(a.id, &to_a.urls());
+    a.is_active(b.id).await;
+    b.is_active(a.id).await;
+    until(|| to_a.connections() >= 2).await;
+    to_a.drop_everything();
+    to_b.drop_everything();
+    until(|| a.peers.active_since(b.id).is_none()).await;
+    // `a` hears from `b` before that has dialed again.
+    to_b.reopen();
+    a.is_active(b.id).await;
+    a.peers.send(vec![proposal(a.id, b.id, 7)]);
+    assert_eq!(number(&b.message().await), 7);
+}
+
 fn fate() -> impl Strategy<Value = Fate> {
     // HTTP headers take about 300 bytes, so a cut may hit the request's headers, the response's, or a
     // message.

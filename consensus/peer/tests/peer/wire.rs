@@ -75,6 +75,11 @@ impl Wire {
         self.shared.is_firewalled.store(true, Ordering::Relaxed);
     }
 
+    /// Lets new connections pass again.
+    pub(crate) fn reopen(&self) {
+        self.shared.is_firewalled.store(false, Ordering::Relaxed);
+    }
+
     /// How many connections there were.
     pub(crate) fn connections(&self) -> usize {
         self.shared.connections.load(Ordering::Relaxed)
