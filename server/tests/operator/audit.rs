@@ -59,7 +59,7 @@ async fn every_call_leaves_a_line_without_secrets() -> Outcome {
     );
     let range = &lines(&text, "etcdserverpb.KV/Range")[0];
     assert_eq!((&range["key"], &range["range_end"]), (&Value::from("a/"), &Value::from("a0")));
-    let watchers = lines(&text, "etcdserverpb.Watch/Create");
+    let watchers = lines(&text, "CreateWatcher");
     let shown: Vec<_> = watchers.iter().map(|line| [&line["user"], &line["key"], &line["result"]]).collect();
     assert_eq!(shown, [["alice", "a/1", "Ok"], ["alice", "b/1", "PermissionDenied"], ["alice", "a/2", "Ok"]]);
     let txn = &lines(&text, "etcdserverpb.KV/Txn")[0];

@@ -43,7 +43,7 @@ pub(super) fn push(lines: &mut Vec<u8>, path: &str, request: &[u8]) {
         "Compact" => decoded(lines, request, |lines, compaction: CompactionRequest| {
             number(lines, "revision", compaction.revision);
         }),
-        "Watch" | "Create" => decoded(lines, request, watch),
+        "Watch" | "CreateWatcher" => decoded(lines, request, watch),
         "Lock" | "Campaign" | "Leader" | "Observe" => {
             keys(lines, fields::bytes(request, NAME), &[]);
             id(lines, "lease", fields::number(request, NAME_LEASE));

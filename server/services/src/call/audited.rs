@@ -16,8 +16,8 @@ use tonic::Code;
 /// Bytes of a stream that are kept. Only its first message is logged.
 const KEPT_MAX_BYTES: usize = 16 << 10;
 
-/// The method in the line of a watcher.
-const CREATE_WATCHER: &str = "/etcdserverpb.Watch/Create";
+/// The method in the line of a watcher. It is no gRPC method, and so has no service.
+const CREATE_WATCHER: &str = "CreateWatcher";
 
 /// A call that will be written to the audit log.
 pub(crate) struct Audited {
