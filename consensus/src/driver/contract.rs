@@ -62,6 +62,9 @@ pub fn log_store<L: LogStore>(mut log: L, mut reopen: impl FnMut(L) -> (L, Resto
     let (mut log, start) = check(log, "the log holds the entries after its snapshot", &all[3..], state(2, 3));
     assert_eq!(start, (3, 1, [members().voters, vec![]]), "a snapshot record survives");
 
+    log.save_snapshot(&record(3, 1)).expect("save a snapshot again");
+    (log, _) = check(log, "a repeated snapshot record keeps the later entries", &all[3..], state(2, 3));
+
     log.save_snapshot(&record(20, 3)).expect("save a leader's snapshot");
     log.append(&entries(21..=22, 3), Some(&state(3, 20)), true).expect("append after a snapshot");
     let (mut log, start) =

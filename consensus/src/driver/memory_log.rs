@@ -54,7 +54,11 @@ impl LogStore for MemoryLog {
 
     fn save_snapshot(&mut self, record: &walpb::Snapshot) -> io::Result<()> {
         let log = &mut self.current;
-        let gone = record.index().saturating_sub(log.snapshot_index);
+        // A record that is repeated, or comes late, replaces nothing.
+        let Some(gone @ 1..) = record.index().checked_sub(log.snapshot_index) else {
+            self.durable = log.clone();
+            return Ok(());
+        };
         let gone = usize::try_from(gone).unwrap_or(usize::MAX).min(log.entries.len());
         let continued = gone > 0 && log.entries[gone - 1].index() == record.index();
         // Entries that do not continue the snapshot belong to another history.

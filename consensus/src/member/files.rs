@@ -60,11 +60,10 @@ impl Files {
         let wal_dir = dir.join("wal");
         let extended_dir = dir.join("snap2");
         let snaps = SnapStore::new(disk.clone(), &dir.join("snap"));
-        if !Wal::exists(&*disk, &wal_dir) {
+        if !Wal::try_exists(&*disk, &wal_dir)? {
             may_create()?;
             create_durably(&*disk, &dir.join("snap"))?;
-            if !snaps.positions()?.is_empty() || disk.list(&extended_dir).is_ok_and(|names| !names.is_empty())
-            {
+            if !snaps.positions()?.is_empty() || has_files(&*disk, &extended_dir)? {
                 return Err(MemberError::MissingLog(dir.to_owned()));
             }
             Wal::create(disk.clone(), &wal_dir, expected.as_bytes(), config.wal)?.close()?;
@@ -121,6 +120,14 @@ impl Files {
             store.purge_before(index, 0)?;
         }
         Ok(())
+    }
+}
+
+fn has_files(disk: &dyn Disk, dir: &Path) -> Result<bool, SnapError> {
+    match disk.list(dir) {
+        Ok(names) => Ok(!names.is_empty()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        Err(source) => Err(SnapError::Io { action: "list", path: dir.to_owned(), source }),
     }
 }
 

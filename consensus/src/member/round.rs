@@ -117,9 +117,6 @@ impl<S: Replicated> Member<S> {
     }
 
     fn change_members(&mut self, entry: &Entry) -> Result<(), MemberError> {
-        // Makes the commit index durable. After a power cut, this member might otherwise wait for the vote of a removed member
-        // that it has told to stop.
-        self.files.wal.sync()?;
         if let Some(change) = self.applier.apply_change(entry)? {
             self.replica.change_members(&change.to_raft()).map_err(ReplicaError::from)?;
         }

@@ -3,6 +3,7 @@
 use std::{collections::VecDeque, fmt, io};
 
 use prost::Message;
+use raft::eraftpb;
 
 use super::{Node, NodeError, convert};
 use crate::pb::raftpb::{self, EntryType};
@@ -59,6 +60,10 @@ impl Node {
         self.applied_to(index);
         Ok(())
     }
+}
+
+pub(super) fn is_change(entry: &eraftpb::Entry) -> bool {
+    entry.entry_type != eraftpb::EntryType::EntryNormal
 }
 
 fn decode(entry: &raftpb::Entry) -> io::Result<raftpb::ConfChange> {

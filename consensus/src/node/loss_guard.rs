@@ -15,7 +15,7 @@
 //! diverge in silence. It compares them instead, and halts if they differ.
 
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
-use raft::{GetEntriesContext, StateRole};
+use raft::{GetEntriesContext, INVALID_ID, StateRole};
 
 use super::{Node, NodeError, convert};
 
@@ -71,8 +71,22 @@ impl LossGuard {
 }
 
 impl Node {
+    /// Refuses a message that shows this member's log to be unfit for the cluster. The node then halts, and neither leads nor knows
+    /// a leader: it would otherwise accept proposals and reads that it never serves.
+    pub(super) fn check_for_loss(&mut self, message: &Message) -> Result<(), NodeError> {
+        let checked = self
+            .check_sender(message)
+            .and_then(|()| self.check_heartbeat(message))
+            .and_then(|()| self.check_append(message));
+        if self.loss_guard.is_halted() {
+            let term = self.term();
+            self.raw.raft.become_follower(term, INVALID_ID);
+        }
+        checked
+    }
+
     /// Rejects a heartbeat whose commit index is beyond the log, and records the loss.
-    pub(super) fn check_heartbeat(&mut self, message: &Message) -> Result<(), NodeError> {
+    fn check_heartbeat(&mut self, message: &Message) -> Result<(), NodeError> {
         let (raft, last) = (&self.raw.raft, self.raw.raft.raft_log.last_index());
         // A heartbeat of an earlier term may refer to entries that a later leader has replaced.
         let current = message.msg_type == MessageType::MsgHeartbeat && message.term >= raft.term;
@@ -86,7 +100,7 @@ impl Node {
     }
 
     /// Refuses an append that contradicts a committed entry, and halts the node.
-    pub(super) fn check_append(&mut self, message: &Message) -> Result<(), NodeError> {
+    fn check_append(&mut self, message: &Message) -> Result<(), NodeError> {
         let (raft, log) = (&self.raw.raft, &self.raw.raft.raft_log);
         let from_leader =
             message.term > raft.term || message.term == raft.term && raft.state != StateRole::Leader;

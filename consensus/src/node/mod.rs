@@ -30,6 +30,7 @@ mod guards;
 mod inbound;
 mod logger;
 mod loss_guard;
+mod reads;
 mod ready;
 mod restart;
 mod sole_voter;
@@ -61,16 +62,21 @@ use crate::wal::WalEntries;
 pub struct Node {
     raw: RawNode<LogCache>,
     last_read_id: u64,
+    /// The number of the last ReadIndex request that this member has taken as the leader; see `reads`.
+    last_read_round: u64,
     /// Present if election timeouts are seeded.
     timeouts: Option<Timeouts>,
-    /// The term and vote last emitted, and the number of their `Ready`.
-    vote: (u64, u64),
-    vote_number: u64,
+    /// The hard state last emitted.
+    emitted: eraftpb::HardState,
+    /// The last `Ready` that must be on disk before even a leader's messages leave.
+    holding_number: u64,
     persisted_number: u64,
     /// Index of the last snapshot emitted.
     snapshot_index: u64,
     /// The term in which this member, as the leader, accepted the proposal of its own removal.
     leaving_in: u64,
+    /// The ticks for which a removed leader has had no follower advance.
+    departed_ticks: usize,
     loss_guard: LossGuard,
     sole_listening: Option<sole_voter::Listening>,
     /// ReadIndex requests that wait for this leader's first commit.
@@ -95,9 +101,13 @@ impl Node {
             timeouts.pin(&mut self.raw.raft);
         }
         if departure::departed(&self.raw) {
-            departure::tick(&mut self.raw);
-        } else if self.may_be_elected() {
-            self.raw.tick();
+            self.tick_departed();
+        } else {
+            // A driver may add a removed id again.
+            self.departed_ticks = 0;
+            if self.may_be_elected() {
+                self.raw.tick();
+            }
         }
         self.probe_lagging_followers();
     }
@@ -177,16 +187,15 @@ impl Node {
         if self.loss_guard.is_halted() {
             return Err(NodeError::BadMessage("the local log has lost entries or diverged"));
         }
-        let message = inbound::accept(&self.raw, message)?;
-        self.check_sender(&message)?;
-        self.check_heartbeat(&message)?;
-        self.check_append(&message)?;
+        let mut message = inbound::accept(&self.raw, message)?;
+        self.check_for_loss(&message)?;
+        self.number_read(&mut message);
         if message.msg_type == eraftpb::MessageType::MsgTimeoutNow && !self.may_be_elected() {
             return Err(NodeError::CannotCampaign);
         }
         let response = self.append_response(&message);
         let message = match departure::departed(&self.raw) {
-            true => departure::step(&mut self.raw, message),
+            true => self.step_departed(message),
             false => self.loss_guard.defer_vote(message),
         };
         if let Some(message) = message.and_then(|message| self.guard(message)) {
@@ -200,29 +209,6 @@ impl Node {
         if let Some(response) = response {
             self.continue_catch_up(response);
         }
-        Ok(())
-    }
-
-    /// Requests an index at which a read is linearizable. The result arrives as a [`ReadState`] with this
-    /// id, or never: then retry with a new id. Ids must increase and be unique across all members and
-    /// restarts, because responses are matched by id alone and an old response would permit a stale read.
-    ///
-    /// # Errors
-    /// [`NodeError::NoLeader`] and [`NodeError::NotReady`] mean that no result will arrive;
-    /// [`NodeError::ReadIdReused`].
-    pub fn read_index(&mut self, id: u64) -> Result<(), NodeError> {
-        let raft = &self.raw.raft;
-        if raft.leader_id == 0 || departure::departed(&self.raw) {
-            return Err(NodeError::NoLeader);
-        }
-        if raft.state == StateRole::Leader && !raft.commit_to_current_term() {
-            return Err(NodeError::NotReady);
-        }
-        if id <= self.last_read_id {
-            return Err(NodeError::ReadIdReused);
-        }
-        self.last_read_id = id;
-        self.raw.read_index(id.to_be_bytes().to_vec());
         Ok(())
     }
 
@@ -254,16 +240,20 @@ impl Node {
             return None;
         }
         let mut raw = self.raw.ready();
-        let read_state = |state: raft::ReadState| {
-            let id = u64::from_be_bytes(state.request_ctx.try_into().ok()?);
-            Some(ReadState { id, index: state.index })
+        let messages = |messages: Vec<eraftpb::Message>| {
+            messages.into_iter().map(convert::message_out).map(reads::strip_round_number).collect()
         };
-        let messages =
-            |messages: Vec<eraftpb::Message>| messages.into_iter().map(convert::message_out).collect();
         let entries = raw.take_entries();
-        if let Some(state) = raw.hs().filter(|state| (state.term, state.vote) != self.vote) {
-            (self.vote, self.vote_number) = ((state.term, state.vote), raw.number());
+        let holds_messages = raw.hs().is_some_and(|state| self.must_precede_messages(state));
+        if holds_messages {
+            self.holding_number = raw.number();
         }
+        if let Some(state) = raw.hs() {
+            self.emitted = state.clone();
+        }
+        // A member that acted on a change and then lost the commit index would restart with the former voters, and might wait for
+        // one that is gone.
+        let changes_members = raw.committed_entries().iter().any(changes::is_change);
         let mut ready = Ready {
             number: raw.number(),
             soft_state: raw
@@ -274,15 +264,13 @@ impl Node {
             snapshot: Some(raw.snapshot())
                 .filter(|snapshot| !snapshot.is_empty())
                 .map(|snapshot| convert::snapshot_out(snapshot.clone())),
-            must_sync: raw.must_sync(),
+            must_sync: raw.must_sync() || holds_messages || changes_members,
             messages: messages(raw.take_messages()),
             persisted_messages: messages(raw.take_persisted_messages()),
             committed: raw.take_committed_entries().into_iter().map(convert::entry_out).collect(),
-            read_states: raw.take_read_states().into_iter().filter_map(read_state).collect(),
+            read_states: raw.take_read_states().into_iter().filter_map(reads::read_state).collect(),
         };
-        if self.vote_number > self.persisted_number {
-            // A sole voter becomes leader before its vote is on disk. If it crashed and won the same term
-            // again, a learner could hold a different entry with the same term and index.
+        if self.holding_number > self.persisted_number {
             let early = std::mem::take(&mut ready.messages);
             ready.persisted_messages.splice(0..0, early);
         }
@@ -294,6 +282,19 @@ impl Node {
         store.append(entries);
         self.raw.advance_append_async(raw);
         Some(ready)
+    }
+
+    /// Whether a new hard state must be on disk before a leader's messages show it.
+    ///
+    /// * **A vote.** A sole voter becomes leader before its vote is on disk. If it crashed and won the same term again, a learner
+    ///   could hold a different entry with the same term and index.
+    /// * **The commit of a membership change.** A follower stops when it hears that its removal is committed. If the leader of two
+    ///   then crashed and forgot that, it would wait for that follower's vote.
+    fn must_precede_messages(&self, state: &eraftpb::HardState) -> bool {
+        let has_voted = (state.term, state.vote) != (self.emitted.term, self.emitted.vote);
+        // Raft keeps this index only on a leader. After an election it is the end of the inherited log.
+        let last_change = self.raw.raft.pending_conf_index;
+        has_voted || self.emitted.commit < last_change && last_change <= state.commit
     }
 
     /// Reports that the [`Ready`] of this number, and all earlier ones, are on disk.

@@ -60,15 +60,15 @@ pub struct ReadState {
 /// Further `Ready`s may be taken before earlier ones are persisted, but steps 2 to 5 must run in order of
 /// `number`. Such a driver passes on `committed` at once, as those entries are already durable. It must
 /// apply their membership changes before any other call to the node: a leader's snapshot replaces the
-/// membership, and an older change must not be applied on top.
+/// membership, and an older change must not be applied on top. It reports a change to nobody before step 3 is done.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ready {
     /// The sequence number, to be passed to [`Node::persisted`](super::Node::persisted).
     pub number: u64,
     /// Present if it changed.
     pub soft_state: Option<SoftState>,
-    /// Present if it changed. A change of only the commit index does not set `must_sync`: losing it is
-    /// harmless.
+    /// Present if it changed. A change of only the commit index does not set `must_sync`, unless it commits a
+    /// membership change.
     pub hard_state: Option<raftpb::HardState>,
     /// To be appended. The first may have an index that is in the log already; it and all after it are
     /// replaced.

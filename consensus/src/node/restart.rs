@@ -92,6 +92,9 @@ impl Node {
             );
             return Err(mismatch(text));
         }
+        if let Some(peer) = self.unlisted_peer() {
+            return Err(mismatch(format!("it has no other voter, but the cluster has member {peer:x}")));
+        }
         match self.diverged_at() {
             Some(index) => Err(mismatch(format!("committed entry {index} differs from the leader's"))),
             None => Ok(()),

@@ -36,29 +36,34 @@ impl Node {
             let text = format!("it ends at index {last}, but {commit} was committed or applied");
             return Err(NodeError::InvalidLog(text));
         }
+        let proven_commit = proven_commit(&log, wal.as_ref(), commit)?;
         let timeouts = config.election_seed.map(Timeouts::new);
         let mut config = config.to_raft();
         config.applied = applied;
         config.validate()?;
         let mut hard_state = convert::hard_state_in(&log.hard_state);
         hard_state.commit = commit;
-        let vote = (hard_state.term, hard_state.vote);
+        let emitted = hard_state.clone();
         let store = LogCache::new(
             RaftState::new(hard_state, convert::conf_state_in(&log.conf_state)),
             (base, log.snapshot_term),
             wal,
             log.entries.into_iter().map(convert::entry_in).collect(),
         );
-        let raw = RawNode::new(&config, store, &logger::logger())?;
+        let mut raw = RawNode::new(&config, store, &logger::logger())?;
+        // Raised only now, so that the first `Ready` logs it.
+        raw.raft.raft_log.commit_to(proven_commit);
         Ok(Node {
             raw,
             last_read_id: 0,
+            last_read_round: 0,
             timeouts,
-            vote,
-            vote_number: 0,
+            emitted,
+            holding_number: 0,
             persisted_number: 0,
             snapshot_index: 0,
             leaving_in: 0,
+            departed_ticks: 0,
             loss_guard: LossGuard::default(),
             sole_listening: None,
             deferred_reads: Vec::new(),
@@ -81,4 +86,34 @@ fn check_entries(log: &RestoredLog, wal: Option<&WalEntries>) -> Result<u64, Nod
         return Err(NodeError::InvalidLog("entries of an older term after newer ones".to_owned()));
     }
     Ok(last_on_disk + log.entries.len() as u64)
+}
+
+/// The commit index that the membership changes after `commit` prove: a leader logs a change only once the previous one is committed.
+///
+/// Raft is safe only while a candidate's voters are at most one change behind its log. Otherwise their majority need not overlap
+/// with that of the real voters, and can elect a leader that lacks committed entries. An append brings the commit index that
+/// ensures this, but it is written after the entries, so a torn write loses it.
+///
+/// Two kinds of changes come from no leader:
+///
+/// * **Those of a founding or a restore**, with which a log begins. They prove nothing: a founder that applied only the first would
+///   be the sole voter.
+/// * **Those of a forced start**, which declares them all committed. If that write is torn, a part of them takes effect.
+fn proven_commit(log: &RestoredLog, wal: Option<&WalEntries>, commit: u64) -> Result<u64, NodeError> {
+    let on_disk = wal.into_iter().flat_map(|wal| wal.read(commit + 1..=wal.last_index().unwrap_or(0)));
+    let in_memory = log.entries.iter().filter(|entry| entry.index() > commit).cloned().map(Ok);
+    let (mut proven, mut last_change) = (commit, commit);
+    let mut is_founding = commit == 0;
+    for entry in on_disk.chain(in_memory) {
+        let entry = entry.map_err(|error| NodeError::InvalidLog(error.to_string()))?;
+        if entry.r#type() == raftpb::EntryType::EntryNormal {
+            is_founding = false;
+            continue;
+        }
+        if !is_founding {
+            proven = last_change;
+        }
+        last_change = entry.index();
+    }
+    Ok(proven)
 }

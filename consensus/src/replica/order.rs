@@ -9,7 +9,7 @@
 //! | Append the entries and the hard state. | The entries continue the snapshot. |
 //! | Send votes and acknowledgements. | They are promises, which a crash must not take back. |
 //! | Restore the snapshot, and release the older log. | A restart no longer needs that part of the log. |
-//! | Apply the committed entries. | A membership change follows the hard state that commits it. |
+//! | Apply the committed entries. | A membership change follows the sync of the hard state that commits it. |
 //!
 //! Raft emits a committed entry only once an earlier `Ready` has made it durable here. A replica therefore applies ordinary
 //! entries before the append, so that they do not wait for the sync of later ones; see [`Steps::hand_over_early`].

@@ -2,8 +2,8 @@
 //!
 //! A file `<term>-<index>.snap` (both as 16 hex digits) holds a `raftpb::Snapshot` and its checksum. The
 //! caller defines the contents; for etcd they are the membership, while the keys are in the database. The
-//! WAL record is written after the file, so a file without a record is left over from a crash. An
-//! unreadable file is renamed to `.broken` and skipped.
+//! WAL record is written after the file, so a file without a record is left over from a crash. A
+//! damaged file is renamed to `.broken` and skipped.
 
 mod error;
 
@@ -58,10 +58,10 @@ impl SnapStore {
         self.disk.sync_dir(&self.dir).map_err(io_error("sync", &self.dir))
     }
 
-    /// The newest snapshot that can be read; with `in_log`, the newest that the log has a record of.
+    /// The newest snapshot that is not damaged; with `in_log`, the newest that the log has a record of.
     ///
     /// # Errors
-    /// [`SnapError::Io`] if the directory cannot be listed. Files that are damaged are renamed, not reported.
+    /// [`SnapError::Io`] if the directory cannot be listed, or a file cannot be read. Files that are damaged are renamed, not reported.
     pub fn load_newest(
         &self,
         in_log: Option<&[walpb::Snapshot]>,
@@ -70,8 +70,10 @@ impl SnapStore {
             let path = self.dir.join(name);
             let snapshot = match self.read(&path) {
                 Ok(snapshot) => snapshot,
+                // The next attempt may succeed, and an older snapshot would lack acknowledged entries.
+                Err(error @ SnapError::Io { .. }) => return Err(error),
                 Err(error) => {
-                    tracing::warn!(%error, "skipping an unreadable snapshot file");
+                    tracing::warn!(%error, "skipping a damaged snapshot file");
                     let _ = self.disk.rename(&path, &self.dir.join(format!("{name}.broken")));
                     continue;
                 }

@@ -1,7 +1,7 @@
 //! Finds a log's files in a directory, without opening the log.
 
 use super::{
-    Wal,
+    Wal, WalError,
     name::{SegmentName, list_segments},
     segments::temporaries,
 };
@@ -9,9 +9,17 @@ use crate::disk::Disk;
 use std::path::{Path, PathBuf};
 
 impl Wal {
-    /// Whether a directory holds a log.
+    /// Whether a directory holds a log; `false` if it cannot be listed. Do not create a log on that answer: use [`Wal::try_exists`].
     pub fn exists(disk: &dyn Disk, dir: &Path) -> bool {
-        list_segments(disk, dir).is_ok_and(|segments| !segments.is_empty())
+        Wal::try_exists(disk, dir).unwrap_or(false)
+    }
+
+    /// Whether a directory holds a log. One that does not exist holds none.
+    ///
+    /// # Errors
+    /// [`WalError::Io`] if the directory cannot be listed.
+    pub fn try_exists(disk: &dyn Disk, dir: &Path) -> Result<bool, WalError> {
+        Ok(!list_segments(disk, dir)?.is_empty())
     }
 
     /// The log's own files in `dir`; none if it cannot be listed.

@@ -34,7 +34,7 @@ impl Wal {
         metadata: &[u8],
         options: WalOptions,
     ) -> Result<Wal, WalError> {
-        if Wal::exists(disk.as_ref(), dir) {
+        if Wal::try_exists(disk.as_ref(), dir)? {
             return Err(WalError::Exists(dir.to_owned()));
         }
         disk.create_dir(dir).map_err(io_error("create", dir))?;
@@ -42,7 +42,7 @@ impl Wal {
         let mut segments = Segments::new(disk.clone(), dir, Vec::new(), options.segment_bytes);
         segments.take_next()?;
         // Check again, now that the temporary file's lock keeps other processes out.
-        if Wal::exists(disk.as_ref(), dir) {
+        if Wal::try_exists(disk.as_ref(), dir)? {
             return Err(WalError::Exists(dir.to_owned()));
         }
         let mut wal = Wal {

@@ -87,7 +87,7 @@ fn write_first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog,
     Ok(RestoredLog { entries: Vec::new(), ..first })
 }
 
-/// Opens and locks an existing WAL. Writes the first entries if a founder was killed before it could do so.
+/// Opens and locks an existing WAL. Writes the first entries if a founder was killed before it had written them all.
 pub(super) fn reopen(
     disk: &Arc<dyn Disk>,
     dir: &Path,
@@ -101,9 +101,10 @@ pub(super) fn reopen(
     }
     let metadata = Metadata::decode(replay.metadata.clone())
         .map_err(|source| DataError::WalMetadata { dir: dir.to_owned(), source })?;
-    let is_empty = entries.last_index().is_none() && replay.start.index() == 0;
+    // A founder's hard state follows its first entries in the same write. With only some of them it would know only some voters.
+    let is_unfinished = replay.hard_state.term() == 0 && replay.start.index() == 0;
     let mut restored = RestoredLog::from(replay);
-    if is_empty && let Some(members) = founders_of(metadata.cluster_id(), options)? {
+    if is_unfinished && let Some(members) = founders_of(metadata.cluster_id(), options)? {
         restored = write_first_entries(&mut wal, &members)?;
     }
     Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })
@@ -120,8 +121,8 @@ pub(super) fn open_error(error: WalError, dir: &Path, data_dir: &Path) -> DataEr
 
 /// The founders that the settings name, if they are those of the cluster `logged_cluster_id`.
 ///
-/// The WAL of a joining member is empty too, until the leader reaches it, and must stay so. A cluster's id is a hash of its
-/// founders' ids, which tells the two cases apart.
+/// The WAL of a joining member has no hard state either, until the leader reaches it, and must get no first entries.
+/// A cluster's id is a hash of its founders' ids, which tells the two cases apart.
 fn founders_of(logged_cluster_id: u64, options: &BootOptions) -> Result<Option<Vec<Member>>, FatalError> {
     let members = match &options.joining {
         Some(joining) => chosen_founders(joining),

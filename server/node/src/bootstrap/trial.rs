@@ -80,7 +80,8 @@ impl Trial {
             true => Buffer::new(Offline::File(path.clone()).open_engine(LOCK_WAIT)?),
             false => Buffer::new(Arc::new(Memory::new())),
         };
-        let has_wal = Wal::exists(&OsDisk, wal_dir);
+        let has_wal =
+            Wal::try_exists(&OsDisk, wal_dir).map_err(|error| open_error(error, wal_dir, &self.data_dir))?;
         check_wal_is_not_lost(&buffer, has_wal, wal_dir)?;
         check_storage_version(&buffer)?;
         if !has_wal {

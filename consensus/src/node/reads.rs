@@ -1,0 +1,75 @@
+//! ReadIndex requests.
+//!
+//! A leader confirms a read by heartbeats that carry the request's context, and raft matches the responses by that alone. The
+//! duplicate of an old request would bring its context back, and the duplicates of its responses would then confirm all reads
+//! before it in the queue, even at a deposed leader. So the leader appends a *round number* to the context of each request that it
+//! takes, and strips it from the answer.
+
+use bytes::Bytes;
+use raft::StateRole;
+use raft::eraftpb::{Message, MessageType};
+
+use super::{Node, NodeError, ReadState, departure};
+use crate::pb::raftpb;
+
+const ROUND_BYTES: usize = size_of::<u64>();
+
+impl Node {
+    /// Requests an index at which a read is linearizable. The result arrives as a [`ReadState`] with this
+    /// id, or never: then retry with a new id. Ids must increase and be unique across all members and
+    /// restarts, because responses are matched by id alone and an old response would permit a stale read.
+    ///
+    /// # Errors
+    /// [`NodeError::NoLeader`] and [`NodeError::NotReady`] mean that no result will arrive;
+    /// [`NodeError::ReadIdReused`].
+    pub fn read_index(&mut self, id: u64) -> Result<(), NodeError> {
+        let raft = &self.raw.raft;
+        if raft.leader_id == 0 || departure::departed(&self.raw) {
+            return Err(NodeError::NoLeader);
+        }
+        if raft.state == StateRole::Leader && !raft.commit_to_current_term() {
+            return Err(NodeError::NotReady);
+        }
+        if id <= self.last_read_id {
+            return Err(NodeError::ReadIdReused);
+        }
+        self.last_read_id = id;
+        let context = self.with_round_number(&id.to_be_bytes());
+        self.raw.read_index(context);
+        Ok(())
+    }
+
+    /// Numbers `message` if it is a peer's request.
+    pub(super) fn number_read(&mut self, message: &mut Message) {
+        if message.msg_type == MessageType::MsgReadIndex {
+            for entry in message.entries.iter_mut() {
+                entry.data = self.with_round_number(&entry.data).into();
+            }
+        }
+    }
+
+    /// A follower only forwards a request, and leaves its context as it is. The numbers may begin anew at a restart, because a
+    /// leader then needs a new term.
+    fn with_round_number(&mut self, context: &[u8]) -> Vec<u8> {
+        if self.raw.raft.state != StateRole::Leader {
+            return context.to_vec();
+        }
+        self.last_read_round += 1;
+        [context, &self.last_read_round.to_be_bytes()].concat()
+    }
+}
+
+/// Gives an answer the context that its request came with.
+pub(super) fn strip_round_number(mut message: raftpb::Message) -> raftpb::Message {
+    if message.r#type() == raftpb::MessageType::MsgReadIndexResp {
+        for context in message.entries.iter_mut().filter_map(|entry| entry.data.as_mut()) {
+            Bytes::truncate(context, context.len().saturating_sub(ROUND_BYTES));
+        }
+    }
+    message
+}
+
+/// The result of one of this member's requests.
+pub(super) fn read_state(state: raft::ReadState) -> Option<ReadState> {
+    Some(ReadState { id: u64::from_be_bytes(*state.request_ctx.first_chunk()?), index: state.index })
+}
