@@ -38,6 +38,8 @@ pub(crate) enum SafetyError {
     StateMismatch { id: u64, index: u64, term: u64, expected: u64 },
     #[error("{id} has other members at {index}: {found:?}, not {expected:?}")]
     MembershipMismatch { id: u64, index: u64, found: Box<ConfState>, expected: Box<ConfState> },
+    #[error("{id} has applied the membership change at {index}, and restarts with the commit index {commit}")]
+    ForgottenChange { id: u64, index: u64, commit: u64 },
     #[error("the write at {index} is ordered before the completed write at {floor}")]
     WriteOutOfOrder { index: u64, floor: u64 },
     #[error("a stale read: {id} serves index {index}, when {floor} was known")]
@@ -65,6 +67,10 @@ pub(crate) struct Oracle {
     history: Vec<Applied>,
     /// The membership after each change, by index.
     members: BTreeMap<u64, ConfState>,
+    /// The index of each member's removal.
+    removals: BTreeMap<u64, u64>,
+    /// The index of the last membership change that each member has applied.
+    last_changes: HashMap<u64, u64>,
     /// The index of each proposal that was applied, by its id.
     proposals: HashMap<u64, u64>,
     /// The proposals that were reported as failed.
@@ -165,10 +171,14 @@ impl Oracle {
 
     /// Records the membership after the change at an index.
     pub(crate) fn changes_members(&mut self, id: u64, index: u64, members: &ConfState) -> Check {
+        let last_change = self.last_changes.entry(id).or_default();
+        *last_change = index.max(*last_change);
         match self.members.get(&index) {
             None => {
-                if !self.members.is_empty() {
+                if let Some(before) = self.members.values().next_back() {
                     self.counts.see(Seen::MemberChange);
+                    let removed = ids(before).filter(|id| !ids(members).any(|kept| kept == *id));
+                    self.removals.extend(removed.map(|id| (id, index)));
                 }
                 self.members.insert(index, members.clone());
                 Ok(())
@@ -183,11 +193,38 @@ impl Oracle {
         }
     }
 
+    /// Checks that a member that starts still knows every membership change that it has acted on to be committed.
+    pub(crate) fn starts(&self, node: &Node) -> Check {
+        let (id, commit) = (node.id(), node.commit());
+        match self.last_changes.get(&id) {
+            Some(&index) if index > commit => Err(SafetyError::ForgottenChange { id, index, commit }),
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn is_removed_at(&self, id: u64, index: u64) -> bool {
+        self.removals.get(&id).is_some_and(|removal| *removal <= index)
+    }
+
+    /// The members that were removed up to an index.
+    pub(crate) fn removed_at(&self, index: u64) -> Vec<u64> {
+        self.removals.keys().copied().filter(|id| self.is_removed_at(*id, index)).collect()
+    }
+
+    /// Whether member `id` may have committed its own removal as the leader, and the only remaining voter has never applied that.
+    /// No other member can tell that voter.
+    pub(crate) fn is_needed_by_survivor(&self, id: u64) -> bool {
+        let Some(&index) = self.removals.get(&id) else { return false };
+        let [survivor] = self.members[&index].voters[..] else { return false };
+        self.last_changes.get(&survivor).is_none_or(|last| *last < index)
+            && self.leaders.range(self.term_at(index)..).any(|(_, leader)| *leader == id)
+    }
+
     /// The members at an index and the highest id until then; `None` before the last founding entry.
     pub(crate) fn members_at(&self, index: u64) -> Option<(ConfState, u64)> {
         let changes = || self.members.range(..=index).map(|(_, members)| members);
-        let highest = changes().flat_map(|members| members.voters.iter().chain(&members.learners)).max()?;
-        Some((changes().next_back()?.clone(), *highest))
+        let highest = changes().flat_map(ids).max()?;
+        Some((changes().next_back()?.clone(), highest))
     }
 
     pub(crate) fn term_at(&self, index: u64) -> u64 {
@@ -231,4 +268,8 @@ impl Oracle {
     pub(crate) fn digest(&self) -> u64 {
         self.history.last().map_or(0, |applied| applied.digest)
     }
+}
+
+fn ids(members: &ConfState) -> impl Iterator<Item = u64> {
+    members.voters.iter().chain(&members.learners).copied()
 }

@@ -10,6 +10,17 @@ use crate::release::Release;
 /// The tick length of an accurate clock.
 pub(crate) const TICK: u64 = 100;
 
+/// How hosts treat the messages of a member whose removal they have applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Gate {
+    /// As the server: no message passes, in either direction.
+    Server,
+    /// As [`Member`](oxetcd_consensus::Member): its messages are ignored, unless it is the leader.
+    Library,
+    /// As a [`Driver`](oxetcd_consensus::Driver): all messages pass.
+    Open,
+}
+
 /// The parameters of a run. Times are in milliseconds, probabilities in thousandths.
 pub(crate) struct Plan {
     pub(crate) founders: u64,
@@ -18,6 +29,7 @@ pub(crate) struct Plan {
     pub(crate) pre_vote: bool,
     /// Each start of a member draws one of these, so members are also upgraded and rolled back.
     pub(crate) releases: &'static [Release],
+    pub(crate) gate: Gate,
     pub(crate) max_message_bytes: u64,
     pub(crate) max_inflight: usize,
     pub(crate) max_apply_bytes: u64,
@@ -92,6 +104,7 @@ impl Plan {
             releases: if random.chance(300) { MIXED } else { &[Release::Current] },
             log_memory_bytes: random.pick(&[0, 300, 2000, 1 << 20, 1 << 20]).unwrap_or(0),
             log_disk_bytes: random.pick(&[4000, 1 << 20]).unwrap_or(0),
+            gate: random.pick(&[Gate::Server, Gate::Library, Gate::Open]).unwrap_or(Gate::Open),
         }
     }
 }

@@ -110,6 +110,13 @@ impl Simulation {
         Simulation { drill: Some(World::promotion_drill), ..self }
     }
 
+    /// Replaces the random faults by crashes and a torn write during the replacement of a voter.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replacement_drill(self) -> Self {
+        Simulation { drill: Some(World::replacement_drill), ..self }
+    }
+
     /// Calls `prepare` with every replica that starts, for example to sabotage it.
     #[must_use]
     pub fn with_replicas(mut self, prepare: impl Fn(&mut Replica<u64>) + 'static) -> Self {

@@ -153,6 +153,9 @@ impl Process {
 
     pub(super) fn reach(&mut self, at: (u64, u64), proposal: Option<u64>, around: &mut Around<'_>) -> Check {
         self.view.applied = at.0;
+        if around.oracle.is_removed_at(self.replica.node().id(), at.0) {
+            self.view.removed_since.get_or_insert(around.now);
+        }
         Ok(around.oracle.applies(self.replica.node(), at, self.machine.digest()?, proposal)?)
     }
 

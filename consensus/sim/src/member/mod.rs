@@ -97,9 +97,6 @@ pub(crate) struct Process {
     snapshot_index: u64,
     /// The index of the last entry written.
     logged_index: u64,
-    /// The last commit index written, and the last one synced.
-    logged_commit: u64,
-    pub(crate) durable_commit: u64,
     /// Whether a sync event, or an apply event, is scheduled.
     pub(crate) sync_coming: bool,
     pub(crate) apply_coming: bool,
@@ -127,6 +124,8 @@ pub(crate) struct View {
     pub(crate) release: Release,
     /// The peers that declared fast failover when they were last heard.
     pub(crate) declaring: BTreeSet<u64>,
+    /// When this process learned that its member was removed.
+    pub(crate) removed_since: Option<u64>,
     /// Open requests by id.
     pub(crate) waiting: BTreeMap<u64, Waiting>,
 }
@@ -181,9 +180,7 @@ impl Host<u64> for View {
         true
     }
 
-    /// Always false: the simulated operator stops a removed member. Until then the member must serve no stale read,
-    /// even though it does not know of its removal.
     fn is_removed(&self) -> bool {
-        false
+        self.removed_since.is_some()
     }
 }

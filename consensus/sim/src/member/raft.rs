@@ -55,7 +55,7 @@ impl Process {
     /// The disk finishes the sync that the member waits for.
     pub(crate) fn sync(&mut self) -> Check {
         self.wal.append(&[], None, true)?;
-        (self.raft, self.sync_coming, self.durable_commit) = (RaftThread::Working, false, self.logged_commit);
+        (self.raft, self.sync_coming) = (RaftThread::Working, false);
         Ok(())
     }
 
@@ -72,9 +72,7 @@ impl Process {
         match work {
             Work::Send(mut messages) => around.outbox.append(&mut messages),
             Work::SaveSnapshot(_) | Work::RecordSnapshot(_) => {}
-            Work::Append { entries, hard_state, sync } => {
-                self.note_append(&entries, hard_state, sync, around)?
-            }
+            Work::Append { entries, hard_state, .. } => self.note_append(&entries, hard_state, around)?,
             Work::ReleaseLog(index) => {
                 self.wal.release_to(index);
                 self.wal.purge(1)?;
@@ -100,13 +98,7 @@ impl Process {
         Ok(())
     }
 
-    fn note_append(
-        &mut self,
-        entries: &[Entry],
-        state: Option<HardState>,
-        sync: bool,
-        around: &mut Around<'_>,
-    ) -> Check {
+    fn note_append(&mut self, entries: &[Entry], state: Option<HardState>, around: &mut Around<'_>) -> Check {
         let node = self.replica.node();
         // A sole voter that crashes before its vote is on disk wins the same term again, with other entries.
         if state.is_none() || !node.leads_in(node.term()) {
@@ -114,10 +106,6 @@ impl Process {
             around.oracle.appends(node.id(), previous, entries)?;
         }
         self.logged_index = entries.last().map_or(self.logged_index, Entry::index);
-        self.logged_commit = state.map_or(self.logged_commit, |state| state.commit());
-        if sync {
-            self.durable_commit = self.logged_commit;
-        }
         Ok(())
     }
 

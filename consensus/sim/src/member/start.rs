@@ -77,9 +77,9 @@ impl Member {
             None if self.id <= around.plan.founders => first_log(self.id, around.plan).conf_state,
             None => ConfState { voters: (1..=applied).collect(), ..Default::default() },
         };
-        let commit = replay.hard_state.commit();
         let mut replica =
             self.replica(RestoredLog { conf_state, ..replay.into() }, entries, applied, around)?;
+        around.oracle.starts(replica.node())?;
         (build.prepare)(&mut replica);
         self.life += 1;
         self.clock.since = (around.now, 0);
@@ -92,7 +92,13 @@ impl Member {
             refusals: Vec::new(),
             tick_at: 0,
             wake_at: 0,
-            view: View { applied, release, declaring: Default::default(), waiting: Default::default() },
+            view: View {
+                applied,
+                release,
+                declaring: Default::default(),
+                removed_since: None,
+                waiting: Default::default(),
+            },
             raft: RaftThread::Working,
             queue: Default::default(),
             wal,
@@ -102,8 +108,6 @@ impl Member {
             leads_in: None,
             snapshot_wanted: false,
             snapshot_index: start.index(),
-            logged_commit: commit,
-            durable_commit: commit,
             sync_coming: false,
             apply_coming: false,
         });

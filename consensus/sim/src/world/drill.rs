@@ -70,7 +70,7 @@ impl World {
             let pause = self.random.below(8);
             self.pass(pause)?;
         }
-        self.with_member(leader, |member, _, around| member.crash(around.random))?;
+        self.stop(leader)?;
         let is_refusing = self.random.chance(700);
         if is_refusing {
             self.refuse(leader, followers);

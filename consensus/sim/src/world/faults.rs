@@ -140,7 +140,7 @@ impl World {
 
     /// An operator asks member `id` to add a member or a learner, or to promote or remove `any`.
     fn change_members(&mut self, id: u64, any: u64) -> Check {
-        let few = self.members.len() < MAX_MEMBERS;
+        let few = self.members.keys().filter(|id| !self.fates.contains_key(id)).count() < MAX_MEMBERS;
         let new = self.next_id;
         let (kind, node_id) = match self.random.below(6) {
             0 if few => (ConfChangeType::ConfChangeAddNode, new),
@@ -163,26 +163,17 @@ impl World {
         })
     }
 
-    /// Starts members that the log has added, and stops those that it has removed.
-    ///
-    /// A removed member is stopped once a majority of the remaining voters has durably committed the
-    /// removal; until then they may need its vote. (etcd just waits for a second.)
+    /// Starts the members whose addition any member has confirmed, and tends the removed ones.
     pub(crate) fn operate(&mut self) -> Check {
-        let Some((members, _)) = self.oracle.members_at(self.oracle.last_applied()) else { return Ok(()) };
+        let members = self.membership();
         for &id in members.voters.iter().chain(&members.learners) {
-            if !self.members.contains_key(&id) && !self.gone.contains(&id) {
+            if !self.members.contains_key(&id) {
                 self.members.insert(id, Member::new(id, &self.plan)?);
                 let delay = self.random.between(1, 5 * TICK);
                 self.after(delay, Event::Start { id });
             }
         }
-        let removed = |id: &u64| !belongs(&members, *id) && known_to_most(self, &members.voters, *id);
-        let removed: Vec<u64> = self.members.keys().copied().filter(removed).collect();
-        for id in removed {
-            self.members.remove(&id);
-            self.gone.insert(id);
-        }
-        Ok(())
+        self.tend_removed()
     }
 
     /// The member that leads in the highest term.
@@ -195,14 +186,4 @@ impl World {
 
 fn belongs(members: &ConfState, id: u64) -> bool {
     members.voters.contains(&id) || members.learners.contains(&id)
-}
-
-/// Whether a majority of the voters has durably committed the removal of `id`.
-fn known_to_most(world: &World, voters: &[u64], id: u64) -> bool {
-    let knows = |voter: &&u64| {
-        let durable =
-            world.process(**voter).and_then(|process| world.oracle.members_at(process.durable_commit));
-        durable.is_some_and(|(members, highest_id)| highest_id >= id && !belongs(&members, id))
-    };
-    voters.iter().filter(knows).count() > voters.len() / 2
 }

@@ -8,7 +8,9 @@ mod faults;
 mod finish;
 mod network;
 mod promotion;
+mod removal;
 mod replacement;
+mod replacement_drill;
 
 use crate::counts::Seen;
 use crate::machine::Check;
@@ -57,6 +59,10 @@ pub(crate) enum Event {
     Start {
         id: u64,
     },
+    /// A removed member that was switched off starts again.
+    Return {
+        id: u64,
+    },
     Client,
     Fault,
     Heal,
@@ -70,8 +76,10 @@ pub(crate) struct World {
     pub(crate) random: Random,
     pub(crate) oracle: Oracle,
     pub(crate) members: BTreeMap<u64, Member>,
-    /// Members that were removed and stopped permanently.
-    pub(crate) gone: BTreeSet<u64>,
+    /// The removed members that do not restart by themselves.
+    switched_off: BTreeMap<u64, Member>,
+    /// What happens to each removed member.
+    fates: BTreeMap<u64, removal::Fate>,
     /// Links that are cut, by sender and receiver.
     pub(crate) cut: BTreeSet<(u64, u64)>,
     /// Loses certain messages, in the drill of a promotion.
@@ -80,6 +88,8 @@ pub(crate) struct World {
     pub(crate) arrivals: BTreeMap<(u64, u64), u64>,
     /// The answers to ReadIndex requests, by receiver and request id.
     read_answers: BTreeMap<(u64, Vec<u8>), Message>,
+    /// The last ReadIndex request that each member got, and the acknowledgements of leadership since.
+    read_rounds: BTreeMap<u64, Vec<Message>>,
     pub(crate) now: u64,
     pub(crate) steps: u64,
     /// The faults have ended.
@@ -105,11 +115,13 @@ impl World {
             random,
             oracle: Oracle::default(),
             members: BTreeMap::new(),
-            gone: BTreeSet::new(),
+            switched_off: BTreeMap::new(),
+            fates: BTreeMap::new(),
             cut: BTreeSet::new(),
             promotion: None,
             arrivals: BTreeMap::new(),
             read_answers: BTreeMap::new(),
+            read_rounds: BTreeMap::new(),
             now: 0,
             steps: 0,
             healed: false,
@@ -166,7 +178,12 @@ impl World {
             | Event::Synced { id, .. }
             | Event::Apply { id, .. } => *id,
             Event::Deliver(message) => message.to(),
-            Event::Start { .. } | Event::Client | Event::Fault | Event::Heal | Event::Operate => return None,
+            Event::Start { .. }
+            | Event::Return { .. }
+            | Event::Client
+            | Event::Fault
+            | Event::Heal
+            | Event::Operate => return None,
         };
         self.members.get(&id).filter(|member| member.busy_until > self.now).map(|_| id)
     }
@@ -192,6 +209,10 @@ impl World {
             | Event::Notice { .. } => Ok(()),
             Event::Deliver(message) => self.deliver(*message),
             Event::Start { id } => self.start(id),
+            Event::Return { id } => {
+                self.bring_back(id);
+                Ok(())
+            }
             Event::Client => {
                 if !self.healed {
                     self.after(self.plan.client_every, Event::Client);
@@ -334,9 +355,14 @@ impl World {
         self.tick(id, self.members[&id].life)
     }
 
+    /// Crashes a member, which stays down.
+    fn stop(&mut self, id: u64) -> Check {
+        self.with_member(id, |member, _, around| member.crash(around.random))
+    }
+
     /// Crashes a member, and schedules its restart.
     fn crash(&mut self, id: u64) -> Check {
-        self.with_member(id, |member, _, around| member.crash(around.random))?;
+        self.stop(id)?;
         self.oracle.counts.see(Seen::Crash);
         let delay = self.random.between(1, self.plan.down_time);
         self.after(delay, Event::Start { id });
@@ -351,7 +377,8 @@ impl World {
         let mut up = self.up();
         up.retain(|id| self.members[id].busy_until <= self.now);
         let Some(id) = self.random.pick(&up).filter(|_| !self.healed) else { return Ok(()) };
-        self.run(id, |process, around| process.call(around, |machine, context| machine.request(context)))
+        self.run(id, |process, around| process.call(around, |machine, context| machine.request(context)))?;
+        self.replay_read_round(id)
     }
 }
 

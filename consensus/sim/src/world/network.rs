@@ -8,6 +8,9 @@ use crate::release::Release;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use oxetcd_consensus::replica::Input;
 
+/// The most messages of a ReadIndex round that are replayed.
+const ROUND_MESSAGES: usize = 6;
+
 impl World {
     /// Sends the outgoing messages of member `id`. A forwarded proposal names another sender.
     pub(super) fn route(&mut self, id: u64) {
@@ -57,11 +60,36 @@ impl World {
         }
     }
 
+    /// Delivers duplicates of the last ReadIndex request that member `id` got, and of the acknowledgements since. They must not
+    /// confirm the read that it has just begun.
+    pub(super) fn replay_read_round(&mut self, id: u64) -> Check {
+        if !self.random.chance(5 * self.plan.duplication) {
+            return Ok(());
+        }
+        let round = self.read_rounds.get(&id).cloned().unwrap_or_default();
+        round.into_iter().try_for_each(|message| self.tell(id, Input::Step(Box::new(message))))
+    }
+
+    fn remember_read_round(&mut self, message: &Message) {
+        let round = self.read_rounds.entry(message.to()).or_default();
+        match message.r#type() {
+            MessageType::MsgReadIndex => *round = vec![message.clone()],
+            MessageType::MsgHeartbeatResp if message.context.is_some() && round.len() < ROUND_MESSAGES => {
+                round.push(message.clone());
+            }
+            _ => {}
+        }
+    }
+
     pub(super) fn deliver(&mut self, mut message: Message) -> Check {
         let (from, to) = (message.from(), message.to());
         self.drop_unknown_fields(to, &mut message);
         let is_lost = self.promotion.is_some_and(|promotion| promotion.loses(&message));
-        if is_lost || self.process(to).is_none() || self.cut.contains(&(from, to)) {
+        if is_lost
+            || self.process(to).is_none()
+            || self.cut.contains(&(from, to))
+            || self.is_shut_out(from, to)
+        {
             self.lose(&message);
             return Ok(());
         }
@@ -72,6 +100,7 @@ impl World {
             self.notify(from, Input::SnapshotSent { id: to, arrived: true });
         }
         self.exchange_headers(from, to);
+        self.remember_read_round(&message);
         self.tell(to, Input::Step(Box::new(message)))
     }
 

@@ -41,7 +41,7 @@ impl World {
         })?;
         self.pass(ELECTION)?;
         self.promote_unnoticed(leader, learner)?;
-        self.with_member(leader, |member, _, around| member.crash(around.random))?;
+        self.stop(leader)?;
         self.pass(BRIEFLY)?;
         self.promotion = None;
         if self.is_current(learner) && self.up().into_iter().any(|id| id != learner && self.is_current(id)) {

@@ -47,7 +47,7 @@ impl World {
         )
     }
 
-    fn membership(&self) -> ConfState {
+    pub(super) fn membership(&self) -> ConfState {
         self.oracle.members_at(self.oracle.last_applied()).unwrap_or_default().0
     }
 }

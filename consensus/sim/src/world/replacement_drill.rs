@@ -1,0 +1,105 @@
+//! A drill in which a voter is replaced while another is away, the leader dies during a change, and power is cut afterwards.
+//!
+//! Random faults seldom let three changes succeed within one absence.
+
+use super::drill::{BRIEFLY, ELECTION};
+use super::{Event, World};
+use crate::machine::Check;
+use oxetcd_consensus::disk::Fault;
+use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState};
+
+/// About the size of the entries that the absent member misses.
+const MISSED_BYTES: u64 = 16 << 10;
+
+impl World {
+    /// Runs the drill on a new world.
+    pub(crate) fn replacement_drill(&mut self) -> Check {
+        self.plan.down_time = 5 * ELECTION;
+        if self.random.chance(800) {
+            // The absent member gets all that it has missed in one message.
+            self.plan.max_message_bytes = 1 << 20;
+            self.plan.log_memory_bytes = 1 << 20;
+        }
+        self.start_healthy()?;
+        let voters = self.up();
+        let old = self.random.pick(&voters).ok_or("the cluster has no voter")?;
+        let absent = self.random.pick(&voters).filter(|_| voters.len() > 1 && self.random.chance(600));
+        if let Some(id) = absent {
+            self.stop(id)?;
+        }
+        let new = self.next_id;
+        self.change_amid_crashes(ConfChangeType::ConfChangeAddLearnerNode, new, |it| {
+            !it.learners.is_empty()
+        })?;
+        self.until(|_, _| Ok(()), |world| world.process(new).is_some())?;
+        self.change_amid_crashes(ConfChangeType::ConfChangeAddNode, new, |it| it.learners.is_empty())?;
+        self.change_amid_crashes(ConfChangeType::ConfChangeRemoveNode, old, |it| !it.voters.contains(&old))?;
+        if self.random.chance(300) {
+            self.cut_power(&[])?;
+        }
+        self.write_a_lot()?;
+        if let Some(id) = absent {
+            self.tear_catch_up(id)?;
+            self.cut_power(&[id, old])?;
+        }
+        self.finish()
+    }
+
+    /// Makes a change. The leader that gets it first may die within the next few messages.
+    fn change_amid_crashes(
+        &mut self,
+        kind: ConfChangeType,
+        id: u64,
+        done: impl Fn(&ConfState) -> bool,
+    ) -> Check {
+        self.await_leader()?;
+        self.pass(BRIEFLY)?;
+        if let Some(leader) = self.leader().filter(|_| self.random.chance(500)) {
+            let change = ConfChange { r#type: Some(kind.into()), node_id: Some(id), ..Default::default() };
+            self.run(leader, |process, around| {
+                process.propose_change(change, around);
+                Ok(())
+            })?;
+            let time = self.random.below(25);
+            self.pass(time)?;
+            self.crash(leader)?;
+        }
+        self.change_until(kind, id, |world| done(&world.membership()))
+    }
+
+    /// Lets clients send requests. They may fail: a voter that has missed the commit of the removal may need the absent member.
+    fn write_a_lot(&mut self) -> Check {
+        for id in self.up() {
+            self.run(id, |process, around| {
+                process.call(around, |machine, context| (0..10).try_for_each(|_| machine.request(context)))
+            })?;
+        }
+        self.pass(BRIEFLY)
+    }
+
+    /// Starts the absent member, and cuts one of its first writes short.
+    fn tear_catch_up(&mut self, id: u64) -> Check {
+        self.start(id)?;
+        let (skip, kept_bytes) = (self.random.below(3), self.random.below(MISSED_BYTES));
+        if let Some(member) = self.members.get_mut(&id) {
+            member.disk.fail_after(skip, Fault::ShortWrite(kept_bytes as usize));
+            member.disk_may_fail = true;
+        }
+        let end = self.now + BRIEFLY;
+        while self.process(id).is_some() && self.now < end {
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    /// Stops all members. Those in `first` start at once, and the others at any time within some elections.
+    fn cut_power(&mut self, first: &[u64]) -> Check {
+        for id in self.up() {
+            self.crash(id)?;
+        }
+        for &id in first {
+            self.after(1, Event::Start { id });
+        }
+        self.pass(self.plan.down_time)
+    }
+}
