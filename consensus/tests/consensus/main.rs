@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod contract;
+mod failing_reads;
 mod member;
 mod node;
 mod replica;

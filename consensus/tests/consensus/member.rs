@@ -4,6 +4,7 @@ mod chaos;
 mod cluster;
 mod founding;
 mod membership;
+mod replacement;
 mod restarts;
 mod transfers;
 mod upgrade;

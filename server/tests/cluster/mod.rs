@@ -26,6 +26,7 @@ mod growth;
 mod harness;
 mod history;
 mod index_cache;
+mod interrupted_changes;
 mod leadership;
 mod leases;
 mod life;

@@ -6,7 +6,7 @@ use rand_xoshiro::rand_core::{RngCore, SeedableRng};
 
 use super::cluster::{Change, Cluster, SECOND};
 
-fn dice(seed: u64) -> impl FnMut(u64) -> u64 {
+pub(super) fn dice(seed: u64) -> impl FnMut(u64) -> u64 {
     let mut random = SplitMix64::seed_from_u64(seed);
     move |bound| random.next_u64() % bound
 }

@@ -1,12 +1,12 @@
 //! Members on simulated time and a simulated network.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::{sync::Arc, time::Duration};
+use std::{io::ErrorKind::StorageFull, sync::Arc, time::Duration};
 
 use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::node::Role;
 use oxetcd_consensus::raftpb::Message;
-use oxetcd_consensus::{ChangeError, Member, MemberConfig, MemberError, Reply, RequestId};
+use oxetcd_consensus::{ChangeError, Member, MemberConfig, MemberError, Reply, RequestId, WalError};
 
 use super::{Journal, config};
 
@@ -90,7 +90,7 @@ impl Cluster {
 
     pub(super) fn step(&mut self) {
         self.now += 1;
-        let mut sent = Vec::new();
+        let (mut sent, mut failed) = (Vec::new(), Vec::new());
         for (id, process) in &mut self.up {
             match process
                 .member
@@ -98,9 +98,14 @@ impl Cluster {
             {
                 Ok(replies) => process.replies.extend(replies),
                 Err(MemberError::Removed) => _ = self.removed.insert(*id),
+                // Only a test makes a disk full.
+                Err(MemberError::Wal(WalError::Io { source, .. })) if source.kind() == StorageFull => {
+                    failed.push(*id)
+                }
                 Err(error) => panic!("member {id}: {error}"),
             }
         }
+        self.up.retain(|id, _| !failed.contains(id));
         sent.retain(|message| self.cut_off.is_none_or(|id| id != message.from() && id != message.to()));
         for mut message in sent {
             if let Some(arrival) = (self.network)(&mut message, self.now) {

@@ -9,6 +9,8 @@ use prost::Message as _;
 
 use super::support::*;
 
+const ELECTION_TICKS: usize = 10;
+
 fn log(members: ConfState) -> RestoredLog {
     RestoredLog {
         hard_state: state(1, 1),
@@ -104,7 +106,7 @@ fn self_removed_leader_leads_until_handover() {
     node.step(Message { term: None, entries: vec![entry(0, 0)], ..message(MessageType::MsgReadIndex, 2, 0) })
         .unwrap();
     assert_eq!(node.ready(), None);
-    for _ in 0..50 {
+    for _ in 0..ELECTION_TICKS {
         node.tick();
         let kinds: Vec<_> = drain(&mut node).iter().map(|message| message.r#type()).collect();
         assert_eq!(kinds, [MessageType::MsgHeartbeat, MessageType::MsgTimeoutNow]);
@@ -116,6 +118,44 @@ fn self_removed_leader_leads_until_handover() {
     assert!(sent.iter().any(|sent| sent.r#type() == MessageType::MsgVoteResp && !sent.reject()), "{sent:?}");
     assert_eq!(node.status().role, Role::Follower);
     assert!(node.campaign().is_err());
+}
+
+#[test]
+fn a_removed_leader_steps_down_if_nobody_takes_over_and_still_votes() {
+    let mut node = leader_of_two();
+    let both = vec![entry_that_removes(), entry(0, 0)];
+    node.step(Message { term: None, entries: both, ..message(MessageType::MsgProp, 2, 0) }).unwrap();
+    drain(&mut node);
+    // Each entry that the follower acknowledges begins the wait anew.
+    for index in [3, 4] {
+        answer(&mut node, MessageType::MsgAppResp, index);
+        drain(&mut node);
+        (0..ELECTION_TICKS).for_each(|_| node.tick());
+        assert_eq!(node.status().role, Role::Leader);
+    }
+    drain(&mut node);
+    node.tick();
+    assert_eq!((node.status().role, drain(&mut node)), (Role::Follower, Vec::new()));
+    node.step(Message { index: Some(4), log_term: Some(2), ..message(MessageType::MsgVote, 2, 3) }).unwrap();
+    let sent = drain(&mut node);
+    assert!(sent.iter().any(|sent| sent.r#type() == MessageType::MsgVoteResp && !sent.reject()), "{sent:?}");
+}
+
+#[test]
+fn a_leader_syncs_the_commit_of_a_change_before_it_announces_it() {
+    for is_change in [false, true] {
+        let mut node = leader_of_two();
+        match is_change {
+            true => node.propose_conf_change(&ConfChange { node_id: Some(2), ..removal_of_self() }).unwrap(),
+            false => node.propose(vec![bytes("a")]).unwrap(),
+        }
+        drain(&mut node);
+        answer(&mut node, MessageType::MsgAppResp, 3);
+        let ready = node.ready().unwrap();
+        let announces = |messages: &[Message]| messages.iter().any(|message| message.commit() == 3);
+        let found = (announces(&ready.messages), ready.must_sync, announces(&ready.persisted_messages));
+        assert_eq!(found, (!is_change, is_change, is_change));
+    }
 }
 
 #[test]

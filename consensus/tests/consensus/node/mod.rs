@@ -1,5 +1,6 @@
 //! The node and its driver: one member, a cluster on a bad network, and messages that make no sense.
 
+mod changes;
 mod cluster;
 mod departure;
 mod guards;

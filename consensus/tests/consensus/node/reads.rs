@@ -2,7 +2,7 @@
 
 use oxetcd_consensus::driver::{Driver, MemoryLog};
 use oxetcd_consensus::node::{ReadState, bootstrap};
-use oxetcd_consensus::raftpb::MessageType;
+use oxetcd_consensus::raftpb::{Entry, Message, MessageType};
 use oxetcd_consensus::{Node, NodeConfig, NodeError};
 
 use super::machine::Machine;
@@ -65,4 +65,44 @@ fn follower_forwards_read_index_as_etcd_does() {
     node.step(answer).unwrap();
     let ready = node.ready().unwrap();
     assert_eq!(ready.read_states, [ReadState { id: 0x0102_0304_0506_0708, index: 3 }]);
+}
+
+/// Member 1 of three, which leads in term 2 and has committed entry 4.
+fn leader() -> Node {
+    let mut node = follower(3);
+    node.campaign().unwrap();
+    for kind in [MessageType::MsgPreVoteResp, MessageType::MsgVoteResp, MessageType::MsgAppResp] {
+        sent(&mut node);
+        node.step(Message { index: Some(4), ..message(kind, 2, 2) }).unwrap();
+    }
+    sent(&mut node);
+    assert_eq!(node.commit(), 4);
+    node
+}
+
+/// Member 2's response to the heartbeat that `node` is about to send.
+fn acknowledgement(node: &mut Node) -> Message {
+    let heartbeat = sent(node).into_iter().rfind(|sent| sent.r#type() == MessageType::MsgHeartbeat).unwrap();
+    Message { context: heartbeat.context, ..message(MessageType::MsgHeartbeatResp, 2, 2) }
+}
+
+#[test]
+fn duplicates_of_an_earlier_round_confirm_no_read() {
+    let mut node = leader();
+    let entries = vec![Entry { data: Some(bytes("any context")), ..Entry::default() }];
+    let request = Message { term: None, entries, ..message(MessageType::MsgReadIndex, 2, 0) };
+    node.step(request.clone()).unwrap();
+    let old = acknowledgement(&mut node);
+    node.step(old.clone()).unwrap();
+    let answer =
+        sent(&mut node).into_iter().find(|sent| sent.r#type() == MessageType::MsgReadIndexResp).unwrap();
+    assert_eq!((answer.index(), &answer.entries), (4, &request.entries));
+
+    node.read_index(7).unwrap();
+    let new = acknowledgement(&mut node);
+    node.step(request).unwrap();
+    node.step(old).unwrap();
+    assert_eq!(node.ready().unwrap().read_states, []);
+    node.step(new).unwrap();
+    assert_eq!(node.ready().unwrap().read_states, [ReadState { id: 7, index: 4 }]);
 }

@@ -153,3 +153,15 @@ fn a_second_bootstrap_does_not_overwrite_the_wal() {
     let error = run(&mut Driver { node, log: wal }, &mut at(0)).unwrap_err();
     assert!(error.to_string().contains("committed entry 2"), "{error}");
 }
+
+#[test]
+fn a_sole_voter_that_meets_another_leader_stops_leading_and_fails_its_turn() {
+    let (mut driver, mut machine) = (start(bootstrap(&[(1, bytes(""))]), 0), at(0));
+    run(&mut driver, &mut machine).unwrap();
+    assert_eq!(driver.node.status().leader, 1);
+    driver.node.step(message(MessageType::MsgHeartbeat, 2, 3)).unwrap_err();
+    assert_eq!(driver.node.status().leader, 0);
+    assert!(driver.node.propose(vec![bytes("a")]).is_err() && driver.node.read_index(1).is_err());
+    let error = run(&mut driver, &mut machine).unwrap_err();
+    assert!(error.to_string().contains("the cluster has member 2"), "{error}");
+}
