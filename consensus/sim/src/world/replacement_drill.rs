@@ -5,11 +5,10 @@
 use super::drill::{BRIEFLY, ELECTION};
 use super::{Event, World};
 use crate::machine::Check;
+use crate::plan::Gate;
 use oxetcd_consensus::disk::Fault;
 use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState};
-
-/// About the size of the entries that the absent member misses.
-const MISSED_BYTES: u64 = 16 << 10;
+use prost::Message;
 
 impl World {
     /// Runs the drill on a new world.
@@ -20,20 +19,29 @@ impl World {
             self.plan.max_message_bytes = 1 << 20;
             self.plan.log_memory_bytes = 1 << 20;
         }
+        if self.random.chance(500) {
+            // Only under this gate can one voter follow a removed leader while another ignores it.
+            self.plan.gate = Gate::Library;
+        }
         self.start_healthy()?;
         let voters = self.up();
         let old = self.random.pick(&voters).ok_or("the cluster has no voter")?;
-        let absent = self.random.pick(&voters).filter(|_| voters.len() > 1 && self.random.chance(600));
+        let absent = self.random.pick(&voters).filter(|_| voters.len() > 1 && self.random.chance(500));
         if let Some(id) = absent {
             self.stop(id)?;
         }
-        let new = self.next_id;
-        self.change_amid_crashes(ConfChangeType::ConfChangeAddLearnerNode, new, |it| {
-            !it.learners.is_empty()
-        })?;
-        self.until(|_, _| Ok(()), |world| world.process(new).is_some())?;
-        self.change_amid_crashes(ConfChangeType::ConfChangeAddNode, new, |it| it.learners.is_empty())?;
-        self.change_amid_crashes(ConfChangeType::ConfChangeRemoveNode, old, |it| !it.voters.contains(&old))?;
+        let remove_old = |world: &mut World| {
+            world.change_amid_crashes(ConfChangeType::ConfChangeRemoveNode, old, |it| {
+                !it.voters.contains(&old)
+            })
+        };
+        if voters.len() > 1 && absent.is_none_or(|id| id == old) && self.random.chance(700) {
+            remove_old(self)?;
+            self.add_voter()?;
+        } else {
+            self.add_voter()?;
+            remove_old(self)?;
+        }
         if self.random.chance(300) {
             self.cut_power(&[])?;
         }
@@ -45,6 +53,15 @@ impl World {
         self.finish()
     }
 
+    fn add_voter(&mut self) -> Check {
+        let new = self.next_id;
+        self.change_amid_crashes(ConfChangeType::ConfChangeAddLearnerNode, new, |it| {
+            !it.learners.is_empty()
+        })?;
+        self.until(|_, _| Ok(()), |world| world.process(new).is_some())?;
+        self.change_amid_crashes(ConfChangeType::ConfChangeAddNode, new, |it| it.learners.is_empty())
+    }
+
     /// Makes a change. The leader that gets it first may die within the next few messages.
     fn change_amid_crashes(
         &mut self,
@@ -54,13 +71,13 @@ impl World {
     ) -> Check {
         self.await_leader()?;
         self.pass(BRIEFLY)?;
-        if let Some(leader) = self.leader().filter(|_| self.random.chance(500)) {
+        if let Some(leader) = self.leader().filter(|_| self.random.chance(700)) {
             let change = ConfChange { r#type: Some(kind.into()), node_id: Some(id), ..Default::default() };
             self.run(leader, |process, around| {
                 process.propose_change(change, around);
                 Ok(())
             })?;
-            let time = self.random.below(25);
+            let time = if self.random.chance(500) { 0 } else { self.random.below(20) };
             self.pass(time)?;
             self.crash(leader)?;
         }
@@ -77,16 +94,19 @@ impl World {
         self.pass(BRIEFLY)
     }
 
-    /// Starts the absent member, and cuts one of its first writes short.
+    /// Starts the absent member, and cuts the write of its first entries short.
     fn tear_catch_up(&mut self, id: u64) -> Check {
         self.start(id)?;
-        let (skip, kept_bytes) = (self.random.below(3), self.random.below(MISSED_BYTES));
-        if let Some(member) = self.members.get_mut(&id) {
-            member.disk.fail_after(skip, Fault::ShortWrite(kept_bytes as usize));
-            member.disk_may_fail = true;
-        }
         let end = self.now + BRIEFLY;
         while self.process(id).is_some() && self.now < end {
+            if let Some((_, Event::Deliver(message))) = self.events.first_key_value()
+                && let Some(member) = self.members.get_mut(&id).filter(|_| message.to() == id)
+                && !message.entries.is_empty()
+            {
+                let kept_bytes = self.random.below(message.encoded_len() as u64);
+                member.disk.fail_after(0, Fault::ShortWrite(kept_bytes as usize));
+                member.disk_may_fail = true;
+            }
             self.step()?;
         }
         Ok(())

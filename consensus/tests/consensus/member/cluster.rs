@@ -61,9 +61,18 @@ impl Cluster {
     }
 
     pub(super) fn start_with(&mut self, id: u64, state: Vec<u8>) {
-        let seed = id << 32 | u64::from(self.now);
-        let disk = self.disks.entry(id).or_default();
-        disk.crash(seed);
+        let seed = self.seed(id);
+        self.disks.entry(id).or_default().crash(seed);
+        self.open(id, state);
+    }
+
+    fn seed(&self, id: u64) -> u64 {
+        id << 32 | u64::from(self.now)
+    }
+
+    /// Starts a member whose disk has kept even its unsynced writes.
+    pub(super) fn open(&mut self, id: u64, state: Vec<u8>) {
+        let (seed, disk) = (self.seed(id), &self.disks[&id]);
         self.up.remove(&id);
         self.removed.remove(&id);
         let mut config = self.config.clone();

@@ -13,6 +13,8 @@ const NEW: u64 = 4;
 struct Run {
     cluster: Cluster,
     below: Box<dyn FnMut(u64) -> u64>,
+    /// A founder that is neither absent nor removed.
+    staying: u64,
     acknowledged: Vec<u8>,
 }
 
@@ -27,22 +29,29 @@ impl Run {
 
     /// Makes a change. The leader that gets it first may die within a few messages, and is then down for a while.
     fn change(&mut self, change: Change, id: u64) {
+        self.seconds(1);
         let leader = self.cluster.leader();
         if (self.below)(2) == 0 {
+            let last_index = self.cluster.member(leader).status().last_index;
             change(self.cluster.member(leader), id);
-            let steps = (self.below)(12);
+            for _ in 0..SECOND {
+                if self.cluster.member(leader).status().last_index == last_index {
+                    self.cluster.step();
+                }
+            }
+            let steps = (self.below)(2) * (self.below)(4);
             self.pass(steps);
             self.cluster.up.remove(&leader);
             let seconds = (self.below)(6);
             self.seconds(seconds);
             self.cluster.start(leader);
         }
-        // The new member is never removed or stopped meanwhile, but takes requests only once it has joined.
-        let at = if self.cluster.member(NEW).membership().contains(NEW) { NEW } else { leader };
         let is_pending = |result| {
             matches!(result, Err(ChangeError::TimedOut | ChangeError::Lagging | ChangeError::NoQuorum))
         };
-        let result = (0..10).map(|_| self.cluster.change(at, change, id)).find(|result| !is_pending(*result));
+        let result = (0..10)
+            .map(|_| self.cluster.change(self.staying, change, id))
+            .find(|result| !is_pending(*result));
         assert_eq!(result, Some(Ok(())), "the change of {id}");
     }
 
@@ -60,27 +69,40 @@ impl Run {
         let (skip, kept_bytes) = ((self.below)(2), (self.below)(8000) as usize);
         self.cluster.disks[&id].fail_after(skip, Fault::ShortWrite(kept_bytes));
         self.seconds(1);
-        !self.cluster.up.contains_key(&id)
+        let has_stopped = !self.cluster.up.contains_key(&id);
+        if has_stopped {
+            // Opening makes the part that was written durable.
+            self.cluster.open(id, Vec::new());
+        }
+        has_stopped
     }
 }
 
 /// Returns whether a write was torn.
 fn run(seed: u64) -> bool {
     println!("seed {seed}");
+    let mut below = dice(seed);
+    let old = 1 + below(3);
+    let absent = Some(1 + below(6)).filter(|id| *id < NEW);
+    let staying = (1..NEW).find(|id| *id != old && Some(*id) != absent).unwrap();
     let mut run =
-        Run { cluster: Cluster::unstarted(3), below: Box::new(dice(seed)), acknowledged: Vec::new() };
+        Run { cluster: Cluster::unstarted(3), below: Box::new(below), staying, acknowledged: Vec::new() };
     run.cluster.config.snapshot_entries = 1000;
     run.cluster.config.wal.segment_bytes = 1 << 15;
+    // Elections are seeded by the time of a start.
     run.pass(seed % 1000);
     (1..=NEW).for_each(|id| run.cluster.start(id));
     run.cluster.write_all(1, 1..2);
-    let old = 1 + (run.below)(3);
-    let absent = Some(1 + (run.below)(5)).filter(|id| *id < NEW);
     run.cluster.up.retain(|id, _| Some(*id) != absent);
 
-    run.change(Member::add_learner, NEW);
-    run.change(Member::promote, NEW);
-    run.change(Member::remove, old);
+    let mut changes: [(Change, u64); 3] =
+        [(Member::add_learner, NEW), (Member::promote, NEW), (Member::remove, old)];
+    if absent.is_none_or(|id| id == old) && (run.below)(4) > 0 {
+        changes.rotate_right(1);
+    }
+    for (change, id) in changes {
+        run.change(change, id);
+    }
     (10..16).for_each(|number| run.write(number));
     let is_torn = absent.is_some_and(|id| run.tear_catch_up(id));
 
@@ -106,6 +128,6 @@ fn run(seed: u64) -> bool {
 
 #[test]
 fn replacement_seeds_lose_no_command_and_end_with_a_leader() {
-    let torn = seeds::map(seeds::selected(200), run);
-    assert!(torn.iter().filter(|is_torn| **is_torn).count() >= torn.len() / 5, "too little has happened");
+    let torn = seeds::map(seeds::selected(400), run);
+    assert!(torn.iter().filter(|is_torn| **is_torn).count() >= torn.len() / 10, "too little has happened");
 }
