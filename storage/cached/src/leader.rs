@@ -1,6 +1,8 @@
 //! The leader's work: flushing, deleting what no reader needs, and expiring silent or stalled readers.
 //!
 //! Every write can be repeated and is fenced by the term, so nothing here needs to know whether a failed one took effect.
+//! But a failover to an asynchronous standby may lose confirmed pieces and no entry of the log, so that the cluster rightly goes on.
+//! Work in progress is therefore [checked](Leader::rewind_lost_pieces) after any failure.
 
 use crate::{Fence, Flush, Progress, Reader, Record, Status, format, shared::Shared};
 use hashbrown::HashMap;
@@ -39,11 +41,13 @@ pub(crate) struct Leader {
     shared: Arc<Shared>,
     fence: Fence,
     flush: Option<Flush>,
-    /// All records before this one are inserted.
-    next_record: Revision,
+    /// The last record that `flush` has inserted.
+    last_inserted: Option<Revision>,
     /// The bytes inserted since the last heartbeat or flush.
     inserted_bytes: u64,
     deletion: Option<Deletion>,
+    /// Whether a call has failed since the work in progress was last checked.
+    needs_check: bool,
     log_deleted: u64,
     /// Each reader as last seen, and for how long it has been silent or stalled.
     silences: HashMap<u64, (Reader, Duration)>,
@@ -56,9 +60,10 @@ impl Leader {
             shared,
             fence: Fence { term, ..Fence::default() },
             flush: None,
-            next_record: Revision::default(),
+            last_inserted: None,
             inserted_bytes: 0,
             deletion: None,
+            needs_check: false,
             log_deleted: 0,
             silences: HashMap::new(),
             observed_at: Instant::now(),
@@ -69,6 +74,33 @@ impl Leader {
         self.fence.term
     }
 
+    /// Notes that a call has failed, so the next one may reach another server.
+    pub(crate) fn note_failure(&mut self) {
+        self.needs_check = true;
+    }
+
+    /// After a failure, restarts a flush or a deletion whose last piece the database has lost. Finishing it would mark records as
+    /// stored that are missing, or as deleted that remain. A database loses only its newest commits, so one record proves all pieces.
+    fn rewind_lost_pieces(&mut self) -> Result<(), StoreError> {
+        if !self.needs_check {
+            return Ok(());
+        }
+        let is_stored = |revision| self.shared.store.fetch(&[revision], 0).map(|found| !found.is_empty());
+        if let Some(last) = self.last_inserted
+            && !is_stored(last)?
+        {
+            self.last_inserted = None;
+        }
+        if let Some(deletion) = &mut self.deletion
+            && let Some(&last) = deletion.records[..deletion.done].last()
+            && is_stored(last)?
+        {
+            deletion.done = 0;
+        }
+        self.needs_check = false;
+        Ok(())
+    }
+
     /// Does a piece of each kind of work. `is_new`: `status` has just been read.
     pub(crate) fn step(&mut self, status: &Status, is_new: bool) -> Result<Outcome, StoreError> {
         let mut results = Vec::new();
@@ -76,18 +108,21 @@ impl Leader {
             self.inserted_bytes = 0;
             results.extend([self.expire(status), self.delete_log(status)]);
         }
+        self.needs_check |= results.iter().any(Result::is_err);
         // Errors are returned only at the end, so that one failing kind of work does not block the others. Each step
         // deletes up to two pieces and inserts one, so that deleting outpaces inserting.
         results.push(self.delete_records(&status.readers).and_then(|first| match first {
             Outcome::Busy => Ok(first.max(self.delete_records(&status.readers)?)),
             Outcome::Idle | Outcome::Rejected => Ok(first),
         }));
+        self.needs_check |= results.iter().any(Result::is_err);
         results.push(self.flush(is_new));
         results.into_iter().try_fold(Outcome::Idle, |outcome, result| Ok(outcome.max(result?)))
     }
 
     /// Inserts the next piece of records, or after the last one stores the state.
     pub(crate) fn flush(&mut self, is_due: bool) -> Result<Outcome, StoreError> {
+        self.rewind_lost_pieces()?;
         let shared = &self.shared;
         let local = shared.local.read();
         let is_large = local.backlog_bytes() >= PIECE_BYTES.min(shared.options.backlog_bytes / 2);
@@ -95,7 +130,8 @@ impl Leader {
             self.flush = local.to_flush();
         }
         let Some(flush) = &self.flush else { return Ok(Outcome::Idle) };
-        let (from, mut bytes) = (self.next_record.max(Revision::new(local.flushed.revision + 1, 0)), 0);
+        let next_record = self.last_inserted.map(format::successor).unwrap_or_default();
+        let (from, mut bytes) = (next_record.max(Revision::new(local.flushed.revision + 1, 0)), 0);
         let piece = local.recent(from).take(Limit::DatastorePieceRecords.cap(PIECE_RECORDS)).take_while(
             |(revision, data)| {
                 let fits = bytes < PIECE_BYTES;
@@ -112,7 +148,7 @@ impl Leader {
             if !shared.store.insert(fence, &records)? {
                 return Ok(Outcome::Rejected);
             }
-            self.next_record = format::successor(last.revision);
+            self.last_inserted = Some(last.revision);
             self.inserted_bytes += records.iter().map(|record| record.data.len() as u64).sum::<u64>();
         } else {
             if !shared.store.flush(fence, flush)? {
@@ -126,11 +162,13 @@ impl Leader {
                 ..known
             });
             self.flush = None;
+            self.last_inserted = None;
         }
         Ok(Outcome::Busy)
     }
 
     fn delete_records(&mut self, readers: &[Reader]) -> Result<Outcome, StoreError> {
+        self.rewind_lost_pieces()?;
         let shared = &self.shared;
         let local = shared.local.read();
         let (known, oldest) = (local.flushed, local.removed.oldest().cloned());

@@ -71,6 +71,9 @@ impl Worker {
                     if !self.is_failing {
                         tracing::warn!(%error, "a call to the database failed; retrying");
                     }
+                    if let Some(leader) = &mut self.leader {
+                        leader.note_failure();
+                    }
                     (shared.options.retry_interval(), true)
                 }
                 Err(error) => return Err(error),
