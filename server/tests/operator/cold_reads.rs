@@ -26,6 +26,17 @@ fn has_background_thread(server: &Server) -> bool {
     thread_times(server.pid()).unwrap().iter().any(|thread| thread.name == "background")
 }
 
+/// Puts the keys, with padding between them.
+///
+/// LMDB maps the pages near those that it changes, and mapped pages stay cached. So the middle key must be far from any page of a
+/// tree. Several commits would put it beside some, or into the space that they have freed, depending on their timing.
+fn padded_puts() -> TxnRequest {
+    (0..KEYS).fold(TxnRequest::default(), |txn, number| {
+        txn.and_then(PutRequest::new(format!("k{number}"), vec![number; VALUE_BYTES]))
+            .and_then(PutRequest::new(format!("padding{number}"), vec![0; 1 << 20]))
+    })
+}
+
 async fn cold_reads_move_to_the_background(backend: &str) {
     // ext4 and XFS.
     const KNOWN_FILE_SYSTEMS: [rustix::fs::FsWord; 2] = [0xEF53, 0x5846_5342];
@@ -33,13 +44,8 @@ async fn cold_reads_move_to_the_background(backend: &str) {
     if !KNOWN_FILE_SYSTEMS.contains(&rustix::fs::statfs(dir.path()).unwrap().f_type) {
         return oxetcd_testkit::skip("the temporary directory may not report misses of the page cache");
     }
-    let server = Server::start(dir.path(), &["--backend", backend]);
-    let mut kv = KvClient::new(connect(&server).await);
-    for number in 0..KEYS {
-        kv.put(PutRequest::new(format!("k{number}"), vec![number; VALUE_BYTES])).await.unwrap();
-        // LMDB maps the pages near those that it changes, and mapped pages stay cached.
-        kv.put(PutRequest::new("padding", vec![0; 1 << 20])).await.unwrap();
-    }
+    let server = Server::start(dir.path(), &["--backend", backend, "--max-request-bytes=10000000"]);
+    KvClient::new(connect(&server).await).txn(padded_puts()).await.unwrap();
     server.terminate();
     let server = Server::start(dir.path(), &["--backend", backend]);
     let mut kv = KvClient::new(connect(&server).await);
