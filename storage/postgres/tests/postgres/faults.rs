@@ -98,10 +98,14 @@ async fn all_connections_leave_a_former_primary() {
         appended = log.append(batch(2, 1)) => panic!("{appended:?}"),
         () = commit_is_waiting(&primary) => {}
     }
-    log.append(batch(2, 2)).await.unwrap().expect("appended");
+    // A search waits only briefly for a second server. If the new primary is slower, the append times out on the old one.
+    retry(async || log.append(batch(2, 2)).await).await.expect("appended");
+    // No later search can settle for the old primary, but the idle connections to it stay open.
+    primary.sql("SET synchronous_commit = local; ALTER ROLE etcd NOLOGIN");
     assert_eq!(log.read(0, 9).await.unwrap(), [batch(1, 1), batch(2, 2)]);
     records.insert(FIRST_TERM, &[record(2, 1)]).unwrap();
     assert_eq!(records.load().unwrap().progress.record_bytes, 2);
+    primary.sql("SET synchronous_commit = local; ALTER ROLE etcd LOGIN");
 
     standby.kill();
     let _ = log.head().await.expect_err("the connection is closed");
