@@ -1,20 +1,27 @@
 //! The store against a small model of its rules, and what it leaves in its tables.
 
-use oxetcd_api::{authpb::Permission, etcdserverpb::AuthUserAddRequest};
+use oxetcd_api::{
+    authpb::{Permission, UserAddOptions},
+    etcdserverpb::AuthUserAddRequest,
+};
 use oxetcd_auth::{AuthError, AuthStore, Caller};
 use oxetcd_storage::{Buffer, Memory, Table};
 use proptest::prelude::*;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
     sync::Arc,
 };
 
 const NAMES: [&str; 3] = ["root", "a", "b"];
 const KEYS: [&str; 4] = ["k", "l", "m", "n"];
+const HASHES: [&str; 3] = ["", "YQ==", "Yg=="];
 
 #[derive(Clone, Debug)]
 enum Change {
     UserAdd(usize),
+    PasswordlessAdd(usize),
+    ChangePassword(usize, usize),
     UserDelete(usize),
     RoleAdd(usize),
     RoleDelete(usize),
@@ -31,6 +38,8 @@ fn change() -> impl Strategy<Value = Change> {
     let key = 0..KEYS.len();
     prop_oneof![
         name.clone().prop_map(Change::UserAdd),
+        name.clone().prop_map(Change::PasswordlessAdd),
+        (name.clone(), 0..HASHES.len()).prop_map(|(user, hash)| Change::ChangePassword(user, hash)),
         name.clone().prop_map(Change::UserDelete),
         name.clone().prop_map(Change::RoleAdd),
         name.clone().prop_map(Change::RoleDelete),
@@ -54,7 +63,8 @@ impl Model {
     /// Applies `change`, and returns whether the auth revision rises.
     fn make(&mut self, change: &Change) -> bool {
         match *change {
-            Change::UserAdd(name) => {
+            Change::ChangePassword(name, _) => self.users.contains_key(NAMES[name]),
+            Change::UserAdd(name) | Change::PasswordlessAdd(name) => {
                 let new = !self.users.contains_key(NAMES[name]);
                 self.users.entry(NAMES[name]).or_default();
                 new
@@ -109,10 +119,13 @@ impl Model {
 fn make(store: &AuthStore, buffer: &Buffer, change: &Change) -> Result<(), AuthError> {
     let step = buffer.begin();
     match *change {
-        Change::UserAdd(name) => {
+        Change::UserAdd(name) | Change::PasswordlessAdd(name) => {
             let name = NAMES[name].to_owned();
-            store.user_add(&step, &AuthUserAddRequest { name, ..Default::default() })
+            let options =
+                matches!(change, Change::PasswordlessAdd(_)).then_some(UserAddOptions { no_password: true });
+            store.user_add(&step, &AuthUserAddRequest { name, options, ..Default::default() })
         }
+        Change::ChangePassword(name, hash) => store.change_password(&step, NAMES[name], HASHES[hash]),
         Change::UserDelete(name) => store.user_delete(&step, NAMES[name]),
         Change::RoleAdd(name) => store.role_add(&step, NAMES[name]),
         Change::RoleDelete(name) => store.role_delete(&step, NAMES[name]),
@@ -167,6 +180,23 @@ proptest! {
         prop_assert_eq!(again.revision(), store.revision());
         agree(&again, &model);
     }
+
+    #[test]
+    fn every_change_of_users_and_roles_survives_a_reload(changes in prop::collection::vec(change(), 0..30)) {
+        let (buffer, store) = with_alice();
+        for change in changes {
+            let made = make(&store, &buffer, &change);
+            let reloaded = AuthStore::open(&buffer).expect("memory can be read");
+            prop_assert_eq!(contents(&reloaded), contents(&store), "{:?} {:?}", change, made);
+        }
+    }
+}
+
+/// All that `store` shows of its users and roles.
+fn contents(store: &AuthStore) -> impl Debug + PartialEq {
+    let users =
+        NAMES.map(|name| (store.roles_of(name), store.password_of(name), store.is_passwordless(name)));
+    (store.is_enabled(), store.revision(), users, NAMES.map(|name| store.permissions_of(name)))
 }
 
 fn with_alice() -> (Buffer, AuthStore) {

@@ -4,6 +4,7 @@ mod checkpoints;
 mod cut_off;
 mod members;
 mod old_entries;
+mod reload;
 mod replay;
 mod rights;
 mod versions;

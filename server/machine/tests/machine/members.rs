@@ -11,7 +11,7 @@ fn url(number: u8) -> String {
     format!("http://m{number}:2380")
 }
 
-fn change() -> impl Strategy<Value = MemberChange> {
+pub(crate) fn change() -> impl Strategy<Value = MemberChange> {
     let urls = || proptest::collection::vec((0..5u8).prop_map(url), 1..3);
     prop_oneof![
         3 => (1..6u64, urls(), any::<bool>()).prop_map(|(id, peer_urls, is_learner)| {

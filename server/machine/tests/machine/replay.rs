@@ -24,7 +24,7 @@ fn put(number: u8, value: u8, lease: i64) -> PutRequest {
 }
 
 /// Requests of every kind that changes something; many of them will be refused.
-fn request() -> impl Strategy<Value = InternalRaftRequest> {
+pub(crate) fn request() -> impl Strategy<Value = InternalRaftRequest> {
     let none = InternalRaftRequest::default;
     prop_oneof![
         6 => (any::<u8>(), any::<u8>(), 0..4i64).prop_map(move |(k, v, lease)| {
