@@ -49,3 +49,35 @@ impl Shared {
         report.is_some_and(|report| report.term == term && report.leader == self.member_id)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        log::{Event, Sink},
+        startup::tests::{Outcome, with_member},
+    };
+    use std::time::{Duration, Instant};
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_poll_confirms_only_questions_that_were_asked_before_it() -> Outcome {
+        with_member(async |node, _| {
+            let shared = &node.0;
+            let term = shared.progress().term;
+            // Strictly before the poll, even with a coarse clock.
+            let asked =
+                Instant::now().checked_sub(Duration::from_nanos(1)).ok_or("the clock has just started")?;
+            assert!(shared.is_confirmed_by_poll(term, asked).await);
+
+            shared.report(Event::Term(term + 1));
+            shared.report(Event::Leader { leader: 0, term: term + 1 });
+            assert!(shared.is_confirmed_by_poll(term, asked).await, "earlier questions share the poll");
+            assert!(!shared.is_confirmed_by_poll(term + 1, asked).await, "it proves no other term");
+            assert!(
+                !shared.is_confirmed_by_poll(term, Instant::now()).await,
+                "a later question needs a new poll"
+            );
+            Ok(())
+        })
+        .await
+    }
+}

@@ -44,6 +44,8 @@ pub(crate) struct MemoryLog {
     /// Large proposals are only counted, so they stay in flight.
     drops_large: AtomicBool,
     dropped: AtomicU64,
+    /// All proposals stay in flight.
+    pub(crate) drops_all: AtomicBool,
     /// The terms that the revocations of leases were bound to.
     revocations: Mutex<Vec<Option<u64>>>,
 }
@@ -54,6 +56,9 @@ impl MemoryLog {
     }
 
     fn append(&self, payload: Payload) -> Result<(), Stopped> {
+        if self.drops_all.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         let mut index = self.last_index.lock();
         *index += 1;
         let entry = Entry { index: *index, term: TERM, payload };

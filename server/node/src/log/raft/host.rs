@@ -52,3 +52,51 @@ impl Host<ReadsUpTo> for ReplicaHost<'_> {
         self.sink.is_removed()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::startup::tests::{Outcome, with_member};
+    use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request};
+    use oxetcd_machine::MemberChange;
+    use std::sync::atomic::Ordering;
+
+    /// The replica repeats a lost proposal only for a waiting client. A later repeat could undo that client's next request.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn no_client_waits_for_an_abandoned_request_of_any_kind() -> Outcome {
+        let kinds: [fn(&mut InternalRaftRequest); 9] = [
+            |request| _ = request.put.get_or_insert_default(),
+            |request| _ = request.txn.get_or_insert_default(),
+            |request| _ = request.delete_range.get_or_insert_default(),
+            |request| _ = request.compaction.get_or_insert_default(),
+            |request| _ = request.lease_grant.get_or_insert_default(),
+            |request| _ = request.lease_revoke.get_or_insert_default(),
+            |request| _ = request.alarm.get_or_insert_default(),
+            |request| _ = request.auth_user_change_password.get_or_insert_default(),
+            |request| _ = request.auth_role_delete.get_or_insert_default(),
+        ];
+        with_member(async |node, log| {
+            let shared = &node.0;
+            let host = ReplicaHost { sink: &**shared, peers: &shared.peers };
+            log.drops_all.store(true, Ordering::Relaxed);
+            let mut proposals = vec![
+                shared.submit_v2(Request::default(), None)?,
+                shared.submit_change(MemberChange::Remove(1))?,
+            ];
+            for fill in kinds {
+                let mut request = InternalRaftRequest::default();
+                fill(&mut request);
+                proposals.push(shared.submit(request)?);
+            }
+            log.drops_all.store(false, Ordering::Relaxed);
+            for (number, proposal) in proposals.into_iter().enumerate() {
+                let id = proposal.id;
+                assert!(host.is_client_waiting(id), "proposal {number}");
+                drop(proposal);
+                assert!(!host.is_client_waiting(id), "proposal {number}");
+            }
+            Ok(())
+        })
+        .await
+    }
+}
