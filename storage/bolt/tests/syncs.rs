@@ -2,8 +2,11 @@
 
 use oxetcd_storage::{Batch, Durability, Engine, Result, Table};
 use oxetcd_storage_bolt::Bolt;
-use oxetcd_testkit::syncs::{Trace, step};
-use std::{fs, os::unix::fs::symlink};
+use oxetcd_testkit::{
+    poll,
+    syncs::{Trace, step},
+};
+use std::{fs, os::unix::fs::symlink, path::Path, thread, time::Duration};
 
 fn put(engine: &dyn Engine, durability: Durability) -> Result<()> {
     engine.commit(Batch::new().put(Table::Key, "key", "value"), durability)
@@ -60,6 +63,38 @@ fn a_file_is_synced_before_its_rename_and_its_name_afterwards_also_behind_a_link
     }
     trace.assert_ends_with("reopen", &["sync volume", "sync .", "sync volume/db"]);
     trace.assert_ends_with("adopt", &["sync received", rename, "sync volume", "sync ."]);
+}
+
+/// Defragments `engine` and commits beside that. Returns whether the commit is known to have been replayed on the copy.
+fn defragment_beside_commit(engine: &Bolt, dir: &Path) -> bool {
+    let has_copy = || {
+        let mut files = fs::read_dir(dir).expect("the directory exists").flatten();
+        files.any(|file| file.file_name().as_encoded_bytes().starts_with(b"tmp-db"))
+    };
+    thread::scope(|scope| {
+        let defragmenting = scope.spawn(|| engine.defragment().expect("defragmented"));
+        while !has_copy() && !defragmenting.is_finished() {
+            thread::yield_now();
+        }
+        put(engine, Durability::Synced).expect("committed");
+        has_copy()
+    })
+}
+
+#[test]
+fn commits_during_a_defragmentation_are_synced_on_the_copy_before_its_rename() {
+    let trace = Trace::of(|root| {
+        let engine = Bolt::open(root.join("db"))?;
+        // Slows the copy down.
+        engine.commit(Batch::new().put(Table::Key, "large", vec![0; 4 << 20]), Durability::Synced)?;
+        step("defragment");
+        let overlaps = || defragment_beside_commit(&engine, root);
+        assert!(poll::until(Duration::from_secs(120), Duration::ZERO, overlaps), "no commit met a copy");
+        step("close");
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    trace.assert_ends_with("defragment", &["write tmp-db*", "sync tmp-db*", "rename * db"]);
 }
 
 #[test]
