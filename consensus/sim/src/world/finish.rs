@@ -29,8 +29,7 @@ impl World {
             .collect::<Vec<_>>()
             .into_iter()
             .for_each(|id| self.after(1, Event::Start { id }));
-        let before = self.oracle.last_applied();
-        self.until(client(|context| context.propose("")), |world| world.oracle.known > before)?;
+        self.await_write()?;
         let (reads, first_id) = (self.oracle.counts.of(Seen::Read), self.last_id + 1);
         let ids = first_id..first_id + self.current().len() as u64;
         self.until(client(|context| context.read()), |world| {
@@ -47,6 +46,12 @@ impl World {
                 member.process.as_mut().map_or(Ok(()), |process| process.machine.finish())
             })
         })
+    }
+
+    /// Waits until a new write is acknowledged.
+    pub(super) fn await_write(&mut self) -> Check {
+        let before = self.oracle.last_applied();
+        self.until(client(|context| context.propose("")), |world| world.oracle.known > before)
     }
 
     /// Sends `request` to every member, and retries until `done`. An attempt does not count against `TRIES` if members

@@ -37,6 +37,8 @@ impl World {
         };
         if voters.len() > 1 && absent.is_none_or(|id| id == old) && self.random.chance(700) {
             remove_old(self)?;
+            // Before the next crash, which would end the rule of a removed leader.
+            self.await_write()?;
             self.add_voter()?;
         } else {
             self.add_voter()?;

@@ -110,6 +110,11 @@ pub(super) fn reopen(
     Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })
 }
 
+/// Whether `dir` holds a WAL. One that cannot be listed may, so that is an error.
+pub(super) fn exists(disk: &dyn Disk, dir: &Path, data_dir: &Path) -> Result<bool, DataError> {
+    Wal::try_exists(disk, dir).map_err(|error| open_error(error, dir, data_dir))
+}
+
 /// Classifies a failure to open the WAL in `dir`.
 pub(super) fn open_error(error: WalError, dir: &Path, data_dir: &Path) -> DataError {
     match error {

@@ -16,7 +16,7 @@ use super::{
     DiskTimes, HeldDir, MeteredDisk, StopExport, findings,
     force_new_cluster::{self, HasQuorum},
     install, leftovers,
-    log::{Log, create, open_error, reopen},
+    log::{Log, create, exists, reopen},
     members::{self, MemberStart},
     rollback::Rollback,
 };
@@ -144,8 +144,7 @@ pub(crate) fn boot(
     [&options.data_dir, &member_dir, &snap_dir].into_iter().try_for_each(|dir| make_dir(dir))?;
     let (disk, snap_disk) = disks(&options.metrics);
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
-    let has_wal =
-        Wal::try_exists(&*disk, &wal_dir).map_err(|error| open_error(error, &wal_dir, &options.data_dir))?;
+    let has_wal = exists(&*disk, &wal_dir, &options.data_dir)?;
     let mut index_cache = IndexCache::of(&options.data_dir);
     let home =
         engine_home(options, &snap_dir)?.with_cache_limit(cache_limit_bytes).with_index_cache(&index_cache);

@@ -4,7 +4,7 @@
 
 use super::{
     install,
-    log::open_error,
+    log::{exists, open_error},
     members::MemberStart,
     open::{check_storage_version, check_wal_is_not_lost, check_wal_reaches_applied},
 };
@@ -80,8 +80,7 @@ impl Trial {
             true => Buffer::new(Offline::File(path.clone()).open_engine(LOCK_WAIT)?),
             false => Buffer::new(Arc::new(Memory::new())),
         };
-        let has_wal =
-            Wal::try_exists(&OsDisk, wal_dir).map_err(|error| open_error(error, wal_dir, &self.data_dir))?;
+        let has_wal = exists(&OsDisk, wal_dir, &self.data_dir)?;
         check_wal_is_not_lost(&buffer, has_wal, wal_dir)?;
         check_storage_version(&buffer)?;
         if !has_wal {
