@@ -61,9 +61,8 @@ impl<K: Kv> Claim<K> {
         self.queue_key.still_exists(self.revision()).await
     }
 
-    /// Keeps the key: the claim becomes a held lock or leadership.
-    pub(crate) fn keep(mut self) {
-        self.active = false;
+    /// Keeps the key as a held lock or leadership, and ends the claim.
+    pub(crate) fn keep(self) {
         self.queue_key.ownership.hold(&self.queue_key.key, self.revision());
     }
 
@@ -82,6 +81,9 @@ impl<K: Kv> Claim<K> {
         let unwanted = self.queue_key.ownership.give_up(&self.queue_key.key);
         if self.revision.is_none() {
             self.queue_key.mark_uncertain();
+        } else if self.queue_key.ownership.is_uncertain(&self.queue_key.key) {
+            // If this claim's key was deleted, a lost request may have created another, which the cleanup has left to us.
+            self.queue_key.spawn_cleanup();
         }
         unwanted.map(|at| self.queue_key.clear(at, Removal::Withdrawal))
     }

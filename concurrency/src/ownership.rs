@@ -2,6 +2,9 @@
 //!
 //! A session has one key in a queue, however many calls and handles want it. A call that gives it up must know whether
 //! another still wants it, and whether the key was this session's to begin with.
+//!
+//! Anybody may delete a key, after which the next claim creates another of the same name. A holder therefore wants only
+//! the key with its create revision, and keeps no later one in the queue.
 
 use bytes::Bytes;
 use std::{
@@ -39,8 +42,8 @@ pub(crate) struct Ownership(Mutex<HashMap<Bytes, Entry>>);
 struct Entry {
     /// The number of calls that are joining or waiting.
     claims: usize,
-    /// Whether the key is held as a lock or a leadership.
-    held: bool,
+    /// The create revision of the key that is held as a lock or a leadership.
+    held: Option<i64>,
     /// The key as last seen.
     key: Option<KeyRevision>,
     /// An unknown client with the same lease may hold it.
@@ -56,7 +59,8 @@ impl Ownership {
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let entry = entries.entry(key.clone()).or_default();
         let outcome = change(entry);
-        if entry.is_idle() && (entry.key.is_none() || entry.foreign) && !entry.uncertain {
+        let is_idle = entry.claims == 0 && entry.held.is_none();
+        if is_idle && (entry.key.is_none() || entry.foreign) && !entry.uncertain {
             entries.remove(key);
         }
         outcome
@@ -70,6 +74,9 @@ impl Ownership {
     /// The store has confirmed a claim.
     pub(crate) fn confirmed(&self, key: &Bytes, at: KeyRevision, found: Found) {
         self.at(key, |entry| {
+            if entry.is_replaced(at.created) {
+                return;
+            }
             // Responses arrive in any order. An outdated response proves that a `foreign` key is ours only if its own
             // write is the `unknown_write`.
             let is_older = entry.key.is_some_and(|known| at < known);
@@ -92,11 +99,13 @@ impl Ownership {
         });
     }
 
-    /// Turns a claim into a held lock or leadership.
+    /// Makes the key of a claim a held lock or leadership, unless it has been replaced meanwhile.
     pub(crate) fn hold(&self, key: &Bytes, created: i64) {
         self.at(key, |entry| {
-            (entry.claims, entry.held, entry.foreign) = (entry.claims.saturating_sub(1), true, false);
-            entry.note(KeyRevision { created, changed: 0 });
+            if !entry.is_replaced(created) {
+                (entry.held, entry.foreign) = (Some(created), false);
+                entry.note(KeyRevision { created, changed: 0 });
+            }
         });
     }
 
@@ -125,30 +134,38 @@ impl Ownership {
         known.filter(|known| known.created == created).unwrap_or(KeyRevision { created, changed: 0 })
     }
 
-    /// Records that a call was abandoned. Returns the key to delete, if no local call needs it any more.
+    /// Ends a claim. Returns the key to delete, if no local call needs it any more.
     pub(crate) fn give_up(&self, key: &Bytes) -> Option<KeyRevision> {
         self.at(key, |entry| {
             entry.claims = entry.claims.saturating_sub(1);
-            entry.key.filter(|_| entry.is_idle() && !entry.foreign)
+            entry.key.filter(|known| entry.is_unwanted(known.created) && !entry.foreign)
         })
     }
 
-    /// A holder releases the key. Returns whether no local call wants it any more.
-    pub(crate) fn release(&self, key: &Bytes) -> bool {
+    /// A holder releases the key created at `created`. Returns whether no local call wants it any more.
+    pub(crate) fn release(&self, key: &Bytes, created: i64) -> bool {
         self.at(key, |entry| {
-            entry.held = false;
-            entry.is_idle()
+            entry.held.take_if(|held| *held <= created);
+            entry.is_unwanted(created)
         })
     }
 
-    /// Whether no local call wants the key.
-    pub(crate) fn is_idle(&self, key: &Bytes) -> bool {
-        self.at(key, |entry| entry.is_idle())
+    /// Whether no local call wants the key created at `created`.
+    pub(crate) fn is_unwanted(&self, key: &Bytes, created: i64) -> bool {
+        self.at(key, |entry| entry.is_unwanted(created))
     }
 
     /// Records the deletion of the key created at revision `created`.
     pub(crate) fn gone(&self, key: &Bytes, created: i64) {
-        self.at(key, |entry| entry.key = entry.key.filter(|known| known.created != created));
+        self.at(key, |entry| {
+            entry.key.take_if(|known| known.created == created);
+            entry.held.take_if(|held| *held == created);
+        });
+    }
+
+    /// Whether a response about the key was lost.
+    pub(crate) fn is_uncertain(&self, key: &Bytes) -> bool {
+        self.at(key, |entry| entry.uncertain)
     }
 
     /// Records whether a response about the key was lost, and returns the previous state.
@@ -162,13 +179,19 @@ impl Ownership {
 }
 
 impl Entry {
-    fn is_idle(&self) -> bool {
-        self.claims == 0 && !self.held
+    fn is_unwanted(&self, created: i64) -> bool {
+        self.claims == 0 && self.held != Some(created)
+    }
+
+    /// Whether a key is known that was created after `created`, which proves that the earlier one was deleted.
+    fn is_replaced(&self, created: i64) -> bool {
+        self.key.is_some_and(|known| known.created > created)
     }
 
     /// Responses may arrive in any order.
     fn note(&mut self, at: KeyRevision) {
         self.key = self.key.max(Some(at));
+        self.held.take_if(|held| *held < at.created);
     }
 }
 
@@ -195,5 +218,17 @@ mod tests {
     fn a_late_response_does_not_hide_the_claim_of_another_client() {
         assert_eq!(to_delete(3), Some(KeyRevision { created: 3, changed: 5 }));
         assert_eq!(to_delete(4), None);
+    }
+
+    #[test]
+    fn a_late_response_about_a_deleted_key_does_not_protect_its_successor() {
+        let (ownership, key) = (Ownership::default(), Bytes::from("line/1"));
+        let successor = KeyRevision { created: 7, changed: 7 };
+        ownership.claim(&key);
+        ownership.claim(&key);
+        ownership.confirmed(&key, successor, Found::Nothing);
+        ownership.confirmed(&key, KeyRevision { created: 3, changed: 5 }, Found::First { before: None });
+        assert_eq!(ownership.give_up(&key), None);
+        assert_eq!(ownership.give_up(&key), Some(successor));
     }
 }

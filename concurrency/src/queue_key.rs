@@ -50,6 +50,11 @@ pub(crate) struct QueueKey<K> {
 }
 
 impl<K: Kv> QueueKey<K> {
+    /// Whether no local call wants the key created at `created`.
+    fn is_unwanted(&self, created: i64) -> bool {
+        self.ownership.is_unwanted(&self.key, created)
+    }
+
     /// Deletes the key in the background, unless it is claimed again. Yields the first attempt's result.
     pub(crate) fn clear(
         &self,
@@ -71,7 +76,7 @@ impl<K: Kv> QueueKey<K> {
                 let failed = cleared.is_err();
                 // The caller may be gone.
                 let _ = sender.take().map(|sender| sender.send(cleared));
-                if !failed || !queue_key.ownership.is_idle(&queue_key.key) {
+                if !failed || !queue_key.is_unwanted(at.created) {
                     break;
                 }
             }
@@ -84,7 +89,7 @@ impl<K: Kv> QueueKey<K> {
     /// it through an official member or Go's client, whose claims of an existing key do not write.
     async fn withdraw_late(&self, at: KeyRevision) -> Result<Option<ResponseHeader>, K::Error> {
         let response = self.kv.withdraw_claim(ops::delete_waiting(self.key.clone(), at)).await?;
-        if self.ownership.is_idle(&self.key) {
+        if self.is_unwanted(at.created) {
             // If the key has stayed, later local calls must treat it as another client's.
             self.ownership.gone(&self.key, at.created);
         }
@@ -112,7 +117,7 @@ impl<K: Kv> QueueKey<K> {
                 return Ok(response.header);
             };
             let unclaimed = self.done.is_some() || matches!(removal, Removal::Release) && is_awaited();
-            if !unclaimed || !self.ownership.is_idle(&self.key) {
+            if !unclaimed || !self.is_unwanted(at.created) {
                 return Ok(response.header);
             }
             at.changed = found.mod_revision;
@@ -164,7 +169,10 @@ impl<K: Kv> QueueKey<K> {
                 return Ok(header);
             }
             let found = ops::range_of(response.responses.first()).and_then(|range| range.kvs.first());
-            let found = found.filter(|kv| kv.create_revision == at.created).ok_or(Error::NotLeader)?;
+            let Some(found) = found.filter(|kv| kv.create_revision == at.created) else {
+                self.ownership.gone(&self.key, at.created);
+                return Err(Error::NotLeader);
+            };
             at.changed = found.mod_revision;
             if self.done.is_none() {
                 self.ownership.changed_by_other(&self.key, at);
@@ -189,7 +197,7 @@ impl<K: Kv> QueueKey<K> {
     }
 
     /// Deletes the key if it exists and no local call wants it.
-    fn spawn_cleanup(&self) {
+    pub(crate) fn spawn_cleanup(&self) {
         let queue_key = self.clone();
         let work = async move {
             for _ in 0..ATTEMPTS {
@@ -205,7 +213,7 @@ impl<K: Kv> QueueKey<K> {
     async fn delete_unwanted(&self) -> Result<i64, K::Error> {
         let found = self.kv.range(ops::get(self.key.clone())).await?;
         if let Some(kv) = found.kvs.first()
-            && self.ownership.is_idle(&self.key)
+            && self.is_unwanted(kv.create_revision)
         {
             let at = KeyRevision { created: kv.create_revision, changed: kv.mod_revision };
             self.delete(at, Removal::Withdrawal, || false).await?;
@@ -228,8 +236,10 @@ impl<K: Kv> QueueKey<K> {
             };
             let mut changes = self.kv.watch(request);
             while let Some(Ok(change)) = changes.next().await {
-                let put = change.events.iter().any(|event| event.r#type() == EventType::Put);
-                if change.compact_revision != 0 || put && self.ownership.is_idle(&self.key) {
+                let puts = change.events.iter().filter(|event| event.r#type() == EventType::Put);
+                let is_unwanted =
+                    puts.flat_map(|event| &event.kv).any(|kv| self.is_unwanted(kv.create_revision));
+                if change.compact_revision != 0 || is_unwanted {
                     break;
                 }
             }

@@ -131,11 +131,11 @@ impl<K: Kv> Session<K> {
         key: &Bytes,
         revision: i64,
     ) -> Result<Option<ResponseHeader>, Error<K::Error>> {
-        if !self.ownership.release(key) {
+        if !self.ownership.release(key, revision) {
             return Ok(None);
         }
         let cleared = self.handle_of(key).clear(self.ownership.revision_of(key, revision), Removal::Release);
-        Ok(cleared.await.unwrap_or_else(|_| Ok(None))?)
+        Ok(cleared.await.map_err(|_| Error::Canceled)??)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Calls cancelled at any await while their session lives on. Their leftover keys are never trusted, and
 //! later calls are unaffected.
 //!
-//! A checker tracks the holders. A holder's key must exist and be first in the queue; once no session wants a lock, no
-//! key may be left, although all leases are alive.
+//! A checker tracks the holders. A holder's key must exist and be first in the queue, unless it was deleted from outside.
+//! Once no session wants a lock, no key may be left, although all leases are alive.
 
 use crate::{
     memory::{Failure, Fate, Memory, pause},
@@ -116,8 +116,10 @@ impl Client {
                     if let Some(Ok(())) = at_most(polls, election.campaign(words)).await {
                         let leader = election.leader_key().unwrap();
                         self.holds(&leader.key, leader.rev);
-                        let said = self.memory.keys()[&leader.key].value.clone();
-                        assert_eq!(said, words, "somebody else's words");
+                        if !self.memory.was_deleted(leader.rev) {
+                            let said = self.memory.keys()[&leader.key].value.clone();
+                            assert_eq!(said, words, "somebody else's words");
+                        }
                     }
                 }
                 Call::Release(polls) => {
@@ -157,12 +159,18 @@ fn fates() -> impl Strategy<Value = Vec<(usize, Fate)>> {
     prop::collection::vec((0usize..1500, fate), 0..6)
 }
 
+/// The steps at which a key is deleted from outside, and which. Mostly it is the holder's.
+fn deletions() -> impl Strategy<Value = Vec<(usize, usize)>> {
+    prop::collection::vec((0usize..200, prop_oneof![Just(0), 0usize..3]), 1..12)
+}
+
 /// Runs clients under one interleaving.
 fn try_out(
     detached: bool,
     calls: Vec<Vec<Call>>,
     choices: &[usize],
     fates: &[(usize, Fate)],
+    deletions: &[(usize, usize)],
 ) -> Result<(), TestCaseError> {
     let mut scheduler = Scheduler::default();
     let memory = Memory::new(&scheduler.left);
@@ -174,7 +182,8 @@ fn try_out(
         scheduler.add(client.run(calls).boxed());
     }
     let check = || {
-        let holders = holders.lock().unwrap();
+        let mut holders = holders.lock().unwrap();
+        holders.retain(|_, (_, fence)| !memory.was_deleted(*fence));
         if holders.is_empty() {
             return Ok(());
         }
@@ -191,6 +200,9 @@ fn try_out(
     for (step, choice) in choices.iter().enumerate() {
         for (_, fate) in fates.iter().filter(|(at, _)| *at == step) {
             memory.doom(*fate);
+        }
+        for (_, key) in deletions.iter().filter(|(at, _)| *at == step) {
+            memory.delete(*key);
         }
         scheduler.step(*choice);
         check()?;
@@ -241,7 +253,7 @@ fn cancelled_call_keeps_key_claimed_by_another_call() {
             Call::Proclaim(usize::MAX),
         ];
         let choices: Vec<usize> = (0..200).map(|step| step * step * order / 7).collect();
-        let tried = try_out(true, vec![calls], &choices, &[]);
+        let tried = try_out(true, vec![calls], &choices, &[], &[]);
         assert!(tried.is_ok(), "given up after {first} and {second} polls, order {order}: {tried:?}");
     }
 }
@@ -277,14 +289,14 @@ proptest! {
     fn session_survives_dropped_calls(
         calls in prop::collection::vec(calls(), 1..4), choices in choices()
     ) {
-        try_out(false, calls, &choices, &[])?;
+        try_out(false, calls, &choices, &[], &[])?;
     }
 
     #[test]
     fn session_survives_lost_responses(
         calls in prop::collection::vec(calls(), 1..4), choices in choices(), fates in fates()
     ) {
-        try_out(false, calls, &choices, &fates)?;
+        try_out(false, calls, &choices, &fates, &[])?;
     }
 
     /// As the lock service sees it: calls of one lease that know nothing of each other, perhaps at different members.
@@ -292,6 +304,23 @@ proptest! {
     fn independent_calls_can_share_a_lease(
         calls in prop::collection::vec(calls(), 1..4), choices in choices(), fates in fates()
     ) {
-        try_out(true, calls, &choices, &fates)?;
+        try_out(true, calls, &choices, &fates, &[])?;
+    }
+
+    #[test]
+    fn session_survives_deleted_keys(
+        calls in prop::collection::vec(calls(), 2..4), choices in choices(), deletions in deletions()
+    ) {
+        try_out(false, calls, &choices, &[], &deletions)?;
+    }
+
+    #[test]
+    fn calls_survive_deleted_keys_and_lost_responses(
+        detached in prop::bool::weighted(0.2), calls in prop::collection::vec(calls(), 1..4), choices in choices(),
+        fates in fates(), deletions in deletions()
+    ) {
+        // Few transactions are left after the last deletion.
+        let fates = Vec::from_iter(fates.into_iter().map(|(step, fate)| (step % 200, fate)));
+        try_out(detached, calls, &choices, &fates, &deletions)?;
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     scheduler::Scheduler,
 };
 use futures::FutureExt;
-use oxetcd_concurrency::{Election, Error, Mutex, Session};
+use oxetcd_concurrency::{Election, Error, MemoryKv, Mutex, Session};
 use proptest::prelude::*;
 use std::{
     collections::BTreeMap,
@@ -36,7 +36,7 @@ async fn contend(memory: Memory, lease: i64, elects: bool, rounds: usize, holder
             holders.now.insert(lease, fence);
             // A lease may be revoked while the response that grants the lock is in flight. A remote client cannot
             // detect that; that is what fences are for.
-            if memory.lives(lease) {
+            if memory.lives(lease) && !memory.was_deleted(fence) {
                 holders.fences.push(fence);
             }
         }
@@ -57,6 +57,8 @@ enum Step {
     Kill(usize),
     /// A lease ends, whatever its contender does.
     Expire(usize),
+    /// A key is deleted from outside.
+    Delete(usize),
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -64,6 +66,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         60 => (0usize..1000).prop_map(Step::Poll),
         1 => (0usize..5).prop_map(Step::Kill),
         1 => (0usize..5).prop_map(Step::Expire),
+        1 => (0usize..5).prop_map(Step::Delete),
     ];
     prop::collection::vec(step, 0..600)
 }
@@ -90,9 +93,10 @@ proptest! {
                     holders.lock().unwrap().now.remove(&contenders[which].0);
                 }
                 Step::Expire(which) => memory.expire(contenders[which].0),
+                Step::Delete(which) => memory.delete(which),
             }
             let holders = holders.lock().unwrap();
-            let alive: Vec<_> = holders.now.keys().filter(|lease| memory.lives(**lease)).collect();
+            let alive: Vec<_> = holders.now.iter().filter(|(lease, fence)| memory.lives(**lease) && !memory.was_deleted(**fence)).collect();
             prop_assert!(alive.len() <= 1, "two holders: {:?}", alive);
             prop_assert!(holders.fences.is_sorted(), "fences went back: {:?}", holders.fences);
         }
@@ -131,7 +135,11 @@ proptest! {
 }
 
 /// Runs one task to its end.
-fn run(memory: &Memory, scheduler: &mut Scheduler, task: impl Future<Output = ()> + Send + 'static) {
+pub(crate) fn run(
+    memory: &Memory,
+    scheduler: &mut Scheduler,
+    task: impl Future<Output = ()> + Send + 'static,
+) {
     let task = scheduler.add(task.boxed());
     assert!(scheduler.run_until(|scheduler| !scheduler.is_running(task)), "stuck; keys: {:?}", memory.keys());
 }
@@ -225,4 +233,16 @@ fn election_observe_resume_and_resign_work() {
         next.campaign("four").await.unwrap();
         assert_eq!(observer.next().await.unwrap().kv.value, "four");
     });
+}
+
+#[test]
+fn unlock_fails_if_the_runtime_drops_its_delete() {
+    let has_runtime = Arc::new(StdMutex::new(true));
+    let is_running = has_runtime.clone();
+    let kv = MemoryKv::new(move |work| is_running.lock().unwrap().then(|| work.now_or_never()));
+    let session = Session::new(kv, 60).now_or_never().unwrap().unwrap();
+    let mut mutex = Mutex::new(&Session::detached(session.kv().clone(), session.lease()), "l");
+    assert_eq!(mutex.lock().now_or_never(), Some(Ok(())));
+    *has_runtime.lock().unwrap() = false;
+    assert_eq!(mutex.unlock().now_or_never(), Some(Err(Error::Canceled)));
 }

@@ -8,7 +8,8 @@ use futures::{FutureExt, StreamExt, channel::oneshot, future::BoxFuture, stream:
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{
-        PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse,
+        DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+        WatchCreateRequest, WatchResponse,
     },
     mvccpb::KeyValue,
 };
@@ -63,6 +64,10 @@ struct State {
     valid: Duration,
     /// Faults planned for the next transactions.
     fates: Vec<Fate>,
+    /// How many of the next reads fail.
+    failing_reads: usize,
+    /// The create revisions of the keys that were deleted from outside.
+    deleted: Vec<i64>,
 }
 
 /// Lets another task go first.
@@ -80,7 +85,9 @@ fn now<T>(call: impl Future<Output = T>) -> T {
 
 impl Memory {
     pub(crate) fn new(left: &Left) -> Self {
-        let (state, left) = (State { valid: Duration::from_secs(3600), fates: Vec::new() }, left.clone());
+        let valid = Duration::from_secs(3600);
+        let state = State { valid, fates: Vec::new(), failing_reads: 0, deleted: Vec::new() };
+        let left = left.clone();
         let store = MemoryKv::new(move |work| left.lock().unwrap().push(work));
         Memory { state: Arc::new(Mutex::new(state)), store }
     }
@@ -116,6 +123,11 @@ impl Memory {
     /// Plans a fault for the next transaction.
     pub(crate) fn doom(&self, fate: Fate) {
         self.state.lock().unwrap().fates.push(fate);
+    }
+
+    /// Makes the next `count` reads fail.
+    pub(crate) fn fail_reads(&self, count: usize) {
+        self.state.lock().unwrap().failing_reads = count;
     }
 
     /// From now on every answer arrives.
@@ -157,6 +169,20 @@ impl Memory {
         self.apply(&TxnRequest::default().and_then(PutRequest::new(key, value.to_string()))).unwrap();
     }
 
+    /// Deletes a key from outside, if there is one. `choice` counts from the oldest.
+    pub(crate) fn delete(&self, choice: usize) {
+        let mut keys = Vec::from_iter(self.keys().into_values());
+        keys.sort_by_key(|kv| kv.create_revision);
+        let Some(kv) = keys.get(choice % keys.len().max(1)) else { return };
+        self.apply(&TxnRequest::default().and_then(DeleteRangeRequest::key(kv.key.clone()))).unwrap();
+        self.state.lock().unwrap().deleted.push(kv.create_revision);
+    }
+
+    /// Whether [`Memory::delete`] has deleted the key that was created at this revision.
+    pub(crate) fn was_deleted(&self, created: i64) -> bool {
+        self.state.lock().unwrap().deleted.contains(&created)
+    }
+
     /// The keys as they are.
     pub(crate) fn keys(&self) -> Keys {
         self.keys_at(0)
@@ -181,6 +207,10 @@ impl Kv for Memory {
         let this = self.clone();
         async move {
             pause().await;
+            if let failing @ 1.. = &mut this.state.lock().unwrap().failing_reads {
+                *failing -= 1;
+                return Err(Failure::AnswerLost);
+            }
             let answer = this.store.range(request).await.unwrap();
             pause().await;
             Ok(answer)
