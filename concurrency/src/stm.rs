@@ -12,7 +12,7 @@ use oxetcd_api::{
     mvccpb::KeyValue,
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     future::Future,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -24,7 +24,8 @@ const OVERTAKEN_RUNS_MAX: usize = 10;
 /// The isolation level of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Isolation {
-    /// All reads see one snapshot. The commit fails if a key that was read or written has changed since.
+    /// All reads see one snapshot. The commit fails if a key that was read has changed since, or if a key that is only
+    /// written exists and was put since. As in Go's client, the deletion of such a key is no conflict: read it to see one.
     #[default]
     SerializableSnapshot,
     /// All reads see one snapshot. The commit fails if a key that was read has changed since.
@@ -71,6 +72,8 @@ struct Attempt {
     base: i64,
     /// Lowest revision at which anything was read.
     first: Option<i64>,
+    /// The keys whose last read has failed. The commit could not validate what the run has assumed about them.
+    failed: BTreeSet<Bytes>,
     /// A read has failed, because `base` was compacted.
     is_overtaken: bool,
 }
@@ -84,6 +87,9 @@ enum Write {
 ///
 /// If a compaction removes the snapshot that `body` reads, that read fails, and `body` runs again at a newer revision,
 /// whatever it has returned. The tenth such run in a row is the last.
+///
+/// A run that ignores a failed read never commits. That read is repeated: if it fails again, `transact` returns its error,
+/// and otherwise `body` runs again.
 ///
 /// ```
 /// # use oxetcd_concurrency::{Error, Isolation, Kv, transact};
@@ -127,6 +133,12 @@ where
             }
             outcome?
         };
+        let failed = stm.attempt().failed.pop_first();
+        if let Some(key) = failed {
+            stm.fetch(key).await?;
+            attempt = Attempt::default();
+            continue;
+        }
         match stm.commit().await? {
             Outcome::Committed(response) => return Ok(Committed { value, response }),
             Outcome::Again(next) => attempt = next,
@@ -208,7 +220,9 @@ impl<K: Kv> Stm<K> {
         let revision = if snapshot { base } else { 0 };
         let request = RangeRequest { revision, serializable: !snapshot, ..ops::get(key.clone()) };
         let response = self.kv.range(request).await.inspect_err(|error| {
-            self.attempt().is_overtaken |= self.kv.is_compacted_error(error);
+            let mut attempt = self.attempt();
+            attempt.failed.insert(key.clone());
+            attempt.is_overtaken |= self.kv.is_compacted_error(error);
         })?;
         let now = response.header.map_or(0, |header| header.revision);
         let found = response.kvs.into_iter().next();
@@ -258,6 +272,7 @@ impl Attempt {
             self.base = revision;
         }
         self.first = Some(self.first.map_or(revision, |first| first.min(revision)));
+        self.failed.remove(&key);
         self.reads.insert(key, found);
     }
 

@@ -1,6 +1,7 @@
 //! The four levels of isolation, against the history of a store that forgets nothing.
 
 use crate::{
+    lines::run,
     memory::{Failure, Keys, Memory, pause},
     scheduler::Scheduler,
 };
@@ -10,7 +11,10 @@ use oxetcd_concurrency::{Error, Isolation, Stm, transact};
 use proptest::prelude::*;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
 };
 
 const LEVELS: [Isolation; 4] = [
@@ -226,4 +230,47 @@ fn serializable_levels_read_one_revision() {
     let seen = LEVELS.map(|level| disturbed(level, "a", Some("b"), "d", &["a", "b"]).1);
     let (old, torn) = (vec![value("0"), value("0")], vec![value("0"), value("1")]);
     assert_eq!(seen, [old.clone(), old, torn.clone(), torn]);
+}
+
+/// As in Go's client: a deleted key has no revision to compare.
+#[test]
+fn deleting_a_key_conflicts_only_if_it_was_read() {
+    for is_read in [false, true] {
+        let mut scheduler = Scheduler::default();
+        let memory = Memory::new(&scheduler.left);
+        memory.set("written", 0);
+        let store = memory.clone();
+        run(&memory, &mut scheduler, async move {
+            let (store, runs) = (&store, &AtomicUsize::new(0));
+            let body = |stm: Stm<Memory>| async move {
+                stm.get(if is_read { "written" } else { "other" }).await?;
+                runs.fetch_add(1, Relaxed);
+                store.delete(0);
+                stm.put("written", "mine");
+                Ok::<_, Error<Failure>>(())
+            };
+            transact(store, Isolation::SerializableSnapshot, body).await.unwrap();
+            assert_eq!(runs.load(Relaxed), 1 + usize::from(is_read));
+        });
+    }
+}
+
+#[test]
+fn a_run_that_ignores_a_failed_read_does_not_commit() {
+    for (level, failures) in LEVELS.into_iter().flat_map(|level| [(level, 1), (level, 2)]) {
+        let mut scheduler = Scheduler::default();
+        let memory = Memory::new(&scheduler.left);
+        memory.set("from", 7);
+        memory.fail_reads(failures);
+        let store = memory.clone();
+        run(&memory, &mut scheduler, async move {
+            let body = |stm: Stm<Memory>| async move {
+                stm.put("to", stm.get("from").await.unwrap_or_default().unwrap_or_default());
+                Ok::<_, Error<Failure>>(())
+            };
+            let error = transact(&store, level, body).await.err();
+            assert_eq!(error, (failures > 1).then_some(Error::Store(Failure::AnswerLost)));
+            assert_eq!(value_at(&store.keys(), "to"), (failures == 1).then(|| "7".into()));
+        });
+    }
 }

@@ -23,7 +23,7 @@ fn a_compaction_removes_superseded_records_without_a_scan() -> Outcome {
 
 #[test]
 fn an_overtaken_transaction_runs_up_to_ten_times() -> Outcome {
-    for (overtaken_runs, ignores_error) in [(1, true), (9, false), (10, false)] {
+    for (overtaken_runs, ignores_error) in [(1, true), (9, false), (10, false), (10, true)] {
         let db = &Db::open(Memory::new())?;
         db.put("from", "value")?;
         let runs = &Cell::new(0);
