@@ -12,12 +12,17 @@ use std::{
 pub(crate) struct Access {
     is_read_only: bool,
     active_since: OnceLock<Instant>,
+    open_since: OnceLock<Instant>,
 }
 
 impl Access {
     /// A database that is not active yet.
     pub(crate) fn new(engine: &dyn Engine) -> Self {
-        Access { is_read_only: engine.is_read_only(), active_since: OnceLock::new() }
+        Access {
+            is_read_only: engine.is_read_only(),
+            active_since: OnceLock::new(),
+            open_since: OnceLock::new(),
+        }
     }
 
     pub(crate) fn check_writable(&self) -> Result<()> {
@@ -32,8 +37,14 @@ impl Access {
         self.active_since.get().is_some()
     }
 
-    /// How long the database has been active, which is the time by which leases age.
+    /// Records that the program gets its handle. Until then it cannot renew a lease.
+    pub(crate) fn finish_open(&self) {
+        self.open_since.get_or_init(Instant::now);
+    }
+
+    /// How long the database has been both open and active, which is the time by which leases age.
     pub(crate) fn active_time(&self) -> Duration {
-        self.active_since.get().map(Instant::elapsed).unwrap_or_default()
+        let since = self.active_since.get().zip(self.open_since.get());
+        since.map(|(active, open)| active.max(open).elapsed()).unwrap_or_default()
     }
 }

@@ -47,6 +47,7 @@ impl Running {
             retention_thread::enforce(retention, &running.shared)?;
             running.spawn("compact", move |shared| retention_thread::run(retention, shared))?;
         }
+        running.shared.access.finish_open();
         Ok(running)
     }
 

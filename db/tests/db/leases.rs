@@ -1,10 +1,13 @@
 //! Expiry, sessions and locks.
 #![expect(clippy::disallowed_methods, reason = "the database needs no runtime")]
 
-use crate::hooked::{Hooked, full};
+use crate::{
+    eventually,
+    hooked::{Hooked, full},
+};
 use futures::{StreamExt, executor::block_on};
 use oxetcd_db::{
-    Db, Error, EventType, Memory, WatchCreateRequest,
+    Db, Error, EventType, Memory, Retention, WatchCreateRequest,
     concurrency::{Leases, Session, contract},
 };
 use std::{sync::Arc, time::Instant};
@@ -76,4 +79,35 @@ fn lease_gets_full_ttl_if_remaining_time_was_not_saved() -> Result<(), Error> {
     // The previous run stored the leases' remaining times, which a full engine cannot delete.
     *engine.1.lock() = Some(Box::new(|| Err(full())));
     Db::open_dyn(engine)?.renew(lease)
+}
+
+#[test]
+fn leases_do_not_age_during_the_compaction_of_an_open() -> Result<(), Error> {
+    let (engine, began) = (Arc::new(Hooked::default()), Instant::now());
+    let db = Db::open_dyn(engine.clone())?;
+    let lease = db.grant(3600)?;
+    db.put("key", "")?;
+    db.close()?;
+
+    let gate = engine.gate();
+    let open = std::thread::spawn({
+        let engine = engine.clone();
+        || Db::builder().retention(Retention::Revisions(0)).open_dyn(engine)
+    });
+    // The first commit deletes the stored times. The second, of the compaction, waits until another lease has lived for a second.
+    gate.recv().unwrap().send(Ok(())).unwrap();
+    let (held, held_since) = (gate.recv().unwrap(), Instant::now());
+    let clock = Db::open(Memory::new())?;
+    clock.grant(1)?;
+    eventually(|| clock.leases().unwrap().is_empty());
+    let held_for = held_since.elapsed();
+    std::thread::spawn(move || [held].into_iter().chain(gate).for_each(|commit| drop(commit.send(Ok(())))));
+
+    let db = open.join().unwrap()?;
+    assert_eq!(db.compacted_revision(), 2);
+    let remaining_s = db.time_to_live(lease)?;
+    // A close rounds the age up by a millisecond or two, and the remaining time is rounded down.
+    let aged_s = (began.elapsed().saturating_sub(held_for).as_millis() + 10) / 1000;
+    assert!(remaining_s >= 3599 - i64::try_from(aged_s).unwrap(), "{remaining_s} s are left");
+    Ok(())
 }
