@@ -7,6 +7,8 @@
 //! * **In pieces.** A tree copies every page that it deletes from, which for a whole batch can exceed the reserve.
 //! * **After a defragmentation.** A log-structured engine frees nothing before that, nor does a tree whose pages all keep
 //!   some records.
+//!
+//! Other writes must leave the reserve alone. A revocation would get it for deleting its lease, and fill it with tombstones.
 
 use bytes::Bytes;
 use oxetcd_storage::{
@@ -26,6 +28,11 @@ const ABSENT: &[u8] = b"dbAbsent";
 /// Lets a small batch use the engine's reserve, by a deletion that changes nothing.
 pub(crate) fn admit(batch: &mut Batch) -> &Batch {
     batch.delete(Table::Meta, ABSENT)
+}
+
+/// Whether `batch` would get the reserve although it adds keys or leases.
+fn adds_to_reserve(batch: &Batch) -> bool {
+    batch.may_use_reserve() && batch.ops().iter().any(|op| op.value.is_some() && op.table != Table::Meta)
 }
 
 /// An engine whose commits are retried when it is full.
@@ -65,6 +72,9 @@ impl WithReserve {
 
 impl Engine for WithReserve {
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        if adds_to_reserve(batch) {
+            return self.commit_whole(batch.clone().forgo_reserve(), durability);
+        }
         // A compaction's start marker is durable before its first deletion, as pieces require.
         commit_in_pieces(batch, &|piece| {
             if piece.ops().iter().filter(|op| is_compacted(op)).count() <= PIECE_RECORDS {

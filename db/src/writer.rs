@@ -46,8 +46,7 @@ impl Writer {
             };
             let outcome = change(&mut write)?;
             let is_first_write = !self.access.is_active() && store.buffer().pending().ops > 0;
-            // An active database has deleted these at its open: see `take_lease_times`. A needless deletion would give
-            // this write the engine's reserve.
+            // An active database has deleted these at its open: see `take_lease_times`.
             if is_first_write && store.buffer().engine().get(Table::Meta, meta::LEASE_TIMES)?.is_some() {
                 write.step().delete(Table::Meta, meta::LEASE_TIMES);
             }

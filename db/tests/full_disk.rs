@@ -8,6 +8,13 @@ const CHILD_DIR: &str = "OXETCD_SMALL_DISK";
 
 fn fill_compact_and_write(dir: &Path) -> Result<()> {
     let open = || Db::open(Bolt::open(dir.join("db"))?);
+    let db = open()?;
+    for owner in 0..100 {
+        let lease = db.grant(3600)?;
+        let put = |at| PutRequest::new(format!("{owner}/{at:0400}"), "").with_lease(lease);
+        db.txn(&(0..50).map(put).fold(TxnRequest::default(), TxnRequest::and_then))?;
+    }
+    drop(db);
     for (keys, bytes) in [(100, 1800), (5, 1800), (1, 1)] {
         let db = open()?;
         // Some records stay, so the compaction copies pages into the reserve.
@@ -15,6 +22,10 @@ fn fill_compact_and_write(dir: &Path) -> Result<()> {
         let put = |txn: TxnRequest, at| txn.and_then(PutRequest::new(key(at), vec![1; bytes]));
         while db.txn(&(0..keys).fold(TxnRequest::default(), put)).is_ok() {}
     }
+    // Tombstones must not use up the reserve, although their batch deletes a lease.
+    let db = open()?;
+    assert!(db.leases()?.into_iter().take(20).any(|lease| db.revoke(lease).is_err()));
+    drop(db);
     let db = open()?;
     db.compact(db.revision())?;
     db.put("new", vec![1; 10_000]).map(drop)

@@ -18,6 +18,7 @@ pub struct Op {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     ops: Vec<Op>,
+    forgoes_reserve: bool,
 }
 
 impl Batch {
@@ -38,6 +39,18 @@ impl Batch {
         self
     }
 
+    /// Makes a full engine refuse this batch even if it deletes, for a batch that adds more than it frees.
+    #[doc(hidden)]
+    pub fn forgo_reserve(&mut self) -> &mut Self {
+        self.forgoes_reserve = true;
+        self
+    }
+
+    /// Whether the batch, if it is small, may use the space that an engine reserves for deletions.
+    pub fn may_use_reserve(&self) -> bool {
+        !self.forgoes_reserve && self.ops.iter().any(|op| op.value.is_none())
+    }
+
     /// The changes in order.
     pub fn ops(&self) -> &[Op] {
         &self.ops
@@ -51,6 +64,6 @@ impl Batch {
 
 impl FromIterator<Op> for Batch {
     fn from_iter<I: IntoIterator<Item = Op>>(ops: I) -> Self {
-        Batch { ops: ops.into_iter().collect() }
+        Batch { ops: ops.into_iter().collect(), forgoes_reserve: false }
     }
 }

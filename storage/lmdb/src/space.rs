@@ -64,7 +64,7 @@ impl Demand {
             // Large values use overflow pages.
             demand.bytes += if bytes > page_bytes / 2 { bytes.next_multiple_of(page_bytes) } else { bytes };
         }
-        demand.frees_space = demand.deletions > 0 && demand.bytes <= SMALL_BYTES;
+        demand.frees_space = batch.may_use_reserve() && demand.bytes <= SMALL_BYTES;
         // Allow for partly filled pages and for branches.
         demand.bytes += demand.bytes / 8 + 16 * page_bytes;
         demand

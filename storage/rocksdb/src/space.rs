@@ -29,7 +29,7 @@ impl Space<'_> {
         for op in batch.ops() {
             written += (op.key.len() + op.value.as_ref().map_or(0, |value| value.len()) + 16) as u64;
         }
-        let deletes = batch.ops().iter().any(|op| op.value.is_none()) && written <= 64 << 10;
+        let deletes = batch.may_use_reserve() && written <= 64 << 10;
         let display = self.path.display();
         let limit = self.max_bytes.map(|max| if deletes { max + SPARE_BYTES } else { max });
         if limit.is_some_and(|limit| self.size_bytes + written > limit) {

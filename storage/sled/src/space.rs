@@ -23,7 +23,7 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
         written += op.value.as_ref().map_or(0, |value| (op.key.len() + value.len()) as u64);
     }
     let needs = LEAST_BYTES + batch.ops().len() as u64 * 64 + written * AMPLIFICATION;
-    let deletes = batch.ops().iter().any(|op| op.value.is_none()) && written <= 64 << 10;
+    let deletes = batch.may_use_reserve() && written <= 64 << 10;
     let needs = if deletes { needs } else { needs + SPARE_BYTES };
     let path = store.path();
     let size = store.size_bytes()?;

@@ -275,7 +275,7 @@ impl Engine for Bolt {
             return if is_synced { writer.store.sync().map_err(failed) } else { Ok(()) };
         }
         let current = self.current.read().clone();
-        let frees_space = batch.ops().iter().any(|op| op.value.is_none()) && bytes(batch) <= SMALL_BYTES;
+        let frees_space = batch.may_use_reserve() && bytes(batch) <= SMALL_BYTES;
         while let Err(error) =
             writer.store.commit(&edits, &current.views(), frees_space, is_synced).map_err(failed)
         {
