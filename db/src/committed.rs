@@ -189,7 +189,13 @@ impl History for Committed {
     }
 
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes> {
-        self.with(|store| Ok(store.previous(key, mod_rev)?)).ok().flatten()
+        // Only for the trait: watches call `try_previous`.
+        self.try_previous(key, mod_rev).ok().flatten()
+    }
+
+    fn try_previous(&self, key: &[u8], mod_rev: i64) -> Result<Option<Bytes>, HistoryError> {
+        let found = self.with(|store| Ok(store.previous(key, mod_rev)?));
+        found.map_err(|error| HistoryError::Unavailable(error.to_string()))
     }
 }
 

@@ -64,8 +64,8 @@ fn copy(bytes: impl AsRef<[u8]>) -> Bytes {
 }
 
 impl Db {
-    /// Opens the database in `engine`, reading all of it once. Leases continue with the time that they had left at
-    /// a clean close, and with their full TTL after a crash.
+    /// Opens the database in `engine`, reading all of it once. When it returns, leases continue with the time that they
+    /// had left at a clean close, and with their full TTL after a crash.
     ///
     /// A snapshot that is opened with [`Bolt::open`](crate::Bolt::open) stays untouched until the program's first write,
     /// which turns it into a database without a checksum. Until then leases keep their full TTL, and the retention
@@ -211,10 +211,13 @@ impl Db {
 
     /// Watches a key or range: from now on, or from the request's `start_revision`. `prev_kv` and `filters` apply, too.
     /// With `prev_kv`, the watch needs the revision before each event as well, and ends if that is compacted first.
+    /// Previous values are read about 1 MiB ahead, so that can happen within a transaction that has replaced more.
     ///
     /// # Errors
     /// [`Error::InvalidWatch`].
     pub fn watch(&self, request: WatchCreateRequest) -> Result<Watch> {
+        // Single events are handed out, so no response need hold a whole revision.
+        let request = WatchCreateRequest { fragment: true, ..request };
         watch::responses(&self.0.shared, &request).map(Watch::new)
     }
 
@@ -250,7 +253,7 @@ impl Db {
     /// Ends a lease, and deletes its keys in one revision.
     ///
     /// # Errors
-    /// [`Error::LeaseNotFound`].
+    /// [`Error::LeaseNotFound`]. Deleting the keys is a write, so it fails on a full engine as a put does.
     pub fn revoke(&self, lease: LeaseId) -> Result<()> {
         self.0.shared.queue.write(move |write| write.revoke(lease))
     }

@@ -15,7 +15,7 @@ use oxetcd_api::{
     etcdserverpb::{WatchCreateRequest, WatchResponse},
     mvccpb::{Event, KeyValue, event::EventType},
 };
-use oxetcd_watch::{QueueLimit, ReplyBody, ReplyQueue, WatchReply};
+use oxetcd_watch::{Parts, QueueLimit, ReplyBody, ReplyQueue, WatchReply};
 use prost::Message;
 use std::{
     fmt,
@@ -95,19 +95,18 @@ pub(crate) fn responses(shared: &Shared, request: &WatchCreateRequest) -> Result
     let watcher = shared.hub.open(queue.clone());
     watcher.create_watcher(request).ok_or(Error::InvalidWatch)?;
     let (mut stopped, mut taken, mut has_ended) = (committed.stopped(), Vec::new(), false);
+    let mut unread: Option<Parts> = None;
     let next = move |context: &mut std::task::Context<'_>| {
         while !has_ended {
-            let polled = queue.poll_take(context, 1, &mut taken);
-            watcher.drained();
-            if polled.is_pending() {
-                ready!(stopped.as_mut().poll(context));
+            if unread.is_none() {
+                let polled = queue.poll_take(context, 1, &mut taken);
+                watcher.drained();
+                if polled.is_pending() {
+                    ready!(stopped.as_mut().poll(context));
+                }
+                unread = taken.pop().map(WatchReply::into_parts);
             }
-            let reply = taken.pop().inspect(|reply| reply.look_up_previous(watcher.history()));
-            // Checked last: a failure to read a previous value must not pass for its absence.
-            let response = committed
-                .check()
-                .and_then(|()| reply.map_or(Ok(None), |reply| response_of(reply, &committed)));
-            if let Some(response) = response.transpose() {
+            if let Some(response) = read_response(&mut unread, &committed).transpose() {
                 has_ended = !response.as_ref().is_ok_and(|response| !response.canceled);
                 return Poll::Ready(Some(response));
             }
@@ -117,10 +116,26 @@ pub(crate) fn responses(shared: &Shared, request: &WatchCreateRequest) -> Result
     Ok(stream::poll_fn(next).boxed())
 }
 
+/// Makes a response of the next part of `unread`, which becomes `None` after its last.
+fn read_response(unread: &mut Option<Parts>, committed: &Committed) -> Result<Option<WatchResponse>> {
+    let part = unread.as_mut().map_or(Ok(None), |parts| parts.read_next(committed));
+    // A failed read has stopped the database, which keeps the cause.
+    committed.check()?;
+    let Some(part) = part.map_err(|_| Error::Closed)? else {
+        *unread = None;
+        return Ok(None);
+    };
+    response_of(part, committed)
+}
+
 /// `None` for a reply that has neither events nor a compaction to report.
 fn response_of(reply: WatchReply, committed: &Committed) -> Result<Option<WatchResponse>> {
     let wants_previous = reply.wants_previous();
-    let mut response = WatchResponse { header: header(reply.revision), ..WatchResponse::default() };
+    let mut response = WatchResponse {
+        header: header(reply.revision),
+        fragment: reply.is_fragment(),
+        ..WatchResponse::default()
+    };
     let decode = |record: &bytes::Bytes| {
         KeyValue::decode(record.clone()).map_err(|error| oxetcd_mvcc::Error::Corrupt(error.to_string()))
     };
@@ -136,9 +151,9 @@ fn response_of(reply: WatchReply, committed: &Committed) -> Result<Option<WatchR
         _ => return Ok(None),
     }
     if wants_previous && response.events.iter().any(lacks_previous) {
-        // All events go, so that no transaction is delivered in part.
+        // All events go, so that no transaction is delivered in part, unless it was too large for one response.
         response.events.clear();
-        response.canceled = true;
+        (response.canceled, response.fragment) = (true, false);
         response.compact_revision = committed.with(|store| Ok(store.compacted()))?;
     }
     Ok(Some(response))

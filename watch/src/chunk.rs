@@ -4,15 +4,12 @@
 //! transaction, or of one read of the history. A watcher's [`EventSet`] is a reference to the chunk and the
 //! numbers of the events that match it ([`Picks`]), which in turn are shared among the watchers of one range.
 
-use crate::{History, budget::Budget};
+use crate::{History, HistoryError, budget::Budget};
 use bytes::Bytes;
 use oxetcd_api::{Event, EventKind};
-use std::{
-    ops::Range,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicUsize, Ordering},
-    },
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicUsize, Ordering},
 };
 
 /// Maximum wire overhead of an event besides its record: tags, lengths and type.
@@ -47,13 +44,12 @@ impl Chunk {
         &self.events
     }
 
-    /// Sets the previous value of an event to the result of `read`, unless it has one or needs none.
-    fn set_previous(&self, at: usize, read: impl FnOnce(&Event) -> Option<Bytes>) {
+    /// Sets the previous value of an event, unless it has one or needs none.
+    fn set_previous(&self, at: usize, record: Option<Bytes>) {
         let cells = self.previous.get_or_init(|| self.events.iter().map(|_| OnceLock::new()).collect());
-        let event = &self.events[at];
-        if !event.created {
+        if !self.events[at].created {
             cells[at].get_or_init(|| {
-                let record = read(event)?;
+                let record = record?;
                 self.budget.charge(record.len());
                 self.charged_bytes.fetch_add(record.len(), Ordering::Relaxed);
                 Some(record)
@@ -105,6 +101,8 @@ pub struct EventSet {
     size_bytes: usize,
     pub(crate) previous: bool,
     pub(crate) fragment: bool,
+    /// The last revision has more events, in the next part of the same reply.
+    pub(crate) is_continued: bool,
 }
 
 impl EventSet {
@@ -112,7 +110,17 @@ impl EventSet {
         let size =
             |at: &u32| chunk.events.get(*at as usize).map_or(0, |event| event.kv.len() + EVENT_FRAMING_BYTES);
         let size_bytes = picks.as_slice().iter().map(size).sum();
-        EventSet { chunk, picks, size_bytes, previous: false, fragment: false }
+        EventSet { chunk, picks, size_bytes, previous: false, fragment: false, is_continued: false }
+    }
+
+    /// A set for the same watcher that has its own copy of `part`, so that those previous values are freed with it.
+    pub(crate) fn with_own(&self, part: Vec<(Event, Option<Bytes>)>, is_continued: bool) -> Self {
+        let (events, previous): (Vec<_>, Vec<_>) = part.into_iter().unzip();
+        let picks = Picks::Some((0..).take(events.len()).collect());
+        let chunk = Chunk::new(events, &self.chunk.budget);
+        previous.into_iter().enumerate().for_each(|(at, record)| chunk.set_previous(at, record));
+        let own = EventSet::new(Arc::new(chunk), picks);
+        EventSet { previous: self.previous, fragment: self.fragment, is_continued, ..own }
     }
 
     /// How many events it holds; never 0.
@@ -155,13 +163,22 @@ impl EventSet {
         self.previous
     }
 
-    pub(crate) fn look_up_previous(&self, history: &dyn History, part: Range<usize>) {
-        if self.previous {
-            for at in self.picks.as_slice().iter().take(part.end).skip(part.start) {
-                self.chunk
-                    .set_previous(*at as usize, |event| history.previous(&event.key, event.revision.main));
-            }
+    /// The previous value of the event at position `at`: the one that the watchers share, or else that in `history`.
+    pub(crate) fn read_previous(
+        &self,
+        at: usize,
+        history: &dyn History,
+    ) -> Result<Option<Bytes>, HistoryError> {
+        let (event, shared) = self.get(at);
+        if self.chunk.lacks_previous(self.picks.as_slice()[at] as usize) {
+            return history.try_previous(&event.key, event.revision.main);
         }
+        Ok(shared.cloned())
+    }
+
+    /// Keeps the previous value of the event at position `at` for all watchers.
+    pub(crate) fn share_previous(&self, at: usize, record: Option<Bytes>) {
+        self.chunk.set_previous(self.picks.as_slice()[at] as usize, record);
     }
 
     /// The numbers in the chunk of the events whose previous values are wanted, and not looked up yet.
@@ -178,7 +195,7 @@ impl EventSet {
         if !lacking.is_empty() {
             let events: Vec<&Event> = lacking.iter().map(|at| &self.chunk.events[*at]).collect();
             for (at, record) in lacking.into_iter().zip(read(&events)?) {
-                self.chunk.set_previous(at, |_| record);
+                self.chunk.set_previous(at, record);
             }
         }
         Ok(())

@@ -78,7 +78,7 @@ pub struct Frames {
 impl WatchReply {
     /// The messages that carry this reply: one, or several of less than `limit_bytes` each (where a single
     /// event is not bigger) if the watcher asked for fragments. etcd's limit is the request size limit plus
-    /// 512 KiB. Look up previous values first; with those, a message also ends between revisions at about 1 MiB.
+    /// 512 KiB. [Read previous values](WatchReply::into_parts) first; with those, a message also ends between revisions at about 1 MiB.
     pub fn into_frames(self, header: Header, limit_bytes: usize) -> Frames {
         Frames { header, reply: Some(self), next_event: 0, limit_bytes }
     }
@@ -112,7 +112,8 @@ impl Frames {
             let ends_response = events.previous
                 && grown_bytes > RESPONSE_BYTES
                 && events.get(at).0.revision.main != events.get(at - 1).0.revision.main;
-            let fixed_bytes = if from == 0 && at + 1 == events.len() { whole_bytes } else { fragment_bytes };
+            let is_whole = from == 0 && at + 1 == events.len() && !events.is_continued;
+            let fixed_bytes = if is_whole { whole_bytes } else { fragment_bytes };
             if ends_response || (events.fragment && fixed_bytes + grown_bytes >= self.limit_bytes) {
                 frame.part.end = at;
                 frame.more = !ends_response;
@@ -127,7 +128,8 @@ impl Frames {
 
     fn take_rest(&mut self) -> Option<Frame> {
         let reply = self.reply.take()?;
-        Some(Frame { header: self.header, part: self.next_event..reply.event_count(), reply, more: false })
+        let (part, more) = (self.next_event..reply.event_count(), reply.is_fragment());
+        Some(Frame { header: self.header, reply, part, more })
     }
 }
 

@@ -68,4 +68,13 @@ pub trait History: Send + Sync {
     /// The encoded `KeyValue` that `key` had just before revision `mod_rev`. `None` when it had none or when
     /// it is compacted.
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes>;
+
+    /// As [`History::previous`]. The crate calls only this one: implement it if reading can fail, so that a failure does not
+    /// pass for an absent value.
+    ///
+    /// # Errors
+    /// [`HistoryError::Unavailable`] when reading fails.
+    fn try_previous(&self, key: &[u8], mod_rev: i64) -> Result<Option<Bytes>, HistoryError> {
+        Ok(self.previous(key, mod_rev))
+    }
 }

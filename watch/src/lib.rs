@@ -46,7 +46,8 @@
 //! precedes the events, a progress reply follows the events that it covers, and nothing follows `canceled`. The lock is
 //! never held during a read.
 //!
-//! [`Hub::set_memory_limit`] bounds the events that all sinks hold together.
+//! [`Hub::set_memory_limit`] bounds the events that all sinks hold together. Previous values are not among them:
+//! a stream reads those with [`WatchReply::into_parts`], about 1 MiB at a time.
 //!
 //! The crate does no I/O, starts no thread and reads no clock. [`WatchReply::into_frames`] produces the wire format:
 //! events are encoded once for all watchers, and their bytes are copied into each message.
@@ -63,6 +64,7 @@ mod history;
 mod hub;
 mod index;
 mod memory;
+mod parts;
 mod progress;
 mod publish;
 mod queue;
@@ -81,6 +83,7 @@ pub use frame::{Frame, Frames, Header};
 pub use history::{History, HistoryError, ReadLimit};
 pub use hub::{CatchUp, Hub, Stats};
 pub use memory::MemoryHistory;
+pub use parts::Parts;
 pub use queue::{QueueLimit, ReplyQueue};
 pub use reply::{ReplyBody, WatchReply};
 #[doc(hidden)]

@@ -1,9 +1,9 @@
 //! The replies sent to a stream.
 
-use crate::{EventSet, History};
+use crate::EventSet;
 use bytes::Bytes;
 use oxetcd_api::Event;
-use std::{borrow::Cow, ops::Range};
+use std::borrow::Cow;
 
 /// The watch id of replies that belong to no watcher: refused creations and requested progress.
 pub(crate) const NO_WATCH_ID: i64 = -1;
@@ -64,23 +64,11 @@ impl WatchReply {
         FIXED_BYTES + self.events().map_or(0, EventSet::size_bytes)
     }
 
-    /// Reads the previous values of the events from `history` if the watcher asked for them. Each is read once
-    /// for all watchers of the same event. Call it on the stream's own task, before
-    /// [`WatchReply::into_frames`]; it may read from disk. It does nothing where it is not needed.
-    pub fn look_up_previous(&self, history: &dyn History) {
-        self.look_up_previous_in(history, 0..self.event_count());
-    }
-
-    /// As [`WatchReply::look_up_previous`], for the events at the positions `part`: a task can yield between the parts of
-    /// a large reply.
-    pub fn look_up_previous_in(&self, history: &dyn History, part: Range<usize>) {
-        if let ReplyBody::Events(events) = &self.body {
-            events.look_up_previous(history, part);
-        }
-    }
-
-    /// As [`WatchReply::look_up_previous`], in one call of `read`. That gets the events whose previous values are missing, and
-    /// returns those in the same order. Watchers of the same events that call it concurrently each read them.
+    /// Looks up all wanted previous values at once, and keeps them until the slowest watcher of these events has sent them. They
+    /// may be far larger than the events: unless you know their size, use [`WatchReply::into_parts`].
+    ///
+    /// `read` gets the events whose previous values are missing, and returns those in the same order. Watchers of the same events
+    /// that call it concurrently each read them.
     ///
     /// # Errors
     /// The errors of `read`.

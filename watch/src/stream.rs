@@ -178,7 +178,7 @@ impl Stream {
         self.hub.locked(|state| state.streams[self.key].watchers.is_empty())
     }
 
-    /// The history, for [`WatchReply::look_up_previous`].
+    /// The history, for [`Parts::read_next`](crate::Parts::read_next).
     pub fn history(&self) -> &dyn History {
         self.hub.history()
     }

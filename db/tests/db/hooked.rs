@@ -4,16 +4,23 @@ use oxetcd_db::{Bytes, Engine, Memory};
 use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit, pieces::is_compacted};
 use parking_lot::Mutex;
 use std::sync::{
-    atomic::{AtomicUsize, Ordering::Relaxed},
+    atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     mpsc,
 };
 
 type Stored<T> = oxetcd_storage::Result<T>;
 type Hook = Box<dyn FnMut() -> Stored<()> + Send>;
 
-/// An engine that calls a hook before each commit, and counts the scans of the key table.
+/// An engine that calls a hook before each commit, counts the scans of the key table, and measures or fails lookups.
 #[derive(Default)]
-pub(crate) struct Hooked(Memory, pub(crate) Mutex<Option<Hook>>, AtomicUsize);
+pub(crate) struct Hooked(Memory, pub(crate) Mutex<Option<Hook>>, AtomicUsize, pub(crate) Lookups);
+
+#[derive(Default)]
+pub(crate) struct Lookups {
+    /// The size of all values that were looked up.
+    pub(crate) bytes: AtomicUsize,
+    pub(crate) are_failing: AtomicBool,
+}
 
 impl Hooked {
     pub(crate) fn key_scans(&self) -> usize {
@@ -38,7 +45,12 @@ impl Engine for Hooked {
     }
 
     fn get(&self, table: Table, key: &[u8]) -> Stored<Option<Bytes>> {
-        self.0.get(table, key)
+        if self.3.are_failing.load(Relaxed) {
+            return Err(std::io::Error::other("injected").into());
+        }
+        let value = self.0.get(table, key)?;
+        self.3.bytes.fetch_add(value.as_ref().map_or(0, Bytes::len), Relaxed);
+        Ok(value)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Stored<()> {

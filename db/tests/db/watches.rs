@@ -1,7 +1,14 @@
 //! Watchers that are slow, late or compacted.
 
-use oxetcd_db::{Db, Error, Memory, WatchCreateRequest};
-use std::thread;
+use crate::hooked::Hooked;
+use futures::StreamExt;
+use oxetcd_db::{
+    Db, DeleteRangeRequest, Error, Memory, TxnRequest, WatchCreateRequest, block_on, concurrency::Kv,
+};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    thread,
+};
 
 #[test]
 fn slow_and_late_watchers_get_every_event_once() -> Result<(), Error> {
@@ -65,5 +72,75 @@ fn a_watch_ends_if_a_previous_value_is_compacted() -> Result<(), Error> {
         }
         assert_eq!(plain.recv()?.revision(), created + 1);
     }
+    Ok(())
+}
+
+const MIXED_KEYS: usize = 120;
+
+/// Many short values, and then long ones among short ones: 20 MB in all.
+fn mixed_value_bytes(number: usize) -> usize {
+    if number >= MIXED_KEYS / 3 && number % 2 == 0 { 500_000 } else { 1 }
+}
+
+/// Puts and deletes the mixed values. Returns a request for the deletions with their previous values.
+fn delete_mixed_values(db: &Db, in_one_revision: bool) -> Result<WatchCreateRequest, Error> {
+    for number in 0..MIXED_KEYS {
+        db.put(format!("{number:03}"), vec![1; mixed_value_bytes(number)])?;
+    }
+    let start_revision = db.revision() + 1;
+    if in_one_revision {
+        db.txn(&TxnRequest::default().and_then(DeleteRangeRequest::prefix("")))?;
+    } else {
+        (0..MIXED_KEYS).try_for_each(|number| db.delete(format!("{number:03}")).map(drop))?;
+    }
+    Ok(WatchCreateRequest { prev_kv: true, start_revision, ..WatchCreateRequest::prefix("") })
+}
+
+#[test]
+fn previous_values_are_read_in_bounded_parts() -> Result<(), Error> {
+    for in_one_revision in [false, true] {
+        let engine = Arc::new(Hooked::default());
+        let db = Db::open_dyn(engine.clone())?;
+        let request = delete_mixed_values(&db, in_one_revision)?;
+        engine.3.bytes.store(0, Relaxed);
+        let (mut watch, mut received_bytes) = (db.watch(request)?, 0);
+        for number in 0..MIXED_KEYS {
+            let previous = watch.recv()?.prev_kv.unwrap();
+            assert_eq!(previous.key, format!("{number:03}"));
+            assert_eq!(previous.value.len(), mixed_value_bytes(number));
+            received_bytes += previous.value.len();
+            assert!(engine.3.bytes.load(Relaxed) < received_bytes + (3 << 20), "read too far ahead");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_response_has_whole_revisions_unless_it_is_a_fragment() -> Result<(), Error> {
+    let db = Db::open(Memory::new())?;
+    let request = delete_mixed_values(&db, true)?;
+    for fragment in [false, true] {
+        let mut responses = db.kv().watch(WatchCreateRequest { fragment, ..request.clone() });
+        let (mut events, mut count) = (0, 0);
+        while events < MIXED_KEYS {
+            let response = block_on(responses.next()).unwrap()?;
+            events += response.events.len();
+            count += 1;
+            assert_eq!(response.fragment, events < MIXED_KEYS);
+        }
+        assert_eq!(count > 1, fragment);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_watch_fails_if_a_previous_value_cannot_be_read() -> Result<(), Error> {
+    let engine = Arc::new(Hooked::default());
+    let db = Db::open_dyn(engine.clone())?;
+    db.put("key", "old")?;
+    let mut watch = db.watch(WatchCreateRequest { prev_kv: true, ..WatchCreateRequest::key("key") })?;
+    db.put("key", "new")?;
+    engine.3.are_failing.store(true, Relaxed);
+    assert!(matches!(watch.recv(), Err(Error::Storage(_))));
     Ok(())
 }

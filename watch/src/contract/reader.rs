@@ -95,9 +95,15 @@ impl Reader {
         let mut replies = Vec::new();
         self.queue.take(max, &mut replies);
         self.stream.drained();
+        let mut parts = Vec::new();
         for reply in replies {
-            reply.look_up_previous(self.stream.history());
-            for frame in reply.into_frames(HEADER, FRAGMENT_BYTES) {
+            let mut unread = reply.into_parts();
+            while let Some(part) = unread.read_next(self.stream.history())? {
+                parts.push(part);
+            }
+        }
+        for part in parts {
+            for frame in part.into_frames(HEADER, FRAGMENT_BYTES) {
                 let mut bytes = Vec::new();
                 frame.encode(&mut bytes);
                 same("a frame's length", frame.encoded_len(), bytes.len())?;

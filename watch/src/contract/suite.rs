@@ -119,6 +119,10 @@ impl History for Faulty {
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes> {
         self.subject.previous(key, mod_rev)
     }
+
+    fn try_previous(&self, key: &[u8], mod_rev: i64) -> Result<Option<Bytes>, HistoryError> {
+        self.subject.try_previous(key, mod_rev)
+    }
 }
 
 struct Test {

@@ -6,6 +6,7 @@ mod create;
 mod issues;
 mod lagging;
 mod model;
+mod parts;
 mod resumption;
 mod semantics;
 mod threads;

@@ -34,6 +34,8 @@ pub struct Store {
     inner: Mutex<Past>,
     /// While true, reading events fails.
     pub broken: AtomicBool,
+    /// While true, reading previous values fails.
+    pub previous_broken: AtomicBool,
     /// Number of reads of events.
     pub reads: AtomicUsize,
     /// Revisions that reads have examined.
@@ -160,6 +162,13 @@ impl History for Store {
         }
         past.model.previous(key, mod_rev)
     }
+
+    fn try_previous(&self, key: &[u8], mod_rev: i64) -> Result<Option<Bytes>, HistoryError> {
+        if self.previous_broken.load(Ordering::SeqCst) {
+            return Err(HistoryError::Unavailable("broken".into()));
+        }
+        Ok(self.previous(key, mod_rev))
+    }
 }
 
 /// A hub over a [`Store`].
@@ -237,7 +246,9 @@ impl Client {
         self.stream.drained();
         let mut responses = Vec::new();
         for reply in replies {
-            reply.look_up_previous(self.stream.history());
+            let previous =
+                |event: &&Event| self.stream.history().try_previous(&event.key, event.revision.main);
+            reply.look_up_previous_with(|events| events.iter().map(previous).collect()).expect("readable");
             for frame in reply.into_frames(HEADER, self.fragment_bytes) {
                 let mut bytes = BytesMut::new();
                 frame.encode(&mut bytes);

@@ -1,0 +1,69 @@
+//! Previous values that are large, or cannot be read.
+
+use crate::common::{Client, Op, World, request};
+use oxetcd_api::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use oxetcd_watch::{Header, WatchReply};
+use prost::Message;
+use std::sync::atomic::Ordering;
+
+/// A new watcher of all keys since revision `from`, and its first reply with events.
+fn first_reply(world: &World, from: i64, fragment: bool) -> (Client, WatchReply) {
+    let (client, mut replies) = (world.client(), Vec::new());
+    client.create(&WatchCreateRequest { prev_kv: true, fragment, ..request(("a", "z"), from) });
+    world.settle();
+    client.queue.take(1, &mut replies);
+    (client, replies.remove(0))
+}
+
+/// The number of previous values in each part of `reply`, and whether its last message is a fragment.
+fn read_parts(world: &World, reply: WatchReply) -> Vec<(usize, bool)> {
+    let (mut parts, mut found) = (reply.into_parts(), Vec::new());
+    while let Some(part) = parts.read_next(&*world.store).unwrap() {
+        let (mut count, mut is_fragment) = (0, false);
+        for frame in part.into_frames(Header::default(), usize::MAX) {
+            let mut bytes = Vec::new();
+            frame.encode(&mut bytes);
+            let response = WatchResponse::decode(&bytes[..]).unwrap();
+            count += response.events.iter().flat_map(|event| &event.prev_kv).count();
+            is_fragment = response.fragment;
+        }
+        found.push((count, is_fragment));
+    }
+    found
+}
+
+#[test]
+fn parts_end_between_revisions_unless_one_is_large_and_may_be_fragmented() {
+    let (world, large) = (World::new(), "v".repeat(600_000));
+    for (keys, value) in [(["a", "b", "c"], "v"), (["d", "e", "f"], &large), (["g", "h", "i"], &large)] {
+        world.txn(&keys.map(|key| Op::Put(key, value)));
+    }
+    let from = world.txn(&["a", "b", "c"].map(Op::Delete));
+    for key in ["d", "e", "f"] {
+        world.delete(key);
+    }
+    world.txn(&["g", "h", "i"].map(Op::Delete));
+    let (_whole, stuck) = first_reply(&world, from, false);
+    let (_fragmented, reply) = first_reply(&world, from, true);
+    assert_eq!(read_parts(&world, reply), [(5, false), (3, true), (1, false)]);
+    assert_eq!(read_parts(&world, stuck.clone()), [(5, false), (4, false)]);
+    assert!(stuck.lacks_previous() && world.hub.memory_bytes() < 100_000, "the shared events keep none");
+}
+
+#[test]
+#[allow(deprecated)]
+fn a_failed_read_of_a_previous_value_is_reported_and_can_be_repeated() {
+    let world = World::new();
+    world.put("a", "old");
+    let (_client, reply) = first_reply(&world, world.put("a", "new"), false);
+    let mut parts = reply.clone().into_parts();
+    world.store.previous_broken.store(true, Ordering::SeqCst);
+    assert!(parts.read_next(&*world.store).is_err());
+    reply.look_up_previous(&*world.store);
+    assert!(reply.lacks_previous());
+
+    world.store.previous_broken.store(false, Ordering::SeqCst);
+    assert_eq!(read_parts(&world, parts.read_next(&*world.store).unwrap().unwrap()), [(1, false)]);
+    reply.look_up_previous(&*world.store);
+    assert!(!reply.lacks_previous());
+}
