@@ -1,6 +1,10 @@
 //! Checks of a folder before an engine creates a database in it.
 
-use crate::{Error, Result, fs::from_io, generations};
+use crate::{
+    Error, Result,
+    fs::{from_io, if_exists},
+    generations,
+};
 use std::{
     fs::{self, File},
     io,
@@ -27,44 +31,54 @@ pub fn names(dir: &Path) -> Result<Vec<String>> {
 /// Checks that no other engine has a database in `dir`: a program that changed its engine would silently start empty.
 ///
 /// # Errors
-/// When one has, or `dir` cannot be listed.
+/// When one has, or that cannot be ruled out because `dir` or a file in it cannot be read.
 pub fn refuse_other_engines(engine: &'static str, dir: &Path) -> Result<()> {
+    let others = ["lmdb", "sled", "rocksdb", "bolt"].into_iter().filter(|other| *other != engine);
     for name in names(dir)? {
         let path = dir.join(&name);
-        let mut others = ["lmdb", "sled", "rocksdb", "bolt"].into_iter().filter(|other| *other != engine);
-        if let Some(other) = others.find(|other| is_database_of(other, &name, &path)) {
-            let path = path.display();
-            let message =
-                format!("{path} is a database of {other}; open it with that engine, or use another folder");
-            return Err(Error::Engine { engine, message });
+        for other in others.clone() {
+            if is_database_of(other, &name, &path)? {
+                let path = path.display();
+                let message = format!(
+                    "{path} is a database of {other}; open it with that engine, or use another folder"
+                );
+                return Err(Error::Engine { engine, message });
+            }
         }
     }
     Ok(())
 }
 
-fn is_database_of(engine: &str, name: &str, path: &Path) -> bool {
-    match engine {
-        "lmdb" => generations::number(name, "data.", ".mdb").is_some() && path.is_file(),
-        "sled" => generations::number(name, "db.", "").is_some() && path.join("format").is_file(),
-        "rocksdb" => name == "db" && path.join("format").is_file(),
+fn is_database_of(engine: &str, name: &str, path: &Path) -> Result<bool> {
+    Ok(match engine {
+        "lmdb" => generations::number(name, "data.", ".mdb").is_some() && is_file(path)?,
+        "sled" => generations::number(name, "db.", "").is_some() && is_file(&path.join("format"))?,
+        "rocksdb" => name == "db" && is_file(&path.join("format"))?,
         // Closing a descriptor of LMDB's lock file would release this process's POSIX locks on it.
-        _ => !name.ends_with("lock") && is_bolt(path),
-    }
+        _ => !name.ends_with("lock") && is_bolt(path).map_err(|error| from_io(&error, path))?,
+    })
 }
 
-fn is_bolt(path: &Path) -> bool {
+fn is_file(path: &Path) -> Result<bool> {
+    let found = if_exists(path.metadata()).map_err(|error| from_io(&error, path))?;
+    Ok(found.is_some_and(|found| found.is_file()))
+}
+
+fn is_bolt(path: &Path) -> io::Result<bool> {
+    let len = if_exists(path.metadata())?.filter(fs::Metadata::is_file).map_or(0, |file| file.len());
     let mut magic = [0; 4];
-    path.metadata().is_ok_and(|file| file.is_file() && file.len().is_multiple_of(BOLT_PAGE_BYTES))
-        && File::open(path).and_then(|file| file.read_exact_at(&mut magic, BOLT_MAGIC_OFFSET)).is_ok()
-        && magic == BOLT_MAGIC.to_le_bytes()
+    if len > 0 && len.is_multiple_of(BOLT_PAGE_BYTES) {
+        if_exists(File::open(path).and_then(|file| file.read_exact_at(&mut magic, BOLT_MAGIC_OFFSET)))?;
+    }
+    Ok(magic == BOLT_MAGIC.to_le_bytes())
 }
 
 /// Checks that nothing is at `path`, which a new database would replace.
 ///
 /// # Errors
-/// When something is.
+/// When something is; I/O errors.
 pub fn refuse_existing(engine: &'static str, path: &Path) -> Result<()> {
-    if path.symlink_metadata().is_err() {
+    if if_exists(path.symlink_metadata()).map_err(|error| from_io(&error, path))?.is_none() {
         return Ok(());
     }
     let message =

@@ -21,6 +21,18 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
+/// The result of a call on a path; `None` if nothing is there. Unlike [`Path::exists`], it keeps other errors.
+///
+/// # Errors
+/// Those of the call.
+#[doc(hidden)]
+pub fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 /// Creates the directory at the absolute `path` and its missing parents, and syncs their names.
 fn create_durably(path: &Path) -> io::Result<()> {
     let missing = path.ancestors().take_while(|dir| !dir.exists()).count();

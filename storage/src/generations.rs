@@ -10,6 +10,8 @@
 //!   lower was written later. Both stay.
 //! * **Anything else is in doubt**, and the open fails.
 
+#[allow(deprecated)]
+pub use crate::deprecated::current;
 use crate::{Error, Result, fs::from_io};
 use std::{
     fs::{self, File},
@@ -50,17 +52,17 @@ pub fn number(name: &str, prefix: &str, suffix: &str) -> Option<u64> {
 /// Chooses among the complete generations `numbers`; `None` if there are none.
 ///
 /// # Errors
-/// [`Error::Corrupt`] in doubt.
-pub fn current(
+/// [`Error::Corrupt`] in doubt; the errors of `stamp`. A generation that could not be read may be the current one.
+pub fn find_current(
     mut numbers: Vec<u64>,
     path: impl Fn(u64) -> PathBuf,
-    stamp: impl Fn(u64) -> Stamp,
+    stamp: impl Fn(u64) -> Result<Stamp>,
 ) -> Result<Option<Current>> {
     if numbers.len() < 2 {
         return Ok(numbers.pop().map(|number| Current { number, replaced: None }));
     }
     numbers.sort_unstable();
-    let chosen = choose(numbers.iter().map(|number| (*number, stamp(*number))).collect());
+    let chosen = choose(numbers.iter().map(|number| Ok((*number, stamp(*number)?))).collect::<Result<_>>()?);
     let is_certain = |current: &Current| current.replaced.is_none() || marker(&path(current.number)).exists();
     chosen.filter(is_certain).map(Some).ok_or_else(|| {
         let paths: Vec<_> = numbers.iter().map(|number| path(*number).display().to_string()).collect();

@@ -1,6 +1,9 @@
 //! How far an engine's log is known to have been synced, which tells damage at its end from a torn write.
 
-use crate::{Error, Result, fs::from_io};
+use crate::{
+    Error, Result,
+    fs::{from_io, if_exists},
+};
 use std::{
     fs::{self, File},
     os::unix::fs::FileExt,
@@ -26,10 +29,11 @@ impl SyncedMark {
         Ok(SyncedMark { file: file.map_err(|error| from_io(&error, &path))?, path })
     }
 
-    /// Fails with `damage` if a recovery in `dir` has not reached the mark. A missing or damaged mark is no bound.
+    /// Fails with `damage` if a recovery in `dir` has not reached the mark. A missing or damaged mark is no bound; one that
+    /// cannot be read is an error.
     pub fn check(dir: &Path, recovered: u64, damage: impl FnOnce() -> String) -> Result<()> {
         let path = dir.join(Self::NAME);
-        let bytes = fs::read(&path).unwrap_or_default();
+        let bytes = if_exists(fs::read(&path)).map_err(|error| from_io(&error, &path))?.unwrap_or_default();
         match [bytes.first_chunk(), bytes.last_chunk()].map(|word| word.copied().map(u64::from_le_bytes)) {
             [Some(synced), Some(complement)] if synced == !complement && recovered < synced => {
                 Err(Error::Corrupt(format!(

@@ -2,7 +2,7 @@
 
 use super::{copy_record, failed, from_bolt};
 use crate::Result;
-use oxetcd_storage::{Checkpoint, Table, Visit};
+use oxetcd_storage::{Checkpoint, Table, Visit, fs::if_exists};
 use oxetcd_storage_bolt::{ExportError, Reader, checksum::Appender, has_trailer};
 use std::{
     fs::File,
@@ -27,7 +27,7 @@ pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
 /// Checks that `path` is absent, an empty file or an earlier snapshot. A mistaken path could name the database's own
 /// file.
 fn check_replaceable(path: &Path) -> io::Result<()> {
-    let Ok(found) = path.metadata() else { return Ok(()) };
+    let Some(found) = if_exists(path.metadata())? else { return Ok(()) };
     if found.is_file() && found.len() == 0 {
         return Ok(());
     }
@@ -37,6 +37,7 @@ fn check_replaceable(path: &Path) -> io::Result<()> {
             Err(oxetcd_storage_bolt::Error::InUse) => {
                 return Err(io::Error::new(ErrorKind::ResourceBusy, "it is in use as a database"));
             }
+            Err(oxetcd_storage_bolt::Error::Io(error)) => return Err(error),
             Err(_) => {}
         }
     }

@@ -171,3 +171,54 @@ fn sled_recovers_from_a_crash_while_a_reader_holds_an_early_generation() -> Outc
     assert!(crashed.revision()? == 3 && !crashed.generation("1").exists());
     Ok(())
 }
+
+/// Puts a link to itself at `path`. Calls that follow it fail with an error other than "not found", also for root.
+fn make_unreadable(path: &Path) -> io::Result<()> {
+    storage::fs::if_exists(fs::remove_file(path))?;
+    fs::create_dir_all(path.parent().unwrap())?;
+    std::os::unix::fs::symlink(path, path)
+}
+
+#[test]
+fn no_database_is_created_beside_one_that_cannot_be_read() -> Outcome {
+    for (engine, name) in
+        [("bolt", "data.1.mdb"), ("bolt", "db.1/format"), ("lmdb", "db/format"), ("sled", "data.db")]
+    {
+        let dir = tempfile::tempdir()?;
+        make_unreadable(&dir.path().join(name))?;
+        let error = open(engine, dir.path()).err().expect(name).to_string();
+        assert!(error.contains(name), "{error}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_backup_is_not_opened_in_place_of_a_generation_that_cannot_be_read() -> Outcome {
+    for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
+        let [old, first, live] = ["old", "1", "5"].map(|name| folder.generation(name));
+        fs::remove_file(&first).or_else(|_| fs::remove_dir_all(&first))?;
+        fs::rename(old, first)?;
+        make_unreadable(&if folder.0 == "lmdb" { live } else { live.join("generation") })?;
+        assert!(folder.open().is_err(), "{}", folder.0);
+    }
+    Ok(())
+}
+
+#[test]
+fn an_unreadable_synced_mark_is_an_error() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    storage::SyncedMark::check(dir.path(), 0, String::new)?;
+    make_unreadable(&dir.path().join(storage::SyncedMark::NAME))?;
+    assert!(matches!(storage::SyncedMark::check(dir.path(), 0, String::new), Err(storage::Error::Io(_))));
+    Ok(())
+}
+
+#[test]
+fn a_snapshot_does_not_replace_what_cannot_be_read() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let path = dir.path().join("snapshot.db");
+    make_unreadable(&path)?;
+    assert!(Db::open(storage::Memory::new())?.save_snapshot(&path).is_err());
+    assert!(path.is_symlink());
+    Ok(())
+}

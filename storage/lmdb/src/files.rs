@@ -52,9 +52,9 @@ impl Dir {
         let _ = File::create(self.path.join(FAILED));
     }
 
-    /// Whether a commit failed since the last [`Dir::forget_failure`].
+    /// Whether a commit failed since the last [`Dir::forget_failure`], or may have.
     pub(crate) fn has_failed(&self) -> bool {
-        self.path.join(FAILED).exists()
+        may_exist(&self.path.join(FAILED))
     }
 
     /// Removes the failure marker, once the page cache matches the disk.
@@ -82,7 +82,7 @@ impl Dir {
         let numbers = names.iter().filter_map(|name| generations::number(name, "data.", ".mdb"));
         let path = |number| self.data_path(number);
         let numbers = numbers.filter(|number| !path(*number).is_dir()).collect();
-        let current = generations::current(numbers, path, |number| open::read_stamp(&path(number)))?;
+        let current = generations::find_current(numbers, path, |number| open::read_stamp(&path(number)))?;
         if current.is_none() {
             folder::refuse_other_engines(NAME, &self.path)?;
             // A lock file without its data file means that the data was lost or moved. Refuse to start empty: a new
@@ -131,7 +131,7 @@ impl Dir {
 
     /// Removes the marker that says `generation` replaces its predecessor, unless both data files still exist.
     pub(crate) fn end_replacing(&self, generation: u64) {
-        if !(self.data_path(generation - 1).exists() && self.data_path(generation).exists()) {
+        if !(may_exist(&self.data_path(generation - 1)) && may_exist(&self.data_path(generation))) {
             generations::unmark_replacing(&self.data_path(generation));
         }
     }
@@ -142,6 +142,11 @@ impl Dir {
         let _ = fs::remove_file(readers_path(path));
         UnlinkedFile::unlink(path).ok()
     }
+}
+
+/// `false` only if `path` is known to be absent.
+fn may_exist(path: &Path) -> bool {
+    path.try_exists().unwrap_or(true)
 }
 
 fn readers_path(data: &Path) -> PathBuf {

@@ -10,7 +10,7 @@ use crate::{
     raw::{Dbis, WriteTxn},
 };
 use lmdb::{DatabaseFlags, Environment, EnvironmentFlags, Error as Code, Transaction};
-use oxetcd_storage::{Error, Result, generations::Stamp};
+use oxetcd_storage::{Error, Result, fs::if_exists, generations::Stamp};
 use std::{fs::File, os::unix::fs::FileExt, path::Path};
 
 /// Map sizes are multiples of this; any page size divides it.
@@ -35,25 +35,28 @@ pub(crate) fn open_reserved(path: &Path, options: &Options) -> Result<Environmen
 }
 
 /// Reads the stamp of a file that may be a user's, and so neither changes it nor creates a lock file.
-pub(crate) fn read_stamp(path: &Path) -> Stamp {
+///
+/// # Errors
+/// I/O errors, which say nothing about the contents.
+pub(crate) fn read_stamp(path: &Path) -> Result<Stamp> {
+    let found = if_exists(path.metadata()).map_err(|error| from_io(&error, path))?;
+    let Some(file) = found.filter(std::fs::Metadata::is_file) else { return Ok(Stamp::Unreadable) };
+    let modified = file.modified().map_err(|error| from_io(&error, path))?;
     let read = || {
-        let modified = path.metadata().ok().filter(|file| file.is_file())?.modified().ok()?;
-        check_file(path).ok()?;
         let flags = EnvironmentFlags::NO_SUB_DIR | EnvironmentFlags::READ_ONLY | EnvironmentFlags::NO_LOCK;
         // LMDB raises the map's size to that of the data.
-        let env = Environment::new()
-            .set_flags(flags)
-            .set_max_dbs(1)
-            .set_map_size(MAP_STEP as usize)
-            .open(path)
-            .ok()?;
-        let table = env.open_db(Some(FORMAT_TABLE)).ok()?;
-        match env.begin_ro_txn().ok()?.get(table, &GENERATION_KEY) {
-            Err(Code::NotFound) => Some(Stamp::Missing(modified)),
-            number => Some(Stamp::Number(u64::from_be_bytes(number.ok()?.try_into().ok()?))),
+        let env =
+            Environment::new().set_flags(flags).set_max_dbs(1).set_map_size(MAP_STEP as usize).open(path)?;
+        let table = env.open_db(Some(FORMAT_TABLE))?;
+        match env.begin_ro_txn()?.get(table, &GENERATION_KEY) {
+            Err(Code::NotFound) => Ok(Stamp::Missing(modified)),
+            number => Ok(number?.try_into().map(u64::from_be_bytes).map_or(Stamp::Unreadable, Stamp::Number)),
         }
     };
-    read().unwrap_or(Stamp::Unreadable)
+    match check_file(path).and_then(|()| read().map_err(|code| from_code(code, path))) {
+        Err(Error::Corrupt(_) | Error::Engine { .. }) => Ok(Stamp::Unreadable),
+        outcome => outcome,
+    }
 }
 
 /// One of the two alternating meta pages.
@@ -73,7 +76,10 @@ pub(crate) fn check_file(path: &Path) -> Result<()> {
     let length = file.metadata().map_err(|error| from_io(&error, path))?.len();
     let failed = |code| from_code(code, path);
     let mut header = [0; 64];
-    file.read_exact_at(&mut header, 0).map_err(|_| failed(Code::Invalid))?;
+    file.read_exact_at(&mut header, 0).map_err(|error| match error.kind() {
+        std::io::ErrorKind::UnexpectedEof => failed(Code::Invalid),
+        _ => from_io(&error, path),
+    })?;
     // The page size is stored in the first tree's record.
     let page_bytes =
         u32_at(&header, 40).filter(|bytes| bytes.is_power_of_two() && (4096..=65536).contains(bytes));

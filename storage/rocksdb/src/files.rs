@@ -36,7 +36,7 @@ impl Dir {
     pub(crate) fn database(&self, make: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
         let (path, temporary) = (self.path.join("db"), self.path.join("db.tmp"));
         let failed = |error: io::Error| from_io(&error, &temporary);
-        if path.exists() {
+        if path.try_exists().map_err(|error| from_io(&error, &path))? {
             check_format(&path)?;
             return Ok(path);
         }

@@ -9,12 +9,12 @@ use crate::{
     error::{from_io, from_rocksdb},
     space::COMPACTION_BYTES,
 };
-use oxetcd_storage::{Error, Result, SyncedMark};
+use oxetcd_storage::{Error, Result, SyncedMark, fs::if_exists};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME,
     LogLevel,
 };
-use std::{fs, path::Path};
+use std::{fs, io, path::Path};
 
 /// Holds the name, length and checksum of the manifest as of the last open.
 const MANIFEST_SUM: &str = "manifest-sum";
@@ -73,26 +73,40 @@ pub(crate) fn open(path: &Path, options: &Options, is_new: bool) -> Result<DB> {
     let (mut config, families) = settings(path, options)?;
     config.create_if_missing(is_new);
     let db = DB::open_cf_descriptors(&config, path, families).map_err(|error| from_rocksdb(&error, path))?;
-    let sum = manifest_sum(path, usize::MAX).unwrap_or_default();
+    // A manifest that RocksDB has just replaced has no sum.
+    let sum =
+        if_exists(manifest_sum(path, usize::MAX)).map_err(|error| from_io(&error, path))?.unwrap_or_default();
     fs::write(path.join(MANIFEST_SUM), sum).map_err(|error| from_io(&error, path))?;
     Ok(db)
 }
 
 /// Describes up to `limit_bytes` of the current manifest, to which RocksDB only appends.
-fn manifest_sum(path: &Path, limit_bytes: usize) -> Option<String> {
-    let name = fs::read_to_string(path.join("CURRENT")).ok()?;
-    let file = fs::File::open(path.join(name.trim_end())).ok()?;
-    let mut bytes = fs::read(path.join(name.trim_end())).ok()?;
+fn manifest_sum(path: &Path, limit_bytes: usize) -> io::Result<String> {
+    let name = fs::read(path.join("CURRENT"))?;
+    // A damaged name is that of no manifest. RocksDB reports it.
+    let name = String::from_utf8(name)
+        .ok()
+        .filter(|name| is_manifest(name.trim_end()))
+        .ok_or(io::ErrorKind::NotFound)?;
+    let file = fs::File::open(path.join(name.trim_end()))?;
+    let mut bytes = fs::read(path.join(name.trim_end()))?;
     // A compaction may be appending.
-    file.sync_all().ok()?;
+    file.sync_all()?;
     bytes.truncate(limit_bytes);
-    Some(format!("{} {} {:08x}\n", name.trim_end(), bytes.len(), crc32c::crc32c(&bytes)))
+    Ok(format!("{} {} {:08x}\n", name.trim_end(), bytes.len(), crc32c::crc32c(&bytes)))
+}
+
+fn is_manifest(name: &str) -> bool {
+    name.strip_prefix("MANIFEST-").is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 fn check_manifest(path: &Path) -> Result<()> {
-    let stated = fs::read_to_string(path.join(MANIFEST_SUM)).unwrap_or_default();
+    let failed = |error| from_io(&error, path);
+    let stated = if_exists(fs::read(path.join(MANIFEST_SUM))).map_err(failed)?.unwrap_or_default();
+    let stated = String::from_utf8(stated).unwrap_or_default();
     let [name, length, _] = stated.split(' ').collect::<Vec<_>>()[..] else { return Ok(()) };
-    match length.parse().ok().and_then(|length| manifest_sum(path, length)) {
+    let Ok(length) = length.parse() else { return Ok(()) };
+    match if_exists(manifest_sum(path, length)).map_err(failed)? {
         Some(found) if found.starts_with(name) && stated.ends_with('\n') && found != stated => {
             Err(Error::Corrupt(format!(
                 "{} differs from its checksum in {MANIFEST_SUM}",

@@ -146,3 +146,16 @@ fn appended_records_are_rewritten_only_a_few_times() -> Result<()> {
     assert!((1.0..6.0).contains(&amplification));
     Ok(())
 }
+
+#[test]
+fn a_bound_that_cannot_be_read_stops_the_open_before_the_recovery() {
+    for name in ["manifest-sum", "synced"] {
+        let dir = tempfile::tempdir().expect("a folder");
+        drop(OnRocksDb.open(dir.path()).expect("it opens"));
+        let [bound, current] = [name, "CURRENT"].map(|name| dir.path().join("db").join(name));
+        fs::remove_file(&bound).and_then(|()| fs::create_dir(&bound)).expect("replaced");
+        let manifest = fs::read(&current).expect("read");
+        assert!(matches!(OnRocksDb.open(dir.path()), Err(Error::Io(_))), "{name}");
+        assert_eq!(fs::read(&current).expect("read"), manifest, "{name}");
+    }
+}

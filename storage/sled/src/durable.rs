@@ -39,7 +39,9 @@ pub(crate) fn prepare(path: &Path) -> Result<Found> {
     match found {
         // Until the new journal is complete, a crash must not bring the damaged one into use.
         Found::Sled => set_has_journal(path, false).map_err(failed)?,
-        _ if !journal.exists() => return Err(Error::Corrupt(format!("{}: is missing", journal.display()))),
+        _ if !journal.try_exists().map_err(failed)? => {
+            return Err(Error::Corrupt(format!("{}: is missing", journal.display())));
+        }
         Found::Journal => Journal::open(journal)?.replay(|_| Ok(()))?,
         Found::Both => {}
     }

@@ -16,7 +16,7 @@ use crate::{
 };
 use oxetcd_storage::{
     Error, Result, UnlinkedFile, copy_tree_ownership, folder,
-    fs::LockedDir,
+    fs::{LockedDir, if_exists},
     generations::{self, Current, Stamp},
     inherit_owner,
 };
@@ -104,10 +104,10 @@ impl Dir {
         finish().map_err(|error| from_io(&error, &path))
     }
 
-    /// Whether a generation exists and is not marked as incomplete.
+    /// Whether a generation exists and is not marked as incomplete. In doubt it counts as complete, and so is kept.
     pub(crate) fn is_complete(&self, generation: u64) -> bool {
         let path = self.db_path(generation);
-        path.exists() && !path.join(MAKING).exists()
+        path.try_exists().unwrap_or(true) && !path.join(MAKING).exists()
     }
 
     /// Removes a database that was not finished, or was retired.
@@ -138,9 +138,11 @@ impl Dir {
         let names = folder::names(&self.path)?;
         let numbers = names.iter().filter_map(|name| generations::number(name, "db.", ""));
         let path = |number| self.db_path(number);
-        let (leftovers, complete): (Vec<_>, _) =
-            numbers.filter(|number| !path(*number).is_file()).partition(|number| is_leftover(&path(*number)));
-        let current = generations::current(complete, path, |number| read_stamp(&path(number)))?;
+        let (mut leftovers, mut complete) = (Vec::new(), Vec::new());
+        for number in numbers.filter(|number| !path(*number).is_file()) {
+            if is_leftover(&path(number))? { leftovers.push(number) } else { complete.push(number) }
+        }
+        let current = generations::find_current(complete, path, |number| read_stamp(&path(number)))?;
         let Some(Current { number: current_number, .. }) = current else {
             // Refuse to start beside an empty database directory: it may be the mount point of a missing volume.
             let mut empty = leftovers.into_iter().filter(|number| self.is_complete(*number));
@@ -203,7 +205,7 @@ pub(crate) fn wait_for_sled(log: &File) -> bool {
 
 /// Syncs a directory tree, calling `then` with each file and directory.
 pub(crate) fn sync_tree(path: &Path, then: &dyn Fn(&File)) -> io::Result<()> {
-    if path.is_dir() {
+    if if_exists(path.metadata())?.is_some_and(|found| found.is_dir()) {
         for entry in fs::read_dir(path)? {
             sync_tree(&entry?.path(), then)?;
         }
@@ -214,22 +216,31 @@ pub(crate) fn sync_tree(path: &Path, then: &dyn Fn(&File)) -> io::Result<()> {
     Ok(())
 }
 
-fn read_stamp(path: &Path) -> Stamp {
-    let stamp = fs::read_to_string(path.join(GENERATION_FILE)).ok().and_then(|text| text.parse().ok());
-    // Format 1 has no journal.
-    let modified = [JOURNAL, "db"].iter().find_map(|name| path.join(name).metadata().ok()?.modified().ok());
-    let modified = modified.filter(|_| path.join(FORMAT_FILE).is_file());
-    stamp.map(Stamp::Number).or(modified.map(Stamp::Missing)).unwrap_or(Stamp::Unreadable)
+fn read_stamp(path: &Path) -> Result<Stamp> {
+    let metadata = |name| if_exists(path.join(name).metadata());
+    let read = || {
+        let stamp = if_exists(fs::read(path.join(GENERATION_FILE)))?.unwrap_or_default();
+        if let Ok(number) = String::from_utf8_lossy(&stamp).parse() {
+            return Ok(Stamp::Number(number));
+        }
+        let has_format = metadata(FORMAT_FILE)?.is_some_and(|format| format.is_file());
+        // Format 1 has no journal.
+        let data = metadata(JOURNAL)?.or(metadata("db")?).filter(|_| has_format);
+        data.map_or(Ok(Stamp::Unreadable), |data| data.modified().map(Stamp::Missing))
+    };
+    read().map_err(|error| from_io(&error, path))
 }
 
 /// Whether a directory has the `MAKING` marker, or is empty, as it is just before the marker is created and just after
 /// it is removed.
-fn is_leftover(path: &Path) -> bool {
-    path.join(MAKING).exists() || fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none())
+fn is_leftover(path: &Path) -> Result<bool> {
+    let failed = |error| from_io(&error, path);
+    Ok(if_exists(path.join(MAKING).metadata()).map_err(failed)?.is_some()
+        || if_exists(fs::read_dir(path)).map_err(failed)?.is_some_and(|mut entries| entries.next().is_none()))
 }
 
 fn remove_leftover(path: &Path) -> Result<()> {
-    if is_leftover(path) { remove(path).map_err(|error| from_io(&error, path)) } else { Ok(()) }
+    if is_leftover(path)? { remove(path).map_err(|error| from_io(&error, path)) } else { Ok(()) }
 }
 
 /// Removes a database if it exists. The marker is removed last, in case of an interruption.

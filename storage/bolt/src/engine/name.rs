@@ -3,7 +3,7 @@
 //! The new file replaces the target of a symbolic link, and gets the owner and mode of the old one.
 
 use crate::LockedFile;
-use oxetcd_storage::copy_ownership;
+use oxetcd_storage::{copy_ownership, fs::if_exists};
 use parking_lot::Mutex;
 use std::{
     fs::{self, File, Metadata},
@@ -71,7 +71,7 @@ impl Name {
         }
         self.check_dir()?;
         let target = self.target();
-        if let Some(foreign) = target.metadata().ok().filter(|found| id(found) != id(&old)) {
+        if let Some(foreign) = if_exists(target.metadata())?.filter(|found| id(found) != id(&old)) {
             let kept = target.with_extension(format!("replaced.{}", foreign.ino()));
             match fs::hard_link(&target, &kept) {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
@@ -85,7 +85,7 @@ impl Name {
     /// call [`Name::sync`]. After an error nothing was renamed.
     pub(super) fn take_over(&self, from: &Path, new: &LockedFile) -> io::Result<()> {
         let target = self.target();
-        if let Ok(old) = target.metadata() {
+        if let Some(old) = if_exists(target.metadata())? {
             copy_ownership(&old, new.file())?;
         }
         let names = NAMES.lock();
