@@ -45,7 +45,7 @@ pub(crate) enum Retry {
 impl Client {
     /// The key of this client's shared streams; `None` if it has a time limit, which prevents sharing.
     pub(crate) fn stream_kind(&self) -> Option<StreamKind> {
-        let CallOptions { limit, connect_timeout, require_leader } = self.options;
+        let CallOptions { limit, connect_timeout, require_leader, .. } = self.options;
         let lasting = matches!(limit, Limit::None);
         lasting.then(|| StreamKind { connect_timeout, require_leader, bearer: self.bearer.clone() })
     }
@@ -159,7 +159,7 @@ impl Client {
             if refusals.record(&error) {
                 continue;
             }
-            if !unsent {
+            if !unsent && !self.wants_less(&error) {
                 tracing::warn!(method, attempt, %error, "retrying of unary invoker failed");
             }
             attempt += 1;
@@ -270,6 +270,11 @@ impl Client {
         if let Some(token) = self.bearer.clone().or_else(|| self.inner.token.current()) {
             metadata.insert("token", token);
         }
+    }
+
+    /// Whether a response has exceeded the limit of this call's options, so that its caller asks for less.
+    pub(crate) fn wants_less(&self, error: &Error) -> bool {
+        self.options.max_receive_bytes.is_some() && error.message().starts_with(error::RESPONSE_TOO_LARGE)
     }
 
     /// Refuses a request beyond the limit for sending.

@@ -7,6 +7,9 @@ use std::error::Error as _;
 pub use tonic::Code;
 use tonic::Status;
 
+/// How the message of a response above the size limit begins.
+pub(crate) const RESPONSE_TOO_LARGE: &str = "grpc: received message larger than max";
+
 /// Why a call failed.
 ///
 /// Its text is what etcd's own tools print: the bare message of an error that etcd defines,
@@ -133,7 +136,7 @@ fn too_large(status: &Status) -> Option<String> {
     let sizes = status.message().strip_prefix("Error, decoded message length too large: found ")?;
     let (found, limit) = sizes.split_once(" bytes, the limit is: ")?;
     let limit = limit.strip_suffix(" bytes")?;
-    Some(format!("grpc: received message larger than max ({found} vs. {limit})"))
+    Some(format!("{RESPONSE_TOO_LARGE} ({found} vs. {limit})"))
 }
 
 /// The name under which etcd's tools print a code.

@@ -20,8 +20,13 @@ use oxetcd_api::{
     etcdserverpb::{RangeRequest, WatchCreateRequest},
     mvccpb::KeyValue,
 };
+use prost::Message as _;
 
 const PAGE_KEYS: i64 = 1000;
+/// A range can only be limited in keys. A longer response is refused before it is received, and fewer keys are requested.
+const PAGE_BYTES: usize = 16 << 20;
+/// The factor by which the number of keys then shrinks. It doubles again after each page that is shorter by this factor.
+const SHRINK: u8 = 8;
 
 /// Reads a prefix in pages, then watches it without a gap or an overlap.
 #[derive(Debug)]
@@ -63,14 +68,26 @@ impl Syncer {
         self.revision
     }
 
-    /// The next thousand keys in order; `None` after the last. Cancel-safe.
+    /// The next keys in order: up to a thousand, and up to 16 MiB unless it is one. `None` after the last. Cancel-safe.
     ///
     /// # Errors
     /// Any error of the call; the next call retries the same page. After [`Compacted`](crate::ErrorKind::Compacted),
     /// start over with a new `Syncer`.
     pub async fn next_page(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
         let Some(request) = &mut self.next_page else { return Ok(None) };
-        let page = self.keys.range(request.clone()).await?;
+        let page = loop {
+            let mut client = self.keys.client().clone();
+            client.options.max_receive_bytes = (request.limit > 1).then_some(PAGE_BYTES);
+            match self.keys.with_client(client.clone()).range(request.clone()).await {
+                Err(error) if client.wants_less(&error) => {
+                    request.limit = (request.limit / i64::from(SHRINK)).max(1)
+                }
+                page => break page?,
+            }
+        };
+        if page.encoded_len() <= PAGE_BYTES / usize::from(SHRINK) {
+            request.limit = (request.limit * 2).min(PAGE_KEYS);
+        }
         match page.kvs.last() {
             Some(last) if page.more => request.key = [&last.key[..], &[0]].concat().into(),
             _ => self.next_page = None,

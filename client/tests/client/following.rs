@@ -36,6 +36,23 @@ async fn pages_show_one_revision_and_updates_begin_right_after_it() {
     assert_eq!(late.next_page().await.expect_err("too late").kind(), Some(ErrorKind::Compacted));
 }
 
+#[tokio::test]
+#[ignore = "full tier"]
+async fn pages_are_bounded_in_bytes_when_large_values_follow_small_ones() {
+    let members = Members::start(1).await;
+    let client = client(members.endpoints()).await;
+    let sizes: Vec<_> = (0..70).map(|number| if (20..50).contains(&number) { 1 << 20 } else { 1 }).collect();
+    for (number, bytes) in sizes.iter().enumerate() {
+        client.put(PutRequest::new(format!("{number:02}"), vec![1; *bytes])).await.expect("a write");
+    }
+    let (mut syncer, mut found) = (Syncer::new(client, "", 0).await.expect("a read"), Vec::new());
+    while let Some(page) = syncer.next_page().await.expect("a read") {
+        assert!(page.iter().map(|kv| kv.value.len()).sum::<usize>() <= 16 << 20);
+        found.extend(page.iter().map(|kv| kv.value.len()));
+    }
+    assert_eq!(found, sizes);
+}
+
 #[cfg(feature = "naming")]
 #[tokio::test]
 async fn registry_tracks_added_and_removed_instances() {
