@@ -113,7 +113,7 @@ fn promotion_seeds_elect_a_successor_of_a_lost_leader() {
 
 #[test]
 fn replacement_seeds_lose_nothing_and_end_with_a_leader() {
-    let runs = seeds::map(seeds::selected(1000), |seed| cluster().replacement_drill().run(seed).err());
+    let runs = seeds::map(seeds::selected(3000), |seed| cluster().replacement_drill().run(seed).err());
     let failures: Vec<_> = runs.into_iter().flatten().map(|violation| violation.to_string()).collect();
     assert!(
         failures.is_empty(),

@@ -2,6 +2,7 @@
 
 mod restore;
 mod save;
+mod temporary;
 
 pub(crate) use restore::restore;
 pub(crate) use save::save;

@@ -1,6 +1,6 @@
 //! Writes a checkpoint to a snapshot file.
 
-use super::{copy_record, failed, from_bolt};
+use super::{copy_record, failed, from_bolt, temporary};
 use crate::Result;
 use oxetcd_storage::{Checkpoint, Table, Visit, fs::if_exists};
 use oxetcd_storage_bolt::{ExportError, Reader, checksum::Appender, has_trailer};
@@ -16,7 +16,7 @@ pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
         let path = std::path::absolute(path)?;
         check_replaceable(&path)?;
         let dir = path.parent().unwrap_or(&path);
-        let temporary = tempfile::Builder::new().prefix("snapshot-").suffix(".part").tempfile_in(dir)?;
+        let temporary = temporary::create(dir)?;
         write(checkpoint, temporary.as_file())?;
         temporary.persist(&path)?;
         File::open(dir)?.sync_all()
