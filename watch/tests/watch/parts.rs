@@ -52,7 +52,7 @@ fn parts_end_between_revisions_unless_one_is_large_and_may_be_fragmented() {
 
 #[test]
 #[allow(deprecated)]
-fn a_failed_read_of_a_previous_value_is_reported_and_can_be_repeated() {
+fn a_failed_read_of_a_previous_value_can_be_repeated_also_by_the_deprecated_call() {
     let world = World::new();
     world.put("a", "old");
     let (_client, reply) = first_reply(&world, world.put("a", "new"), false);
