@@ -97,7 +97,8 @@ impl Worker {
     }
 
     fn step(&mut self) -> Result<Outcome, Error> {
-        let is_new = self.until_heartbeat().is_zero();
+        // After a failure this may be another server. If it has lost a flush, the next one would hide that from a later heartbeat.
+        let is_new = self.is_failing || self.until_heartbeat().is_zero();
         if is_new {
             self.heartbeat()?;
             self.probe_space();
@@ -153,7 +154,7 @@ impl Worker {
 
     /// The last calls of a clean stop. Neither is needed for safety.
     fn finish(&mut self) -> Result<(), Error> {
-        if let Some(leader) = &mut self.leader {
+        if let Some(leader) = self.leader.as_mut().filter(|_| !self.is_failing) {
             while leader.flush(true).is_ok_and(|outcome| outcome == Outcome::Busy) {}
         }
         Ok(self.shared.store.unregister(self.shared.options.reader, self.shared.session)?)

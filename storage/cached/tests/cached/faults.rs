@@ -185,6 +185,28 @@ fn a_compaction_repeats_the_deletions_that_a_failover_has_lost() {
 }
 
 #[test]
+fn a_lost_flush_is_detected_before_the_next_one_hides_it() {
+    let database = MemoryStore::default();
+    // Longer than the pause after a failure, so that no heartbeat is due before the retry.
+    let mut member =
+        Member::start_with(database.connect(), 1, |options| options.interval = Duration::from_millis(250));
+    let standby = Mutex::new(Some(database.with_tables(|tables| tables.clone())));
+    member.engine.set_leader_term(Some(1));
+    member.run(&puts(0..10));
+    member.await_flush();
+    let database = database.connect();
+    member.store.set_faults(move |call| {
+        let promoted = standby.lock().take_if(|_| call == "insert")?;
+        database.with_tables(|tables| *tables = promoted);
+        Some(Fault::Fail(Severity::Transient))
+    });
+    member.run(&puts(0..1));
+    eventually("a fatal error", || {
+        matches!(member.fatal.lock()[..], [Error::WentBack { known: 10, found: 0 }])
+    });
+}
+
+#[test]
 fn an_expired_member_stops_instead_of_skipping_history() {
     let database = MemoryStore::default();
     drop(Member::leader(&database, &[puts(0..KEYS), puts(0..KEYS)].concat()));
