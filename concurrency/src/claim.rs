@@ -69,7 +69,7 @@ impl<K: Kv> Claim<K> {
     /// Withdraws the claim, and waits for any resulting delete.
     pub(crate) async fn withdraw(mut self) -> Result<(), Error<K::Error>> {
         match self.give_up() {
-            Some(cleared) => Ok(cleared.await.unwrap_or(Ok(None)).map(drop)?),
+            Some(cleared) => Ok(cleared.await.map_err(|_| Error::Canceled)?.map(drop)?),
             None => Ok(()),
         }
     }

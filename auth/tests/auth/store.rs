@@ -21,7 +21,7 @@ const HASHES: [&str; 3] = ["", "YQ==", "Yg=="];
 enum Change {
     UserAdd(usize),
     PasswordlessAdd(usize),
-    ChangePassword(usize, usize),
+    SetPassword(usize, usize),
     UserDelete(usize),
     RoleAdd(usize),
     RoleDelete(usize),
@@ -39,7 +39,7 @@ fn change() -> impl Strategy<Value = Change> {
     prop_oneof![
         name.clone().prop_map(Change::UserAdd),
         name.clone().prop_map(Change::PasswordlessAdd),
-        (name.clone(), 0..HASHES.len()).prop_map(|(user, hash)| Change::ChangePassword(user, hash)),
+        (name.clone(), 0..HASHES.len()).prop_map(|(user, hash)| Change::SetPassword(user, hash)),
         name.clone().prop_map(Change::UserDelete),
         name.clone().prop_map(Change::RoleAdd),
         name.clone().prop_map(Change::RoleDelete),
@@ -63,7 +63,7 @@ impl Model {
     /// Applies `change`, and returns whether the auth revision rises.
     fn make(&mut self, change: &Change) -> bool {
         match *change {
-            Change::ChangePassword(name, _) => self.users.contains_key(NAMES[name]),
+            Change::SetPassword(name, _) => self.users.contains_key(NAMES[name]),
             Change::UserAdd(name) | Change::PasswordlessAdd(name) => {
                 let new = !self.users.contains_key(NAMES[name]);
                 self.users.entry(NAMES[name]).or_default();
@@ -125,7 +125,7 @@ fn make(store: &AuthStore, buffer: &Buffer, change: &Change) -> Result<(), AuthE
                 matches!(change, Change::PasswordlessAdd(_)).then_some(UserAddOptions { no_password: true });
             store.user_add(&step, &AuthUserAddRequest { name, options, ..Default::default() })
         }
-        Change::ChangePassword(name, hash) => store.change_password(&step, NAMES[name], HASHES[hash]),
+        Change::SetPassword(name, hash) => store.change_password(&step, NAMES[name], HASHES[hash]),
         Change::UserDelete(name) => store.user_delete(&step, NAMES[name]),
         Change::RoleAdd(name) => store.role_add(&step, NAMES[name]),
         Change::RoleDelete(name) => store.role_delete(&step, NAMES[name]),

@@ -54,16 +54,20 @@ pub fn log_store<L: LogStore>(mut log: L, mut reopen: impl FnMut(L) -> (L, Resto
     all.extend(entries(6..=8, 1));
     (log, _) = check(log, "a sync covers earlier appends", &all, state(2, 3));
 
+    log.append(&[], Some(&state(2, 4)), false).expect("append a commit index alone");
+    log.append(&[], None, true).expect("sync alone");
+    (log, _) = check(log, "an empty append syncs too", &all, state(2, 4));
+
     log.append(&entries(5..=6, 2), None, true).expect("append over older entries");
     all.splice(4.., entries(5..=6, 2));
-    (log, _) = check(log, "an index that comes again replaces the log from there on", &all, state(2, 3));
+    (log, _) = check(log, "an index that comes again replaces the log from there on", &all, state(2, 4));
 
     log.save_snapshot(&record(3, 1)).expect("save a snapshot");
-    let (mut log, start) = check(log, "the log holds the entries after its snapshot", &all[3..], state(2, 3));
+    let (mut log, start) = check(log, "the log holds the entries after its snapshot", &all[3..], state(2, 4));
     assert_eq!(start, (3, 1, [members().voters, vec![]]), "a snapshot record survives");
 
     log.save_snapshot(&record(3, 1)).expect("save a snapshot again");
-    (log, _) = check(log, "a repeated snapshot record keeps the later entries", &all[3..], state(2, 3));
+    (log, _) = check(log, "a repeated snapshot record keeps the later entries", &all[3..], state(2, 4));
 
     log.save_snapshot(&record(20, 3)).expect("save a leader's snapshot");
     log.append(&entries(21..=22, 3), Some(&state(3, 20)), true).expect("append after a snapshot");

@@ -12,7 +12,8 @@ use crate::wal::Wal;
 pub trait LogStore {
     /// Appends entries, then the hard state. If an entry's index was appended before, it and all after it are
     /// replaced. With `sync`, everything appended so far survives a crash once the call returns; without, it
-    /// survives with the next synced call or not at all, but never without what was appended before it.
+    /// survives with the next synced call or not at all, but never without what was appended before it. A call may
+    /// bring nothing but `sync`.
     ///
     /// # Errors
     /// I/O errors.

@@ -6,7 +6,7 @@
 //! reads. It repeatedly asks an up-to-date member to take over.
 //!
 //! That member may be down, or ignore a removed sender, while the heartbeats keep all others from electing anyone. So the leader
-//! steps down after an election timeout in which no follower has advanced. It still votes then, and its answers carry the commit index.
+//! steps down after an election timeout in which no follower has advanced. It still votes then, and a refusal carries the commit index.
 //!
 //! An entry appended after its own removal could prevent that: a member with a longer log grants no vote,
 //! so if it crashed before replicating the entry, a two-member cluster would be stuck permanently. It

@@ -18,7 +18,7 @@ pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
         let dir = path.parent().unwrap_or(&path);
         let temporary = temporary::create(dir)?;
         write(checkpoint, temporary.as_file())?;
-        temporary.persist(&path)?;
+        temporary::rename(temporary, &path)?;
         File::open(dir)?.sync_all()
     };
     save().map_err(|error| failed(path, error))

@@ -20,9 +20,16 @@ pub(super) fn create(dir: &Path) -> io::Result<NamedTempFile> {
         let _ = remove_if_abandoned(&entry);
     }
     let temporary = tempfile::Builder::new().prefix(PREFIX).suffix(SUFFIX).tempfile_in(dir)?;
-    // Shared, so that it keeps no reader from the renamed file. Where locks do not work, no file is removed either.
-    let _ = flock(temporary.as_file(), FlockOperation::LockShared);
+    // Exclusive, because on SMB a shared lock forbids even its holder to write. Where locks do not work, no file is removed either.
+    let _ = flock(temporary.as_file(), FlockOperation::LockExclusive);
     Ok(temporary)
+}
+
+/// Gives a finished file its name.
+pub(super) fn rename(temporary: NamedTempFile, path: &Path) -> io::Result<()> {
+    // The lock must last until the rename, and keep no reader out afterwards.
+    let _ = flock(temporary.as_file(), FlockOperation::LockShared);
+    Ok(temporary.persist(path).map(drop)?)
 }
 
 fn remove_if_abandoned(entry: &DirEntry) -> io::Result<()> {

@@ -79,7 +79,7 @@ const MIXED_KEYS: usize = 120;
 
 /// Many short values, and then long ones among short ones: 20 MB in all.
 fn mixed_value_bytes(number: usize) -> usize {
-    if number >= MIXED_KEYS / 3 && number % 2 == 0 { 500_000 } else { 1 }
+    if number >= MIXED_KEYS / 3 && number.is_multiple_of(2) { 500_000 } else { 1 }
 }
 
 /// Puts and deletes the mixed values. Returns a request for the deletions with their previous values.

@@ -34,8 +34,7 @@ fn replace_files(member: &Member, entries: &[Entry], hard_state: Option<&HardSta
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn the_survivor_of_two_remembers_a_confirmed_removal() {
-    let mut cluster =
-        Cluster::start_with_short_timers(2, &[RARE_COMMITS, "--strict-reconfig-check=false"]).await;
+    let mut cluster = Cluster::start_steady(2, &[RARE_COMMITS, "--strict-reconfig-check=false"]).await;
     cluster.version_is_decided().await;
     let survivor = cluster.leader().await;
     let removed = cluster.others(&[survivor])[0];
