@@ -12,7 +12,11 @@ use oxetcd_consensus::{
     raftpb::{Entry, HardState},
     wal::Replay,
 };
-use std::{fs, sync::Arc};
+use std::{
+    fs,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// Keeps the engine from storing a change before the kill.
 const RARE_COMMITS: &str = "--backend-batch-interval=1h";
@@ -75,4 +79,19 @@ async fn a_founder_repeats_a_torn_first_write() {
     cluster.member(0).launch();
     let url = cluster.member(0).url();
     ask_until(|| ask::put(&url, "key", "value")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_removed_leader_that_restarts_outlasts_the_last_voters_election_timeout() {
+    let mut cluster = Cluster::start_steady(2, &["--strict-reconfig-check=false"]).await;
+    let leader = cluster.leader().await;
+    let survivor = cluster.others(&[leader])[0];
+    // Only for its next start.
+    cluster.member(leader).flags.push("--election-timeout=1000".into());
+    let removed = cluster.remove(leader).await;
+    cluster.kill(survivor);
+    let started = Instant::now();
+    removed.comes_back_and_is_told().await;
+    assert!(started.elapsed() >= Duration::from_secs(3), "{:?}", started.elapsed());
 }

@@ -19,7 +19,10 @@ use crate::{
 };
 use oxetcd_config::Config;
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::task::spawn_blocking;
@@ -27,6 +30,9 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a removed member keeps running, so that its peers learn that the removal is committed.
 const LEAVE_AFTER: Duration = Duration::from_secs(1);
+
+/// How many election timeouts a removed member waits for the last voter's campaign, which begins within two.
+const VOTING_TIMEOUTS: u32 = 3;
 
 /// How long a member keeps forwarding requests after it has transferred leadership.
 const LINGER: Duration = Duration::from_millis(200);
@@ -40,6 +46,8 @@ pub struct RunningNode {
     stop_export: Option<StopExport>,
     /// The commit index of the log at the start.
     committed: u64,
+    /// Whether this run has published its client URLs as a member.
+    has_joined: AtomicBool,
     transferred_at: Option<Instant>,
     panic: Option<FatalError>,
     _watching: Watching,
@@ -60,6 +68,7 @@ impl RunningNode {
             threads,
             stop_export,
             committed,
+            has_joined: AtomicBool::new(false),
             transferred_at: None,
             panic: None,
             _watching: watching,
@@ -100,6 +109,7 @@ impl RunningNode {
         let client_urls: Vec<String> =
             config.cluster.advertise_client.iter().map(ToString::to_string).collect();
         publish(shared, &config.member.name, &client_urls).await?;
+        self.has_joined.store(!self.is_removed(), Ordering::Relaxed);
         crate::autopilot::joined(config, shared).await?;
         let raise = config.cluster.raise_version;
         // A cluster's first leader sets the cluster version before it serves.
@@ -135,12 +145,22 @@ impl RunningNode {
             let _ = tokio::time::timeout_at(deadline, shared.when_applied(shared.progress().committed)).await;
             clients.cancel();
             shared.fail_proposals();
-            tokio::time::sleep_until(deadline).await;
+            tokio::time::sleep_until(deadline + self.time_to_vote()).await;
         };
         tokio::select! {
             () = shared.shutdown.token().cancelled_owned() => {}
             () = removed => {}
         }
+    }
+
+    /// How much longer a removed member runs if it has started as one, and left a single voter. A crash may have kept the commit of
+    /// the removal from that voter, which then needs this member's vote.
+    fn time_to_vote(&self) -> Duration {
+        let voters =
+            self.shared.machine().members().list().iter().filter(|member| !member.is_learner).count();
+        let may_be_needed =
+            voters == 1 && !self.has_joined.load(Ordering::Relaxed) && !self.shared.has_datastore();
+        if may_be_needed { self.config.raft.election_timeout() * VOTING_TIMEOUTS } else { Duration::ZERO }
     }
 
     /// If this member leads, transfers leadership to another voter. A failure is only logged.

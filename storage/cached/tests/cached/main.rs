@@ -3,6 +3,7 @@
 mod faults;
 mod member;
 mod model;
+mod rollbacks;
 mod stalls;
 mod work;
 
