@@ -11,7 +11,7 @@ use oxetcd_config::{ClusterState, Url};
 use oxetcd_consensus::{Disk, RestoredLog, Wal, WalError, WalOptions, node::bootstrap, wal::WalEntries};
 use oxetcd_machine::Member;
 use prost::Message;
-use std::{path::Path, sync::Arc};
+use std::{io::ErrorKind, path::Path, sync::Arc};
 
 /// A member's open WAL, and what was read from it.
 pub(super) struct Log {
@@ -112,7 +112,11 @@ pub(super) fn reopen(
 
 /// Whether `dir` holds a WAL. One that cannot be listed may, so that is an error.
 pub(super) fn exists(disk: &dyn Disk, dir: &Path, data_dir: &Path) -> Result<bool, DataError> {
-    Wal::try_exists(disk, dir).map_err(|error| open_error(error, dir, data_dir))
+    match Wal::try_exists(disk, dir) {
+        // The check of the directories names that mistake.
+        Err(WalError::Io { source, .. }) if source.kind() == ErrorKind::NotADirectory => Ok(false),
+        found => found.map_err(|error| open_error(error, dir, data_dir)),
+    }
 }
 
 /// Classifies a failure to open the WAL in `dir`.
