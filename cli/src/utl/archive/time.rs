@@ -39,11 +39,21 @@ const WEEKDAYS: [&str; 7] = ["MONDAY", "TUESDAY", "WEDNESDAY", "THURSDAY", "FRID
 pub(super) fn parse(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
     let text = text.replace(['\u{2010}', '\u{2011}', '\u{2013}', '\u{2212}'], "-");
     let text = text.trim().trim_matches(['"', '\'']).split_whitespace().collect::<Vec<_>>().join(" ");
-    let exact = text.parse().ok().or_else(|| Some(rfc2822::parse(&text).ok()?.timestamp()));
+    let exact = text.parse().ok().or_else(|| email_date(&text));
     match exact.or_else(|| unix(&text)).or_else(|| relative(&text.to_lowercase(), now)) {
         Some(time) => Ok(time),
         None => civil(&text, now),
     }
+}
+
+/// An RFC 2822 date with an offset, or in UTC. That format's other zones are left to [`zone`], because its parser takes
+/// unknown abbreviations for UTC, and ambiguous ones for American.
+fn email_date(text: &str) -> Option<Timestamp> {
+    let before_comment = text.split('(').next()?;
+    let zone = before_comment.split_whitespace().next_back()?;
+    let is_exact =
+        zone.starts_with(['+', '-']) || is_utc(zone) || ["UT", "Z"].contains(&&*zone.to_uppercase());
+    Some(rfc2822::parse(text).ok().filter(|_| is_exact)?.timestamp())
 }
 
 /// Unix time in seconds, milliseconds, microseconds or nanoseconds, told apart by the number of digits.
@@ -251,6 +261,24 @@ mod tests {
         ] {
             assert!(parsed(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn no_format_guesses_a_zone() {
+        for date in ["Thu, 31 Jan 2030", "31 Jan 2030", "31 January 2030", "2030-01-31"] {
+            for time in ["10:14 CET", "10:14:00 cet", "10:14 +0100", "09:14 GMT", "10:14 AM"] {
+                assert_eq!(
+                    parsed(&format!("{date} {time}")).as_deref(),
+                    Ok("2030-01-31T09:14:00Z"),
+                    "{date} {time}"
+                );
+            }
+            for zone in ["CST", "EST", "IST", "CEST", "XYZ", "A"] {
+                assert_eq!(parsed(&format!("{date} 10:14 {zone}")), Err(TimeError::Zone(zone.to_owned())));
+            }
+        }
+        assert_eq!(parsed("31 Jan 30 10:14 +0100 (CET)").as_deref(), Ok("2030-01-31T09:14:00Z"));
+        assert!(parsed("31 Jan 30 10:14 JST (Tokyo)").is_err());
     }
 
     #[test]
