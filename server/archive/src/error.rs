@@ -86,6 +86,9 @@ pub enum Damage {
     Malformed(String),
     #[error("{name} does not replay as the cluster applied it, at entry {index}")]
     Diverged { name: String, index: u64 },
+    #[doc(hidden)]
+    #[error("{name} cannot be read: {cause}")]
+    Unreadable { name: String, cause: String },
 }
 
 impl Damage {
@@ -94,7 +97,8 @@ impl Damage {
         let (Damage::Missing(name)
         | Damage::Checksum(name)
         | Damage::Malformed(name)
-        | Damage::Diverged { name, .. }) = self;
+        | Damage::Diverged { name, .. }
+        | Damage::Unreadable { name, .. }) = self;
         name
     }
 }
@@ -140,7 +144,7 @@ fn reach(revision: Option<i64>) -> String {
 
 /// Formats `error` with its root cause. HTTP clients report "error sending request", and leave "connection
 /// refused" to their sources.
-fn with_root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+pub(crate) fn with_root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let text = error.to_string();
     let root = std::iter::successors(Some(error), |error| error.source()).last().map(ToString::to_string);
     match root.filter(|root| !text.contains(root)) {

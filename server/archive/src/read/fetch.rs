@@ -71,8 +71,8 @@ impl Object {
         if mark == self.mark { Ok(()) } else { Err(malformed()) }
     }
 
-    fn verified(&self, stored: Option<Bytes>) -> Result<Bytes, Error> {
-        let stored = stored.ok_or_else(|| Damage::Missing(self.name.clone()))?;
+    fn verified(&self, stored: Result<Bytes, Damage>) -> Result<Bytes, Error> {
+        let stored = stored?;
         match format::checksum(&self.stem, &stored) == self.sum.hash {
             true => Ok(stored),
             false => Err(Damage::Checksum(self.name.clone()).into()),

@@ -9,7 +9,7 @@ mod shared_keys;
 mod tests;
 
 use crate::{
-    error::Error,
+    error::{Damage, Error, with_root_cause},
     format::{HEADS, ROOT},
     protocol::Flow,
 };
@@ -284,14 +284,21 @@ impl Store {
         put?.map(drop).map_err(|error| failed(&self.url, error))
     }
 
-    /// Downloads objects concurrently; `None` for one that does not exist.
-    pub(crate) fn get(&self, names: &[&str]) -> Result<Vec<Option<Bytes>>, Error> {
+    /// Downloads objects concurrently. One that is missing or unreadable is damage, unless the whole store fails.
+    pub(crate) fn get(&self, names: &[&str]) -> Result<Vec<Result<Bytes, Damage>>, Error> {
         let reader = self.clients()?.reader;
-        let get = async |name: &&str| match reader.get(&self.path(name)).await {
-            Err(object_store::Error::NotFound { .. }) => Ok(None),
-            found => found?.bytes().await.map(Some),
+        let get = async |name: &&str| {
+            let content = async { reader.get(&self.path(name)).await?.bytes().await };
+            content.await.map_err(|error| match error {
+                object_store::Error::NotFound { .. } => Damage::Missing((*name).to_owned()),
+                error => Damage::Unreadable { name: (*name).to_owned(), cause: with_root_cause(&error) },
+            })
         };
-        self.call(futures::future::try_join_all(names.iter().map(get)))
+        let objects = self.wait(self.timeout, futures::future::join_all(names.iter().map(get)))?;
+        if objects.iter().any(|object| matches!(object, Err(Damage::Unreadable { .. }))) {
+            self.folders("")?;
+        }
+        Ok(objects)
     }
 
     /// Visits the objects below a folder, after the name `offset`, with their sizes and times.

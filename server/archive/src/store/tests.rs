@@ -93,3 +93,17 @@ fn an_object_in_a_new_folder_is_synced_with_all_its_directories() {
         &["write *", &format!("sync new/{ROOT}/log/*"), "rename * */log/1", "sync */log"],
     );
 }
+
+#[test]
+fn an_unreadable_object_is_damage_and_spares_the_others() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path().to_str().unwrap()).unwrap();
+    store.put("log/1", "content".into()).unwrap();
+    // A link to itself fails to open, even for root.
+    std::os::unix::fs::symlink("2", dir.path().join("log/2")).unwrap();
+    let objects = store.get(&["log/1", "log/2", "log/3"]).unwrap();
+    assert!(
+        matches!(objects[..], [Ok(_), Err(Damage::Unreadable { .. }), Err(Damage::Missing(_))]),
+        "{objects:?}"
+    );
+}
