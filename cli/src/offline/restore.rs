@@ -4,13 +4,12 @@ use super::{failed, refuse_corrupt};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind, Matches},
     exit,
-    go::{os_error, quote::quote},
+    go::os_error,
     progress,
 };
+use oxetcd_config::{ClusterError, Url, founding_members, parse_urls};
 use oxetcd_datadir::{EngineHome, Member, Restore, member_id};
-use oxetcd_gotext::url::{MemberUrlError, Url};
 use std::{
-    collections::{BTreeMap, BTreeSet},
     fs,
     path::{self, Path, PathBuf},
 };
@@ -94,17 +93,15 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         return to_datastore(matches).await;
     }
     let (name, token) = (matches.text(&NAME), matches.text(&INITIAL_CLUSTER_TOKEN));
-    let cluster = InitialCluster::parse(&matches.text(&INITIAL_CLUSTER)).map_err(failed)?;
-    let advertised = peer_urls(matches.text(&PEER_URLS).split(',')).map_err(failed)?;
-    cluster.check(&name, &advertised).map_err(failed)?;
+    let (me, members) = members(&matches.text(&INITIAL_CLUSTER), &name, &matches.text(&PEER_URLS), &token)?;
     let data_dir = matches.path(&DATA_DIR).unwrap_or_else(|| PathBuf::from(format!("{name}.etcd")));
     let wal_dir = matches.path(&WAL_DIR);
     let restore = Restore {
         snapshot: matches.arg(0).into(),
         wal_dir: wal_dir.unwrap_or_else(|| data_dir.join("member/wal")),
         data_dir,
-        me: cluster.id_of(&name, &token),
-        members: cluster.members(&token),
+        me,
+        members,
         skip_hash_check: matches.bool(&SKIP_HASH_CHECK),
         bump_revision,
         backend: Some(matches.text(&BACKEND)).filter(|name| !name.is_empty()),
@@ -176,116 +173,37 @@ fn log_step(what: &str, restore: &Restore) {
     tracing::info!(path, wal_dir, data_dir, "{what}");
 }
 
-/// An invalid or inconsistent `--initial-cluster`, with etcd's messages.
-#[derive(Debug, thiserror::Error)]
-enum ClusterError {
-    #[error(transparent)]
-    Url(#[from] MemberUrlError),
-    #[error("couldn't find local name {} in the initial cluster configuration", quote(.name))]
-    UnknownName { name: String },
-    #[error(
-        "--initial-cluster has {} but missing from --initial-advertise-peer-urls={} ({})",
-        named(.name, &only_in(.listed, .advertised)),
-        .advertised.join(","),
-        difference(.advertised, .listed)
-    )]
-    NotAdvertised { name: String, listed: Vec<String>, advertised: Vec<String> },
-    #[error(
-        "--initial-advertise-peer-urls has {} but missing from --initial-cluster={}",
-        only_in(.advertised, .listed).join(","),
-        named(.name, .advertised)
-    )]
-    NotListed { name: String, listed: Vec<String>, advertised: Vec<String> },
-    #[error("initial cluster {cluster} has duplicate url")]
-    DuplicateUrl { cluster: String },
-}
-
-/// Names and peer URLs of the members of a new cluster.
-struct InitialCluster(BTreeMap<String, Vec<String>>);
-
-impl InitialCluster {
-    fn parse(text: &str) -> Result<Self, ClusterError> {
-        let mut urls: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for part in text.split(',').filter(|part| !part.is_empty()) {
-            let (name, url) = part.split_once('=').unwrap_or((part, ""));
-            urls.entry(name).or_default().push(url);
-        }
-        let checked = |(name, urls): (&str, Vec<&str>)| Ok((name.to_owned(), peer_urls(urls.into_iter())?));
-        Ok(InitialCluster(urls.into_iter().map(checked).collect::<Result<_, ClusterError>>()?))
-    }
-
-    /// Checks that the member `name` is listed with exactly its advertised URLs, and that no URL is listed twice.
-    fn check(&self, name: &str, advertised: &[String]) -> Result<(), ClusterError> {
-        let (name, advertised) = (name.to_owned(), advertised.to_vec());
-        let Some(listed) = self.0.get(&name).cloned() else { return Err(ClusterError::UnknownName { name }) };
-        if !only_in(&listed, &advertised).is_empty() {
-            return Err(ClusterError::NotAdvertised { name, listed, advertised });
-        }
-        if !only_in(&advertised, &listed).is_empty() {
-            return Err(ClusterError::NotListed { name, listed, advertised });
-        }
-        let mut seen = BTreeSet::new();
-        if self.0.values().flatten().all(|url| seen.insert(url)) {
-            return Ok(());
-        }
-        let members: Vec<_> = self.0.iter().map(|(name, urls)| named(name, urls)).collect();
-        Err(ClusterError::DuplicateUrl { cluster: members.join(",") })
-    }
-
-    fn id_of(&self, name: &str, token: &str) -> u64 {
-        member_id(self.0.get(name).map_or(&[], |urls| &urls[..]), token)
-    }
-
-    fn members(&self, token: &str) -> Vec<Member> {
-        let member = |(name, urls): (&String, &Vec<String>)| Member {
-            id: self.id_of(name, token),
-            name: name.clone(),
-            peer_urls: urls.clone(),
-            ..Member::default()
-        };
-        self.0.iter().map(member).collect()
-    }
-}
-
-fn only_in(these: &[String], those: &[String]) -> Vec<String> {
-    these.iter().filter(|url| !those.contains(url)).cloned().collect()
-}
-
-/// `name=url,name=url`.
-fn named(name: &str, urls: &[String]) -> String {
-    urls.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
-}
-
-/// Describes the first difference between two lists.
-fn difference(these: &[String], those: &[String]) -> String {
-    let all = |urls: &[String]| urls.iter().map(quote).collect::<Vec<_>>().join(" ");
-    match these.iter().zip(those).find(|(this, that)| this != that) {
-        Some((this, that)) if these.len() == those.len() => {
-            format!("resolved urls: {} != {}", quote(this), quote(that))
-        }
-        _ => format!("len([{}]) != len([{}])", all(these), all(those)),
-    }
-}
-
-/// Validates and sorts peer URLs.
-fn peer_urls<'a>(urls: impl Iterator<Item = &'a str>) -> Result<Vec<String>, ClusterError> {
-    let mut checked = Vec::new();
-    for url in urls {
-        Url::parse_member(url)?;
-        checked.push(url.trim().to_owned());
-    }
-    checked.sort_unstable();
-    Ok(checked)
+/// The ID of the member `name`, and all members of the new cluster.
+fn members(initial: &str, name: &str, advertised: &str, token: &str) -> Result<(u64, Vec<Member>), Failure> {
+    let advertised = parse_urls(advertised).map_err(failed)?;
+    let founders = founding_members(initial, name, &advertised).map_err(|error| match error {
+        // etcdutl prints it without the server's prefix.
+        ClusterError::Url(error) => failed(error),
+        error => failed(error),
+    })?;
+    let member = |(name, urls): (String, Vec<Url>)| {
+        let peer_urls: Vec<String> = urls.iter().map(Url::to_string).collect();
+        Member { id: member_id(&peer_urls, token), name, peer_urls, ..Member::default() }
+    };
+    let members: Vec<Member> = founders.into_iter().map(member).collect();
+    let me = members.iter().find(|member| member.name == name).expect("the founders include this member").id;
+    Ok((me, members))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{InitialCluster, peer_urls};
+    use super::members;
+    use std::net::ToSocketAddrs as _;
 
     fn check(cluster: &str, name: &str, advertised: &str) -> String {
-        let checked = InitialCluster::parse(cluster)
-            .and_then(|cluster| cluster.check(name, &peer_urls(advertised.split(','))?));
-        checked.err().map(|error| error.to_string()).unwrap_or_default()
+        members(cluster, name, advertised, "token").err().and_then(|error| error.message).unwrap_or_default()
+    }
+
+    #[test]
+    fn a_host_name_matches_its_address() {
+        let address = ("localhost", 1).to_socket_addrs().unwrap().next().unwrap();
+        assert_eq!(check("m=http://localhost:1", "m", &format!("http://{address}")), "");
+        assert_eq!(check(&format!("m=HTTP://{address}"), "m", "http://localhost:1"), "");
     }
 
     #[test]

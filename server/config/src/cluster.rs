@@ -124,13 +124,7 @@ impl ClusterConfig {
     /// # Errors
     /// When a URL is invalid.
     pub fn members(&self) -> Result<Members, ClusterError> {
-        let mut members: BTreeMap<&str, BTreeSet<Url>> = BTreeMap::new();
-        for part in self.initial.split(',').filter(|part| !part.is_empty()) {
-            let (name, url) = part.split_once('=').unwrap_or((part, ""));
-            let url = url.parse::<Url>()?;
-            members.entry(name).or_default().insert(url);
-        }
-        Ok(members.into_iter().map(|(name, urls)| (name.to_owned(), urls.into_iter().collect())).collect())
+        parse_members(&self.initial)
     }
 
     /// [`members`](Self::members), validated for bootstrapping a new cluster that includes the member `name`.
@@ -140,11 +134,7 @@ impl ClusterConfig {
     /// # Errors
     /// When the member is missing, its URLs do not match, or a URL occurs twice.
     pub fn members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
-        let members = self.members()?;
-        let mine = local(&members, name)?;
-        self.check_advertised(name, mine)?;
-        check_unique(&members)?;
-        Ok(members)
+        founding_members(&self.initial, name, &self.advertise_peer)
     }
 
     /// [`members`](Self::members), validated for the member `name` joining an existing cluster.
@@ -159,24 +149,6 @@ impl ClusterConfig {
             return Err(ClusterError::DiscoveryOnJoin);
         }
         Ok(members)
-    }
-
-    /// The advertised peer URLs must match this member's URLs in `--initial-cluster`.
-    fn check_advertised(&self, name: &str, initial: &[Url]) -> Result<(), ClusterError> {
-        let advertised = &self.advertise_peer;
-        let Err(difference) = compare_urls(advertised, initial) else { return Ok(()) };
-        let only_in = |these: &[Url], those: &[Url]| -> Vec<String> {
-            these.iter().filter(|url| !those.contains(url)).map(|url| format!("{name}={url}")).collect()
-        };
-        let missing = only_in(initial, advertised);
-        if !missing.is_empty() {
-            let (missing, advertised) = (missing.join(","), join(advertised));
-            return Err(ClusterError::NotAdvertised { missing, advertised, source: difference });
-        }
-        let missing: Vec<&str> =
-            advertised.iter().filter(|url| !initial.contains(url)).map(Url::as_str).collect();
-        let cluster: Vec<String> = advertised.iter().map(|url| format!("{name}={url}")).collect();
-        Err(ClusterError::NotInInitialCluster { missing: missing.join(","), cluster: cluster.join(",") })
     }
 
     /// When listening on `0.0.0.0`, replaces the default `localhost` advertise URLs by this host's IP address. Also
@@ -207,6 +179,46 @@ impl ClusterConfig {
         replace_default(&mut self.advertise_client, listen_client, LOCAL_CLIENT);
         host.filter(|_| used)
     }
+}
+
+/// Parses `initial`, the value of `--initial-cluster`, for a new cluster with the member `name`, whose peer URLs are
+/// `advertised`. A start and a restore share this rule.
+///
+/// # Errors
+/// As [`ClusterConfig::members_for_bootstrap`].
+#[doc(hidden)]
+pub fn founding_members(initial: &str, name: &str, advertised: &[Url]) -> Result<Members, ClusterError> {
+    let members = parse_members(initial)?;
+    check_advertised(name, advertised, local(&members, name)?)?;
+    check_unique(&members)?;
+    Ok(members)
+}
+
+fn parse_members(initial: &str) -> Result<Members, ClusterError> {
+    let mut members: BTreeMap<&str, BTreeSet<Url>> = BTreeMap::new();
+    for part in initial.split(',').filter(|part| !part.is_empty()) {
+        let (name, url) = part.split_once('=').unwrap_or((part, ""));
+        let url = url.parse::<Url>()?;
+        members.entry(name).or_default().insert(url);
+    }
+    Ok(members.into_iter().map(|(name, urls)| (name.to_owned(), urls.into_iter().collect())).collect())
+}
+
+/// The advertised peer URLs must match this member's URLs in `--initial-cluster`.
+fn check_advertised(name: &str, advertised: &[Url], initial: &[Url]) -> Result<(), ClusterError> {
+    let Err(difference) = compare_urls(advertised, initial) else { return Ok(()) };
+    let only_in = |these: &[Url], those: &[Url]| -> Vec<String> {
+        these.iter().filter(|url| !those.contains(url)).map(|url| format!("{name}={url}")).collect()
+    };
+    let missing = only_in(initial, advertised);
+    if !missing.is_empty() {
+        let (missing, advertised) = (missing.join(","), join(advertised));
+        return Err(ClusterError::NotAdvertised { missing, advertised, source: difference });
+    }
+    let missing: Vec<&str> =
+        advertised.iter().filter(|url| !initial.contains(url)).map(Url::as_str).collect();
+    let cluster: Vec<String> = advertised.iter().map(|url| format!("{name}={url}")).collect();
+    Err(ClusterError::NotInInitialCluster { missing: missing.join(","), cluster: cluster.join(",") })
 }
 
 fn local<'a>(members: &'a Members, name: &str) -> Result<&'a [Url], ClusterError> {

@@ -59,7 +59,7 @@ mod yaml;
 
 pub use archive::ArchiveConfig;
 pub use autopilot::AutopilotConfig;
-pub use cluster::{ClusterConfig, ClusterState, Discovery};
+pub use cluster::{ClusterConfig, ClusterState, Discovery, founding_members};
 pub use cluster_error::{ClusterError, UrlMismatch};
 pub use datastore::{DatastoreConfig, DatastoreEndpoint};
 #[allow(deprecated)]
@@ -87,7 +87,7 @@ pub use security::{AuthConfig, SecurityConfig, TlsConfig, TlsOptions, TlsVersion
 pub use storage::{AutoCompaction, StorageConfig};
 pub use subcommand::{Program, Run, SUBCOMMANDS, Subcommand};
 pub use table::{GROUPS, Group, REMOVED, Removed};
-pub use url::Url;
+pub use url::{Url, parse_urls};
 pub use value::ValueError;
 
 use legacy::Source;

@@ -64,7 +64,11 @@ impl fmt::Display for Url {
 }
 
 /// Parses a comma-separated list, sorted and without duplicates.
-pub(super) fn parse_urls(text: &str) -> Result<Vec<Url>, MemberUrlError> {
+///
+/// # Errors
+/// When a URL is invalid.
+#[doc(hidden)]
+pub fn parse_urls(text: &str) -> Result<Vec<Url>, MemberUrlError> {
     let urls = text.split(',').map(Url::from_str).collect::<Result<BTreeSet<_>, _>>()?;
     Ok(urls.into_iter().collect())
 }
