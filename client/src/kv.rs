@@ -37,8 +37,9 @@ impl Client {
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].
-    pub async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+    pub async fn range(&self, mut request: RangeRequest) -> Result<RangeResponse, Error> {
         let Some(order) = &self.order else { return self.range_once(request).await };
+        request.serializable &= !order.needs_quorum();
         let read = |client: Client| {
             let request = request.clone();
             async move { client.range_once(request).await }
@@ -90,6 +91,10 @@ impl Client {
             self.wrote(response.header.as_ref());
             return Ok(response);
         };
+        if order.needs_quorum() {
+            let Some(read) = ordering::quorum_read(&request) else { return self.txn_once(request).await };
+            Box::pin(self.range(read)).await?;
+        }
         let read = |client: Client| {
             let request = request.clone();
             async move { client.txn_once(request).await }

@@ -9,9 +9,21 @@ use std::{
 #[derive(Default)]
 pub(crate) struct Order {
     highest: AtomicI64,
+    /// Whether the first revision must be the cluster's current one.
+    starts_current: bool,
 }
 
 impl Order {
+    /// An order that starts at the cluster's current revision.
+    pub(crate) fn from_now() -> Self {
+        Order { starts_current: true, ..Order::default() }
+    }
+
+    /// Whether the next read must be linearizable, because the revision to start at is still unknown.
+    pub(crate) fn needs_quorum(&self) -> bool {
+        self.starts_current && self.highest() == 0
+    }
+
     /// The highest revision so far.
     pub(crate) fn highest(&self) -> i64 {
         self.highest.load(Ordering::Acquire)

@@ -5,7 +5,8 @@
 //! member when a response is older.
 
 use crate::{Client, Error, order::Order};
-use oxetcd_api::etcdserverpb::{RequestOp, ResponseHeader, TxnRequest, request_op::Request};
+use bytes::Bytes;
+use oxetcd_api::etcdserverpb::{RangeRequest, RequestOp, ResponseHeader, TxnRequest, request_op::Request};
 use std::{future::Future, time::Duration};
 
 /// The attempts per member for one read.
@@ -37,6 +38,14 @@ impl Client {
     #[must_use]
     pub fn ordered(&self) -> Self {
         Client { order: Some(Default::default()), ..self.clone() }
+    }
+
+    /// As [`ordered`](Client::ordered), but reads are also no older than any response before this call, such as those of a
+    /// proxy before its restart. Reads are therefore linearizable until the first one, or a write, has succeeded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ordered_from_now(&self) -> Self {
+        Client { order: Some(Order::from_now().into()), ..self.clone() }
     }
 
     /// Records the revision of a write.
@@ -85,4 +94,22 @@ pub(crate) fn only_reads(txn: &TxnRequest) -> bool {
         Some(_) => false,
     };
     txn.success.iter().chain(&txn.failure).all(reads)
+}
+
+/// A linearizable read of keys that `txn` reads, so that its caller has the permission; `None` if it reads none.
+pub(crate) fn quorum_read(txn: &TxnRequest) -> Option<RangeRequest> {
+    let compared = txn.compare.first().map(|compare| (&compare.key, &compare.range_end));
+    let read = |(key, end): (&Bytes, &Bytes)| RangeRequest {
+        key: key.clone(),
+        range_end: end.clone(),
+        count_only: true,
+        ..RangeRequest::default()
+    };
+    compared.map(read).or_else(|| {
+        txn.success.iter().chain(&txn.failure).find_map(|op| match &op.request {
+            Some(Request::RequestRange(range)) => Some(read((&range.key, &range.range_end))),
+            Some(Request::RequestTxn(txn)) => quorum_read(txn),
+            _ => None,
+        })
+    })
 }

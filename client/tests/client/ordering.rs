@@ -68,3 +68,24 @@ async fn read_fails_when_all_members_lag() {
     let stream = client.range_stream(RangeRequest::default()).await;
     assert_eq!(stream.map(drop).expect_err("it cannot be ordered").code(), Code::Unimplemented);
 }
+
+#[tokio::test]
+async fn an_order_from_now_starts_with_a_linearizable_read() {
+    let fake = Fake::default();
+    let server = fake.start();
+    let client = ordered(&[&server.endpoint]).await.ordered_from_now();
+    let request = RangeRequest { serializable: true, ..RangeRequest::key("key") };
+    fake.script().errors.push_back(tonic::Status::permission_denied("denied"));
+    fake.script().revisions.extend([9, 8, 9]);
+    client.range(request.clone()).await.unwrap_err();
+    for _ in 0..2 {
+        assert_eq!(client.range(request.clone()).await.unwrap().header.unwrap().revision, 9);
+    }
+    let serializable: Vec<_> = fake.script().ranges.drain(..).map(|range| range.serializable).collect();
+    assert_eq!(serializable, [false, false, true, true]);
+
+    fake.script().revisions.extend([9, 8, 9]);
+    let txn = TxnRequest { success: vec![request.into()], ..TxnRequest::default() };
+    assert_eq!(client.ordered_from_now().txn(txn).await.unwrap().header.unwrap().revision, 9);
+    assert_eq!(fake.script().ranges, [RangeRequest { count_only: true, ..RangeRequest::key("key") }]);
+}

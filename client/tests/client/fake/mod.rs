@@ -43,6 +43,8 @@ pub struct Script {
     pub tokens: Vec<Option<String>>,
     /// KV calls that arrived.
     pub calls: usize,
+    /// Ranges that arrived.
+    pub ranges: Vec<RangeRequest>,
     /// Transactions that arrived.
     pub txns: Vec<TxnRequest>,
     /// Number of login attempts.
@@ -157,6 +159,7 @@ impl Kv for Fake {
     type RangeStreamStream = Answers<RangeStreamResponse>;
 
     async fn range(&self, request: Request<RangeRequest>) -> Result<Response<RangeResponse>, Status> {
+        self.script().ranges.push(request.get_ref().clone());
         let mut answer: Response<RangeResponse> = self.answer(&request)?;
         answer.get_mut().header = self.header();
         Ok(answer)
