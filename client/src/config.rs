@@ -50,6 +50,7 @@ pub struct Config {
     pub keep_alive_time: Option<Duration>,
     /// The timeout of a keepalive ping, after which the connection is closed; 20 seconds by default, and for zero.
     /// A slow link gets longer: while bytes arrive, and one second for every 8 kB of unanswered requests, up to five minutes.
+    /// On Linux that ends when the host has accepted no bytes for both keepalive times together, at least 16 seconds.
     pub keep_alive_timeout: Duration,
     /// The interval at which the members' client URLs replace `endpoints`; `None` disables this.
     pub auto_sync_interval: Option<Duration>,
@@ -59,7 +60,8 @@ pub struct Config {
     pub max_receive_bytes: usize,
     /// The credentials; `None` for a cluster without authentication.
     pub credentials: Option<Credentials>,
-    /// Encrypts connections to `https` and `unixs` endpoints, and to endpoints without a scheme.
+    /// Encrypts connections to `https` and `unixs` endpoints, and to endpoints without a scheme. If it is `None`, the
+    /// former are verified by the system's authorities (with the feature `tls`), and the latter are not encrypted.
     pub tls: Option<Arc<dyn TlsConnector>>,
 }
 

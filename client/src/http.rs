@@ -5,7 +5,7 @@
 
 use crate::{
     Client, Endpoint, TlsConnector,
-    transport::{Address, TlsNeed, connect},
+    transport::{Address, connect},
 };
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
@@ -33,7 +33,7 @@ impl Client {
         let request = || Request::get(path).body(Bytes::new()).map_err(failed);
         let (endpoint, tls) = (Endpoint::parse(endpoint), self.inner.config.tls.as_ref());
         let response = match http_exchange(&endpoint, tls, request()?).await {
-            Err(error) if is_encrypted(&endpoint, tls) => {
+            Err(error) if endpoint.is_encrypted(tls.is_some()) => {
                 exchange(&endpoint, tls, request()?, false).await.map_err(|_| error)
             }
             response => response,
@@ -52,15 +52,7 @@ pub async fn http_exchange(
     tls: Option<&Arc<dyn TlsConnector>>,
     request: Request<Bytes>,
 ) -> io::Result<Response<Bytes>> {
-    exchange(endpoint, tls, request, is_encrypted(endpoint, tls)).await
-}
-
-fn is_encrypted(endpoint: &Endpoint, tls: Option<&Arc<dyn TlsConnector>>) -> bool {
-    match endpoint.tls {
-        TlsNeed::Never => false,
-        TlsNeed::Always => true,
-        TlsNeed::IfConfigured => tls.is_some(),
-    }
+    exchange(endpoint, tls, request, endpoint.is_encrypted(tls.is_some())).await
 }
 
 async fn exchange(
@@ -97,7 +89,7 @@ impl HttpConnection {
         endpoint: &'a Endpoint,
         tls: Option<&'a Arc<dyn TlsConnector>>,
     ) -> BoxFuture<'a, io::Result<Self>> {
-        Self::open_with(endpoint, tls, is_encrypted(endpoint, tls))
+        Self::open_with(endpoint, tls, endpoint.is_encrypted(tls.is_some()))
     }
 
     fn open_with<'a>(
@@ -106,9 +98,9 @@ impl HttpConnection {
         uses_http2: bool,
     ) -> BoxFuture<'a, io::Result<Self>> {
         Box::pin(async move {
-            let is_encrypted = is_encrypted(endpoint, tls);
+            let is_encrypted = endpoint.is_encrypted(tls.is_some());
             let traffic = if is_encrypted { Traffic::Https } else { Traffic::Http };
-            let stream = TokioIo::new(connect(traffic, endpoint, tls).await?);
+            let stream = TokioIo::new(connect(traffic, endpoint, tls, None).await?);
             let sender = if uses_http2 {
                 let (sender, connection) =
                     http2_builder(TokioExecutor::new()).handshake(stream).await.map_err(failed)?;

@@ -3,7 +3,7 @@
 //! [`Client::sync`] replaces the endpoints with the current members' client URLs, and
 //! [`Config::auto_sync_interval`](crate::Config::auto_sync_interval) does so periodically.
 
-use crate::{Client, Error, client::Inner, options::CallOptions};
+use crate::{Client, Endpoint, Error, client::Inner, options::CallOptions};
 use oxetcd_api::etcdserverpb::MemberListRequest;
 use std::{
     sync::{Arc, Weak},
@@ -22,6 +22,8 @@ impl Client {
     }
 
     /// Replaces the endpoints with the client URLs of the started voting members. Cancel-safe.
+    ///
+    /// A client that was configured with an encrypted endpoint ignores `http` URLs, and keeps its endpoints if there are no others.
     ///
     /// # Errors
     /// Any error of the call; the endpoints stay as they are then.
@@ -42,7 +44,12 @@ impl Client {
     pub async fn sync(&self) -> Result<(), Error> {
         let list = self.member_list(MemberListRequest { linearizable: true }).await?;
         let serving = list.members.into_iter().filter(|member| !member.name.is_empty() && !member.is_learner);
-        let endpoints: Vec<_> = serving.flat_map(|member| member.client_ur_ls).collect();
+        let urls = serving.flat_map(|member| member.client_ur_ls).collect();
+        let config = &self.inner.config;
+        let endpoints = Endpoint::keep_encryption(&config.endpoints, urls, config.tls.is_some());
+        if endpoints.is_empty() {
+            tracing::warn!("kept the endpoints: no member advertises a client URL, or none with TLS");
+        }
         tracing::debug!(?endpoints, "set etcd endpoints by autoSync");
         self.set_endpoints(endpoints);
         Ok(())

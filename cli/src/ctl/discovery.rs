@@ -2,15 +2,19 @@
 //!
 //! `OXETCD_NAME_SERVER=ADDRESS:PORT` overrides the system's name servers.
 
-use super::global;
+use super::{global, session::tls_options};
 use crate::{
     args::{Failure, Matches},
     exit,
     go::quote::quote,
 };
-use oxetcd_client::dns::{self, Resolver};
+use oxetcd_client::{
+    Endpoint, TlsOptions,
+    dns::{self, Resolver},
+};
 
-/// The discovered endpoints if a domain is given and has any, else `--endpoints`.
+/// The discovered endpoints if a domain is given and has any, else `--endpoints`. With TLS flags, `https` records
+/// hide the `http` ones.
 ///
 /// # Errors
 /// When the domain cannot be looked up.
@@ -23,10 +27,16 @@ pub(super) fn endpoints(matches: &Matches) -> Result<Vec<String>, Failure> {
             matches.bool(&global::INSECURE_DISCOVERY),
         )?;
         if !found.is_empty() {
-            return Ok(found);
+            let has_tls = tls_options(matches) != TlsOptions::default();
+            return Ok(if has_tls { Endpoint::keep_encryption(&found, found.clone(), true) } else { found });
         }
     }
-    Ok(matches.list(&global::ENDPOINTS).iter().map(|endpoint| endpoint.trim().to_owned()).collect())
+    Ok(given(matches))
+}
+
+/// The value of `--endpoints`.
+pub(super) fn given(matches: &Matches) -> Vec<String> {
+    matches.list(&global::ENDPOINTS).iter().map(|endpoint| endpoint.trim().to_owned()).collect()
 }
 
 /// The endpoints in the SRV records of `domain`.

@@ -11,7 +11,7 @@ use crate::{
     log,
     print::{Answer, Format, Output, Style, show},
 };
-use oxetcd_client::{Client, Config, Credentials, Endpoint, FileTls, TlsConnector, TlsError, TlsOptions};
+use oxetcd_client::{Client, Config, Credentials, FileTls, TlsConnector, TlsError, TlsOptions};
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -49,20 +49,30 @@ impl Session {
     /// When they conflict or are invalid.
     pub fn begin(invocation: &mut Invocation) -> Result<Self, Failure> {
         let out = invocation.out.clone();
-        Session::read(invocation, Some(Prompt::Stdio(&out)))
+        Session::read(invocation, Some(Prompt::Stdio(&out)), None)
+    }
+
+    /// [`Session::begin`] for commands that address each endpoint, or each member if the flag `whole_cluster` is set.
+    /// Without that flag, `--endpoints` overrides DNS discovery.
+    pub(crate) fn begin_per_member(
+        invocation: &mut Invocation,
+        whole_cluster: &Flag,
+    ) -> Result<Self, Failure> {
+        let out = invocation.out.clone();
+        Session::read(invocation, Some(Prompt::Stdio(&out)), Some(whole_cluster))
     }
 
     /// [`Session::begin`] for commands that etcd lacks: no prompt goes to standard output, and no log line precedes an
     /// error.
     pub(crate) fn begin_extension(invocation: &mut Invocation) -> Result<Self, Failure> {
         log::hide_failed_calls();
-        Session::read(invocation, Some(Prompt::BesideOutput))
+        Session::read(invocation, Some(Prompt::BesideOutput), None)
     }
 
     /// [`Session::begin_extension`], with the credentials left to [`Session::read_credentials`].
     pub(crate) fn begin_anonymous(invocation: &mut Invocation) -> Result<Self, Failure> {
         log::hide_failed_calls();
-        Session::read(invocation, None)
+        Session::read(invocation, None, None)
     }
 
     pub(crate) fn read_credentials(&mut self, matches: &Matches, prompt: Prompt<'_>) -> Result<(), Failure> {
@@ -70,7 +80,11 @@ impl Session {
         Ok(())
     }
 
-    fn read(invocation: &mut Invocation, prompt: Option<Prompt<'_>>) -> Result<Self, Failure> {
+    fn read(
+        invocation: &mut Invocation,
+        prompt: Option<Prompt<'_>>,
+        whole_cluster: Option<&Flag>,
+    ) -> Result<Self, Failure> {
         // Variables that `watch` reads by itself.
         let known: &[&str] = match invocation.command().name {
             "watch" => &["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"],
@@ -85,7 +99,10 @@ impl Session {
         } else if oxetcd_gotext::hint::is_enabled() {
             log::hide_failed_calls();
         }
-        let endpoints = discovery::endpoints(matches)?;
+        let names_members =
+            matches.is_set(&global::ENDPOINTS) && whole_cluster.is_some_and(|flag| !matches.bool(flag));
+        let endpoints =
+            if names_members { discovery::given(matches) } else { discovery::endpoints(matches)? };
         let mut config = Config::new(endpoints.clone());
         // Commands have their own timeouts; `lock`, `elect` and `watch` wait for a member indefinitely.
         config.first_connection_timeout = None;
@@ -303,16 +320,8 @@ pub(crate) fn tls_connector(
     insecure: bool,
     endpoints: &[String],
 ) -> Result<Option<Arc<dyn TlsConnector>>, Failure> {
-    let files = !options.is_empty() || options.trusted_ca_file.is_some() || options.server_name.is_some();
-    let asked = files
-        || !insecure
-        || options.insecure_skip_verify
-        || endpoints.iter().any(|e| Endpoint::parse(e).needs_tls());
-    if !asked {
-        return Ok(None);
-    }
-    match FileTls::new(options) {
-        Ok(tls) => Ok(Some(Arc::new(tls))),
+    match FileTls::if_needed(options, !insecure, endpoints) {
+        Ok(tls) => Ok(tls),
         Err(TlsError::Read { path, error }) => {
             let message = format!("open {}: {}", path.display(), os_error(&error));
             Err(Failure::new(exit::BAD_ARGS, message))

@@ -70,3 +70,25 @@ fn an_unknown_domain_is_an_error() {
     );
     assert_eq!((code, out, error), (Some(1), String::new(), expected));
 }
+
+#[test]
+fn commands_for_each_member_prefer_named_endpoints() {
+    let server = Server::start();
+    let port = server.endpoint().rsplit_once(':').expect("it has a port").1.parse().expect("a number");
+    let names = NameServer::start([("_etcd-client._tcp.example.org", "localhost.", port)]);
+    let named = format!("--endpoints={}", server.endpoint());
+    for command in
+        [&["defrag"][..], &["endpoint", "health"], &["endpoint", "status"], &["endpoint", "hashkv"]]
+    {
+        for (flags, shown) in
+            [(&[&*named][..], server.endpoint().to_owned()), (&[], format!("localhost.:{port}"))]
+        {
+            let (code, out, error) =
+                ctl(&names, &[&["--command-timeout=100s", "-d", "example.org"], flags, command].concat());
+            assert!(
+                code == Some(0) && format!("{out}{error}").contains(&shown),
+                "{command:?} {flags:?}: {out}{error}"
+            );
+        }
+    }
+}

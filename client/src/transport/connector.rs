@@ -9,14 +9,15 @@ use super::{
 use crate::{Stream, TlsConnector};
 use oxetcd_dns::{Proxies, Traffic};
 use oxetcd_transport::client::keep_alive;
-use std::sync::Arc;
-use tokio::net::UnixStream;
+use std::{io, sync::Arc, time::Duration};
+use tokio::net::{TcpStream, UnixStream};
 
-/// Connects to an endpoint.
+/// Connects to an endpoint. A TCP connection fails if the other host accepts none of the waiting bytes for `ack_timeout`.
 pub(crate) async fn connect(
     traffic: Traffic,
     endpoint: &Endpoint,
     tls: Option<&Arc<dyn TlsConnector>>,
+    ack_timeout: Option<Duration>,
 ) -> Result<Box<dyn Stream>, DialError> {
     let stream: Box<dyn Stream> = match &endpoint.address {
         Address::Tcp(address) => {
@@ -25,6 +26,9 @@ pub(crate) async fn connect(
                 stream.set_nodelay(true)?;
                 // Plain HTTP has no pings, and a long poll sends nothing.
                 keep_alive(&stream)?;
+                if let Some(Err(error)) = ack_timeout.map(|timeout| set_ack_timeout(&stream, timeout)) {
+                    tracing::debug!(%error, "cannot set TCP_USER_TIMEOUT; only pings detect a dead member");
+                }
                 Ok(stream)
             });
             Box::new(stream.map_err(|source| DialError::Socket {
@@ -39,13 +43,27 @@ pub(crate) async fn connect(
             Box::new(UnixStream::connect(path).await.map_err(failed)?)
         }
     };
-    match (endpoint.tls, tls) {
-        (TlsNeed::Never, _) | (TlsNeed::IfConfigured, None) => Ok(stream),
-        (_, Some(tls)) => tls.connect(stream, &endpoint.server_name).await.map_err(DialError::Tls),
-        (TlsNeed::Always, None) => {
-            Err(DialError::TlsNotConfigured { endpoint: endpoint.as_str().to_owned() })
-        }
+    if !endpoint.is_encrypted(tls.is_some()) {
+        return Ok(stream);
     }
+    let tls: &dyn TlsConnector = match tls {
+        Some(tls) => tls.as_ref(),
+        #[cfg(feature = "tls")]
+        None => super::FileTls::of_system().map_err(|error| DialError::Tls(io::Error::other(error)))?,
+        #[cfg(not(feature = "tls"))]
+        None => return Err(DialError::TlsNotConfigured { endpoint: endpoint.as_str().to_owned() }),
+    };
+    tls.connect(stream, &endpoint.server_name).await.map_err(DialError::Tls)
+}
+
+/// Makes the kernel end the connection when sent bytes stay unacknowledged for `timeout`. Only Linux can.
+fn set_ack_timeout(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
+    let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX).unsigned_abs();
+    #[cfg(target_os = "linux")]
+    rustix::net::sockopt::set_tcp_user_timeout(stream, timeout_ms)?;
+    #[cfg(not(target_os = "linux"))]
+    let _ = (stream, timeout_ms);
+    Ok(())
 }
 
 impl Endpoint {
@@ -55,6 +73,6 @@ impl Endpoint {
         let traffic = if self.needs_tls() { Traffic::Https } else { Traffic::Http };
         let mut plain = self.clone();
         plain.tls = TlsNeed::Never;
-        connect(traffic, &plain, None).await.is_ok()
+        connect(traffic, &plain, None, None).await.is_ok()
     }
 }

@@ -6,6 +6,7 @@ use std::{error::Error, io};
 pub(crate) enum DialError {
     #[error("dial {network} {address}: {source}")]
     Socket { network: &'static str, address: String, source: io::Error },
+    #[cfg(not(feature = "tls"))]
     #[error("{endpoint} needs TLS, and none is configured")]
     TlsNotConfigured { endpoint: String },
     #[error("{}", root_cause(.0))]

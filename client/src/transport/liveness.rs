@@ -2,7 +2,8 @@
 //!
 //! hyper sends the pings, but its fixed timeout would close slow links, where a ping waits behind requests and its response
 //! behind other responses. Here every received byte is a sign of life. A request in the network's buffers gives no such sign, so
-//! it gets the time that a very slow link would take.
+//! it gets the time that a very slow link would take. Meanwhile only the kernel can tell a slow link from a dead host, by
+//! TCP's acknowledgements: see [`Pings::ack_timeout`].
 
 use super::frames::{ACK, CLIENT_PREFACE_BYTES, DATA, Frames, HEADERS, PING, RST_STREAM};
 use crate::{Config, config::DEFAULT_KEEP_ALIVE_TIMEOUT};
@@ -13,6 +14,8 @@ use tokio::time::Instant;
 const SLOWEST_BYTES_PER_SECOND: u64 = 8000;
 /// Enough for a request of the default maximum size.
 const MAX_UPLOAD_TIME: Duration = Duration::from_secs(300);
+/// A proxy in front of a slow link accepts nothing until it has room for about 128 kB.
+const MIN_ACK_TIMEOUT: Duration = Duration::from_secs(128_000 / SLOWEST_BYTES_PER_SECOND);
 /// A longer setting could overflow an instant.
 const LONGEST_WAIT: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -32,6 +35,11 @@ impl Pings {
             timeout => timeout,
         };
         Some(Pings { interval: interval.min(LONGEST_WAIT), timeout: timeout.min(LONGEST_WAIT) })
+    }
+
+    /// How long the other host may accept none of the bytes that wait for it, however large the request.
+    pub(super) fn ack_timeout(self) -> Duration {
+        (self.interval + self.timeout).max(MIN_ACK_TIMEOUT)
     }
 }
 

@@ -18,7 +18,7 @@ mod watchdog;
 
 pub(crate) use balancer::{Balancer, Excluded, Picked};
 pub(crate) use connector::connect;
+pub(crate) use endpoint::Address;
 pub use endpoint::Endpoint;
-pub(crate) use endpoint::{Address, TlsNeed};
 #[cfg(feature = "tls")]
 pub use tls::{FileTls, TlsError, TlsOptions};

@@ -172,7 +172,8 @@ async fn dial_once(
     pings: Option<Pings>,
 ) -> Result<Channel, DialError> {
     let dial = async {
-        let mut stream = connector::connect(Traffic::Grpc, &endpoint, tls.as_ref()).await?;
+        let ack_timeout = pings.map(Pings::ack_timeout);
+        let mut stream = connector::connect(Traffic::Grpc, &endpoint, tls.as_ref(), ack_timeout).await?;
         if let Some(pings) = pings {
             stream = Box::new(Watchdog::new(stream, pings));
         }

@@ -1,9 +1,12 @@
 //! [`TlsConnector`] over certificates in files, which are read again when they change.
 
-use crate::{Connecting, Stream, TlsConnector};
+use crate::{Connecting, Endpoint, Stream, TlsConnector};
 use oxetcd_tls::{ClientTls, Protocol};
 pub use oxetcd_tls::{TlsError, TlsOptions};
-use std::io;
+use std::{
+    io,
+    sync::{Arc, OnceLock},
+};
 
 /// TLS by rustls.
 #[derive(Debug)]
@@ -17,6 +20,33 @@ impl FileTls {
     pub fn new(options: TlsOptions) -> Result<FileTls, TlsError> {
         ClientTls::new(options, Protocol::Grpc).map(FileTls)
     }
+
+    /// The value of [`Config::tls`](crate::Config::tls) for a program's flags: a connector if `is_required`, if any option
+    /// is set, or if an endpoint's scheme requires TLS. All our programs decide here.
+    ///
+    /// # Errors
+    /// As [`FileTls::new`].
+    #[doc(hidden)]
+    pub fn if_needed(
+        options: TlsOptions,
+        is_required: bool,
+        endpoints: &[String],
+    ) -> Result<Option<Arc<dyn TlsConnector>>, TlsError> {
+        let is_needed = is_required
+            || options != TlsOptions::default()
+            || endpoints.iter().any(|endpoint| Endpoint::parse(endpoint).needs_tls());
+        Ok(if is_needed { Some(Arc::new(FileTls::new(options)?)) } else { None })
+    }
+
+    /// The shared connector that trusts the system's authorities.
+    pub(super) fn of_system() -> Result<&'static FileTls, TlsError> {
+        static SYSTEM: OnceLock<FileTls> = OnceLock::new();
+        if let Some(tls) = SYSTEM.get() {
+            return Ok(tls);
+        }
+        let tls = FileTls::new(TlsOptions::default())?;
+        Ok(SYSTEM.get_or_init(|| tls))
+    }
 }
 
 impl TlsConnector for FileTls {
@@ -29,5 +59,22 @@ impl TlsConnector for FileTls {
             let stream = self.0.connect(stream, server_name).await.map_err(failed)?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flag_an_option_or_a_scheme_enables_tls() {
+        let is_on = |options, is_required, endpoint: &str| {
+            FileTls::if_needed(options, is_required, &[endpoint.to_owned()]).unwrap().is_some()
+        };
+        let none = TlsOptions::default;
+        assert!(!is_on(none(), false, "a:1") && !is_on(none(), false, "http://a:1"));
+        assert!(is_on(none(), false, "https://a:1") && is_on(none(), false, "unixs:a"));
+        assert!(is_on(none(), true, "a:1"));
+        assert!(is_on(TlsOptions { insecure_skip_verify: true, ..none() }, false, "a:1"));
     }
 }

@@ -5,9 +5,9 @@ use crate::{
     proxy::Proxy,
 };
 use oxetcd_api::etcdserverpb::{Member, PutRequest, WatchCreateRequest};
-use oxetcd_client::{Client, Config};
+use oxetcd_client::{Client, Config, Connecting, Stream, TlsConnector};
 use oxetcd_testkit::poll;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 /// Timeout for expected events.
@@ -95,4 +95,52 @@ async fn watch_fails_over_to_new_endpoint() {
     }
     assert_eq!(got, [5, 6, 7, 8]);
     assert_eq!((&old.script().watches[..], &new.script().watches[..]), (&[5][..], &[7][..]));
+}
+
+/// Counts as TLS, but leaves the stream as it is.
+struct Transparent;
+
+impl TlsConnector for Transparent {
+    fn connect<'a>(&'a self, stream: Box<dyn Stream>, _: &'a str) -> Connecting<'a> {
+        Box::pin(async { Ok(stream) })
+    }
+}
+
+#[tokio::test]
+async fn sync_never_drops_tls() {
+    let fake = Fake::default();
+    let server = fake.start();
+    let address = server.endpoint.trim_start_matches("http://");
+    let (plain, encrypted) = (format!("http://{address}"), format!("https://{address}"));
+    fake.script().members.push(member("old", false, &plain));
+    let connect = async |endpoint: &str| {
+        let mut config = Config::new([endpoint]);
+        config.tls = Some(Arc::new(Transparent));
+        Client::connect(config).await.unwrap()
+    };
+    let client = connect(address).await;
+    client.sync().await.unwrap();
+    assert_eq!(client.endpoints(), [address]);
+
+    fake.script().members.push(member("new", false, &encrypted));
+    for (given, synced) in
+        [(address, &[&*encrypted][..]), (&encrypted, &[&*encrypted]), (&plain, &[&*plain, &*encrypted])]
+    {
+        let client = connect(given).await;
+        client.sync().await.unwrap();
+        assert_eq!(client.endpoints(), synced, "{given}");
+    }
+}
+
+#[cfg(feature = "tls")]
+#[tokio::test]
+async fn https_needs_no_tls_settings() {
+    use tokio::io::AsyncReadExt as _;
+    const HANDSHAKE_RECORD: u8 = 22;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = format!("https://{}", listener.local_addr().unwrap());
+    let client = Client::connect(Config::new([endpoint])).await.unwrap();
+    tokio::spawn(async move { client.ready().await });
+    let (mut stream, _) = timeout(PATIENCE, listener.accept()).await.unwrap().unwrap();
+    assert_eq!(stream.read_u8().await.unwrap(), HANDSHAKE_RECORD);
 }

@@ -40,7 +40,7 @@ async fn relay(mut near: TcpStream, mut far: TcpStream, stalls: Option<mpsc::Rec
     _ = copy.await;
 }
 
-/// One test, so that both connections share the wait for a ping.
+/// One test, so that all connections share the wait for a ping.
 #[tokio::test]
 #[ignore = "full tier"]
 async fn a_silent_connection_is_replaced_and_a_slow_upload_is_not() {
@@ -60,7 +60,17 @@ async fn a_silent_connection_is_replaced_and_a_slow_upload_is_not() {
         stall.send(Duration::from_secs(11)).await.unwrap();
         etcd.put("key", vec![1; 500_000]).await.unwrap();
     };
-    timeout(PATIENCE, futures::future::join(silent, slow)).await.unwrap();
+    // Pings alone would allow this request more than three minutes.
+    let stuck = async {
+        if cfg!(target_os = "linux") {
+            let (etcd, stall) = connect(server.endpoint.clone()).await;
+            stall.send(Duration::MAX).await.unwrap();
+            // It fails, unless the client knows that it was not sent whole, and repeats it.
+            _ = etcd.put("key", vec![1; 1_900_000]).await;
+            etcd.put("key", "small").await.unwrap();
+        }
+    };
+    timeout(PATIENCE, futures::future::join3(silent, slow, stuck)).await.unwrap();
 }
 
 #[tokio::test]

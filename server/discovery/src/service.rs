@@ -2,7 +2,7 @@
 
 use crate::DiscoveryError;
 use oxetcd_client::{Client, Config, Credentials, FileTls, TlsOptions};
-use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
+use std::{fmt, path::PathBuf, time::Duration};
 
 /// A discovery service, and a cluster's token in it.
 #[derive(Clone, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Service {
     pub security: Security,
 }
 
-/// TLS settings of the connection. As in etcd, setting any file enables TLS regardless of `insecure_transport`.
+/// TLS settings of the connection. As in etcd, setting any file or `insecure_skip_verify` enables TLS regardless of `insecure_transport`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Security {
     /// Client certificate.
@@ -79,9 +79,8 @@ impl Service {
             config.credentials =
                 Some(Credentials::Password { user: user.to_owned(), password: password.to_owned() });
         }
-        if let Some(options) = self.security.options() {
-            config.tls = Some(Arc::new(FileTls::new(options)?));
-        }
+        let security = &self.security;
+        config.tls = FileTls::if_needed(security.options(), !security.insecure_transport, &self.endpoints)?;
         Ok(Client::connect(config).await?)
     }
 }
@@ -98,17 +97,13 @@ impl fmt::Debug for Service {
 }
 
 impl Security {
-    fn options(&self) -> Option<TlsOptions> {
-        let files = [&self.cert_file, &self.key_file, &self.trusted_ca_file];
-        if self.insecure_transport && files.into_iter().all(Option::is_none) {
-            return None;
-        }
-        Some(TlsOptions {
+    fn options(&self) -> TlsOptions {
+        TlsOptions {
             cert_file: self.cert_file.clone(),
             key_file: self.key_file.clone(),
             trusted_ca_file: self.trusted_ca_file.clone(),
             insecure_skip_verify: self.insecure_skip_verify,
             ..TlsOptions::default()
-        })
+        }
     }
 }

@@ -1,13 +1,12 @@
 //! The rehearsal's command line: its own flags, those that it shares with etcdctl, and the member's.
 
 use super::{error::UsageError, settings::Settings};
-use oxetcd_client::{Config, Credentials, Endpoint, FileTls, TlsError, TlsOptions};
+use oxetcd_client::{Config, Credentials, FileTls, TlsError, TlsOptions};
 use oxetcd_config::parse_duration;
 use oxetcd_gotext::number::parse_bool;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
-    sync::Arc,
     time::Duration,
 };
 use tokio::process::Command;
@@ -150,13 +149,7 @@ impl Options {
             ..TlsOptions::default()
         };
         let mut config = Config::new([endpoint]);
-        let has_tls_flags = !tls.is_empty() || tls.trusted_ca_file.is_some() || tls.insecure_skip_verify;
-        if has_tls_flags
-            || switch("insecure-transport") == Some(false)
-            || Endpoint::parse(endpoint).needs_tls()
-        {
-            config.tls = Some(Arc::new(FileTls::new(tls)?));
-        }
+        config.tls = FileTls::if_needed(tls, switch("insecure-transport") == Some(false), &config.endpoints)?;
         config.dial_timeout = Some(self.timeout("dial-timeout"));
         let login = text("user")
             .zip(text("password"))

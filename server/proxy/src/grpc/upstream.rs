@@ -2,7 +2,7 @@
 
 use super::Options;
 use crate::StartError;
-use oxetcd_client::{Client, Config, Error, FileTls, Namespace};
+use oxetcd_client::{Client, Config, Endpoint, Error, FileTls, Namespace};
 use std::{sync::Arc, time::Duration};
 use tonic::{Status, metadata::MetadataMap};
 
@@ -27,17 +27,18 @@ impl Upstream {
         let mut endpoints: Vec<String> = found.collect();
         if endpoints.is_empty() {
             endpoints.clone_from(&options.endpoints);
+        } else if options.members_tls.is_some() {
+            endpoints = Endpoint::keep_encryption(&endpoints, endpoints.clone(), true);
         }
         let mut config = Config::new(endpoints);
         config.keep_alive_time = options.keep_alive_time;
         config.keep_alive_timeout = options.keep_alive_timeout;
         config.max_send_bytes = options.max_send_bytes;
         config.max_receive_bytes = options.max_receive_bytes;
-        if let Some(tls) = &options.members_tls {
-            config.tls = Some(Arc::new(FileTls::new(tls.clone())?));
-        }
+        let tls = options.members_tls.clone().unwrap_or_default();
+        config.tls = FileTls::if_needed(tls, options.members_tls.is_some(), &config.endpoints)?;
         let client = Client::connect(config).await.map_err(StartError::Client)?;
-        let client = if options.ordered { client.ordered() } else { client };
+        let client = if options.ordered { client.ordered_from_now() } else { client };
         let client = client.with_connect_timeout(CONNECT_TIMEOUT);
         Ok(Upstream { client, namespace: options.namespace.as_str().into(), is_ordered: options.ordered })
     }
