@@ -1,6 +1,6 @@
 //! HTTP requests to a cluster, with failover between members.
 //!
-//! A request goes to one member, and on failure to the next. Non-idempotent requests are tried only once. Before the
+//! A request goes to one member, and on failure to the next. A non-idempotent request goes on only if it was not sent. Before the
 //! first request, the members' client URLs replace the configured endpoints, unless `--no-sync` is set.
 
 use super::{
@@ -20,10 +20,11 @@ use http::{
     HeaderMap, Method, Request, Response,
     header::{AUTHORIZATION, CONTENT_TYPE},
 };
-use oxetcd_client::{Endpoint, HttpConnection, TlsConnector, TlsOptions, http_exchange};
+use oxetcd_client::{Endpoint, HttpConnection, TlsConnector, TlsOptions};
 use oxetcd_gotext::url::{Parts, Url};
 use std::{
     cell::{Cell, RefCell},
+    hash::{BuildHasher as _, RandomState},
     io,
     path::PathBuf,
     sync::Arc,
@@ -38,7 +39,7 @@ pub(crate) struct Call {
     pub(super) path: String,
     pub(super) content_type: Option<&'static str>,
     pub(super) body: Option<String>,
-    /// The request may have been applied even without a response, so it must not be retried.
+    /// The request may have been applied even without a response, so it must not be sent twice.
     pub(super) once: bool,
     /// Makes the call a long poll, which has no timeout, for the first change at or after this index. 0 means the next
     /// change, and becomes an index once a member has accepted the poll, so that a repeated poll misses nothing.
@@ -176,7 +177,10 @@ impl Cluster {
                     errln!("{message}");
                     return Err(super::failed(exit::BAD_FEATURE, RequestError::NoEndpoints.detailed()));
                 }
-                self.endpoints.replace(urls);
+                let urls = Endpoint::keep_encryption(&self.endpoints.borrow(), urls, self.tls.is_some());
+                if !urls.is_empty() {
+                    self.endpoints.replace(urls);
+                }
             }
             Err(error) if error.is_unreachable() => {
                 return Err(super::failed(exit::BAD_CONNECTION, error.detailed()));
@@ -202,7 +206,7 @@ impl Cluster {
 
     /// Fetches `path` from the server at `url`, whichever member that is.
     pub(super) async fn page(&self, url: &str, path: &str) -> Result<Bytes, MemberError> {
-        Ok(self.exchange(url, &Call::get(path)).await?.into_body())
+        Ok(self.exchange(url, &Call::get(path), &Cell::default()).await?.into_body())
     }
 
     /// Tries the members in turn until one responds or `deadline` passes.
@@ -221,13 +225,19 @@ impl Cluster {
     }
 
     async fn send_with_failover(&self, call: &Call) -> Result<Response<Bytes>, RequestError> {
-        let endpoints = self.endpoints.borrow().clone();
-        if endpoints.is_empty() {
+        let count = self.endpoints.borrow().len();
+        if count == 0 {
             return Err(RequestError::NoEndpoints);
         }
+        if call.once {
+            // Otherwise a frozen or isolated first member would fail the command however often it is repeated.
+            self.endpoints.borrow_mut().rotate_left(RandomState::new().hash_one(()) as usize % count);
+        }
+        let endpoints = self.endpoints.borrow().clone();
         let mut errors = Vec::new();
         for endpoint in endpoints {
-            let error = match self.send(&endpoint, call).await {
+            let is_sent = Cell::new(false);
+            let error = match self.send(&endpoint, call, &is_sent).await {
                 Ok(response) if matches!(response.status().as_u16(), 500 | 503) => {
                     MemberError::NoLeader { endpoint }
                 }
@@ -239,7 +249,7 @@ impl Cluster {
             };
             // The next request starts with the next member.
             self.endpoints.borrow_mut().rotate_left(1);
-            if call.once {
+            if call.once && (is_sent.get() || errors.len() + 1 == count) {
                 return Err(RequestError::Member(error));
             }
             errors.push(error);
@@ -247,7 +257,12 @@ impl Cluster {
         Err(RequestError::Cluster(errors))
     }
 
-    async fn send(&self, endpoint: &str, call: &Call) -> Result<Response<Bytes>, MemberError> {
+    async fn send(
+        &self,
+        endpoint: &str,
+        call: &Call,
+        is_sent: &Cell<bool>,
+    ) -> Result<Response<Bytes>, MemberError> {
         if self.debug {
             let body = call.body.as_ref().map(|body| format!(" -d {}", crate::go::quote::quote(body)));
             errln!(
@@ -257,7 +272,7 @@ impl Cluster {
                 body.unwrap_or_default()
             );
         }
-        self.exchange(endpoint, call).await
+        self.exchange(endpoint, call, is_sent).await
     }
 
     fn request(&self, call: &Call) -> Result<Request<Bytes>, http::Error> {
@@ -271,13 +286,23 @@ impl Cluster {
         request.body(Bytes::from(call.body.clone().unwrap_or_default()))
     }
 
-    async fn exchange(&self, endpoint: &str, call: &Call) -> Result<Response<Bytes>, MemberError> {
+    /// Sends `call` to one member. Unless it is a long poll, sets `is_sent` once the member may have received it.
+    async fn exchange(
+        &self,
+        endpoint: &str,
+        call: &Call,
+        is_sent: &Cell<bool>,
+    ) -> Result<Response<Bytes>, MemberError> {
         let request = self.request(call)?;
         if let Some(index) = &call.wait_index {
             return Ok(self.long_poll(endpoint, request, index).await?);
         }
-        let parsed = Endpoint::parse(endpoint);
-        let response = http_exchange(&parsed, self.tls.as_ref(), request);
+        let response = async {
+            let mut connection = HttpConnection::open(&Endpoint::parse(endpoint), self.tls.as_ref()).await?;
+            is_sent.set(true);
+            let (head, body) = connection.send(request).await?.into_parts();
+            io::Result::Ok(Response::from_parts(head, body.await?))
+        };
         let response = if self.timeout.is_zero() {
             response.await
         } else {

@@ -147,7 +147,7 @@ impl Keys<'_> {
             body.push(("ttl", ttl.to_string()));
         }
         let call = Call::new(Method::POST, path(dir, &[])).form(form(&body));
-        self.call(&call, Some(self.0.deadline())).await
+        self.call(&Call { once: true, ..call }, Some(self.0.deadline())).await
     }
 
     pub(super) async fn delete(&self, key: &str, options: &Delete) -> Result<KeysResponse, RequestError> {

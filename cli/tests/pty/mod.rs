@@ -33,5 +33,6 @@ mod signals;
 mod store;
 mod terminal;
 mod typed;
+mod v2_failover;
 mod v2_watches;
 mod words;
