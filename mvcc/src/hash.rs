@@ -22,8 +22,8 @@ use std::ops::ControlFlow;
 /// The most records, and about the most bytes, that are hashed per engine scan.
 const HASH_RECORDS: usize = 8192;
 const HASH_BYTES: usize = 1 << 20;
-/// Keys of the `meta` table that members may differ in.
-const META_IGNORED: [&[u8]; 3] = [b"term", b"consistent_index", b"storageVersion"];
+/// The keys of the `meta` table that etcd hashes. Members may differ in the others, or a restart changes them.
+const META_HASHED: [&[u8]; 3] = [b"confState", b"finishedCompactRev", b"scheduledCompactRev"];
 
 /// The CRC instruction reaches its full speed only on long blocks.
 const CRC_BLOCK_BYTES: usize = 24 << 10;
@@ -237,7 +237,7 @@ impl Store {
         Ok((hasher.finish(), current))
     }
 
-    /// The hash of all tables, except for a few `meta` keys in which members may differ.
+    /// The hash of all tables, except for the `meta` keys that etcd omits or does not have.
     ///
     /// # Errors
     /// [`Error::Storage`].
@@ -254,7 +254,7 @@ fn hash_tables(buffer: &Buffer) -> Result<u32> {
     for table in tables {
         crc.update(table.name().as_bytes());
         checkpoint.scan(table, b"", &mut |key, value| {
-            if table != Table::Meta || !META_IGNORED.contains(&key) {
+            if table != Table::Meta || META_HASHED.contains(&key) {
                 crc.update(key);
                 crc.update(value);
             }

@@ -6,6 +6,7 @@ use crate::{
     pem::{self, Block},
     x509::{Certificate, ParseError, revoked_serials},
 };
+use parking_lot::Mutex;
 use rustls::{
     crypto::CryptoProvider,
     pki_types::{CertificateDer, PrivateKeyDer},
@@ -155,11 +156,14 @@ pub(crate) fn authorities(path: &Path) -> Result<Vec<Certificate>, TlsError> {
 
 /// The system's trusted CA certificates.
 pub(crate) fn system_authorities() -> Vec<Certificate> {
-    rustls_native_certs::load_native_certs()
-        .certs
-        .iter()
-        .filter_map(|der| Certificate::parse(der).ok())
-        .collect()
+    /// Stands in when a later load fails, which would otherwise leave a reloaded configuration without authorities.
+    static LAST: Mutex<Vec<CertificateDer<'static>>> = Mutex::new(Vec::new());
+    let loaded = rustls_native_certs::load_native_certs();
+    let mut last = LAST.lock();
+    if loaded.errors.is_empty() || !loaded.certs.is_empty() {
+        *last = loaded.certs;
+    }
+    last.iter().filter_map(|der| Certificate::parse(der).ok()).collect()
 }
 
 /// Revoked serial numbers from all CRLs in a file. As in etcd, the file is trusted: signatures are not checked.

@@ -1,7 +1,8 @@
 //! A value that is loaded from files and reloaded when they change.
 //!
 //! Each access checks the files' sizes and times: a few system calls, cheap next to a handshake. The check precedes the
-//! read, so that a change in between is seen at the next handshake.
+//! read, so that a change in between is seen at the next handshake. Files that could not be read are read again at each
+//! access: the cause, such as a lack of descriptors, may pass without a change to them.
 
 use crate::TlsError;
 use arc_swap::ArcSwap;
@@ -46,10 +47,16 @@ pub(crate) struct Reloading<T> {
     seen: Mutex<Seen>,
 }
 
-/// The files at the last reload, and whether it failed.
+/// The files at the last reload, and how it failed.
 struct Seen {
     stamps: Vec<Stamp>,
-    has_failed: bool,
+    failure: Option<Failure>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Failure {
+    Unreadable,
+    Invalid,
 }
 
 impl<T> Reloading<T> {
@@ -57,14 +64,13 @@ impl<T> Reloading<T> {
     pub(crate) fn new(files: Vec<PathBuf>, load: Loader<T>) -> Result<Self, TlsError> {
         let stamps = stamps(&files);
         let current = ArcSwap::from_pointee(load()?);
-        Ok(Reloading { files, load, current, seen: Mutex::new(Seen { stamps, has_failed: false }) })
+        Ok(Reloading { files, load, current, seen: Mutex::new(Seen { stamps, failure: None }) })
     }
 
     /// The latest value that loaded successfully.
     pub(crate) fn get(&self) -> Arc<T> {
-        if let Err(error) = self.reload(false) {
-            tracing::warn!(error = %error, "failed to reload TLS files; keeping the previous ones");
-        }
+        // `reload` has logged the failure.
+        let _ = self.reload(false);
         self.current.load_full()
     }
 
@@ -73,20 +79,38 @@ impl<T> Reloading<T> {
         self.reload(true).map(|()| self.current.load_full())
     }
 
-    /// Reads the files if they have changed, or to `retry` a failure. A failure is counted once.
-    fn reload(&self, retry: bool) -> Result<(), TlsError> {
+    /// Reads the files if they have changed or were unreadable; if the value `must_be_current`, after any failure. A
+    /// failure is logged and counted once.
+    fn reload(&self, must_be_current: bool) -> Result<(), TlsError> {
         let stamps = stamps(&self.files);
         let mut seen = self.seen.lock();
         let has_changed = seen.stamps != stamps;
-        if has_changed || (retry && seen.has_failed) {
-            let loaded = (self.load)();
-            *seen = Seen { stamps, has_failed: loaded.is_err() };
-            FAILED.fetch_add((has_changed && loaded.is_err()).into(), Ordering::Relaxed);
-            self.current.store(Arc::new(loaded?));
-            DONE.fetch_add(1, Ordering::Relaxed);
-            tracing::info!(files = ?self.files, "reloaded TLS files");
+        let retries = seen.failure.is_some_and(|failure| must_be_current || failure == Failure::Unreadable);
+        if !has_changed && !retries {
+            return Ok(());
         }
-        Ok(())
+        let loaded = (self.load)();
+        let failure = loaded.as_ref().err().map(|error| match error {
+            TlsError::Read { .. } => Failure::Unreadable,
+            _ => Failure::Invalid,
+        });
+        let is_new = has_changed || failure != seen.failure;
+        *seen = Seen { stamps, failure };
+        match &loaded {
+            Ok(_) => {
+                DONE.fetch_add(1, Ordering::Relaxed);
+                tracing::info!(files = ?self.files, "reloaded TLS files");
+            }
+            Err(error) if is_new => {
+                FAILED.fetch_add(1, Ordering::Relaxed);
+                match must_be_current {
+                    true => tracing::warn!(%error, "failed to reload TLS files; refusing new connections"),
+                    false => tracing::warn!(%error, "failed to reload TLS files; keeping the previous ones"),
+                }
+            }
+            Err(_) => {}
+        }
+        loaded.map(|value| self.current.store(Arc::new(value)))
     }
 }
 
@@ -96,4 +120,33 @@ fn stamps(files: &[PathBuf]) -> Vec<Stamp> {
         Some((data.len(), data.ctime(), data.ctime_nsec(), data.ino()))
     };
     files.iter().map(stamp).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{fs, io, sync::atomic::AtomicBool};
+
+    #[test]
+    fn an_unreadable_file_is_read_again_without_another_change() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("cert");
+        fs::write(&path, "old").expect("writable");
+        let fails = Arc::new(AtomicBool::new(false));
+        let (file, failing) = (path.clone(), fails.clone());
+        let load = move || {
+            let read = match failing.load(Ordering::Relaxed) {
+                true => Err(io::Error::other("too many open files")),
+                false => fs::read_to_string(&file),
+            };
+            read.map_err(|error| TlsError::Read { path: file.clone(), error })
+        };
+        let value = Reloading::new(vec![path.clone()], Box::new(load)).expect("readable");
+        fs::write(&path, "renewed").expect("writable");
+        fails.store(true, Ordering::Relaxed);
+        assert_eq!(*value.get(), "old");
+        assert!(value.current().is_err());
+        fails.store(false, Ordering::Relaxed);
+        assert_eq!(*value.get(), "renewed");
+    }
 }

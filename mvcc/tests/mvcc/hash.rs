@@ -35,6 +35,9 @@ fn covers_all_tables_in_order_of_their_names() {
     for (ignored, value) in [("term", "t"), ("consistent_index", "i"), ("storageVersion", "3.7.0")] {
         assert_eq!(put(Table::Meta, ignored, value), expected);
     }
+    for own in ["memberChanges", "leaseCheckpointTerm", "v2/index"] {
+        assert_eq!(put(Table::Meta, own, "1"), expected, "{own}");
+    }
     // The same keys are hashed in other tables.
     assert_ne!(put(Table::Cluster, "term", "t"), expected);
 }

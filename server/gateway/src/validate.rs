@@ -1,8 +1,8 @@
 //! Checks JSON before the library parses it, for input that Go's protojson (and so etcd) rejects or reads differently.
 //!
 //! prost-reflect builds the message, but it accepts duplicate fields and the numbers `"+1"` and `"01"`, and rejects `"1e1"`. So
-//! each object is first walked with its descriptor: errors get protojson's messages with line and column, and integers are
-//! normalized to plain digits. Values stay slices of the text and are not decoded.
+//! each object is first walked with its descriptor: errors get protojson's messages with line and column, integers are
+//! normalized to plain digits, and base64 loses its line breaks. Other values stay slices of the text and are not decoded.
 
 use crate::json_error::{JsonError, Position};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
@@ -17,23 +17,23 @@ use std::{borrow::Cow, collections::HashSet, fmt};
 /// messages are left to prost-reflect, which has its own limit.
 const MAX_DEPTH: usize = 40;
 
-/// Validates the first JSON value of `text`, and returns it with normalized integers.
+/// Validates the first JSON value of `text`, and returns it with normalized integers and base64.
 ///
 /// # Errors
 /// When protojson would reject it.
 pub(super) fn validate<'a>(kind: &MessageDescriptor, text: &'a str) -> Result<Cow<'a, str>, JsonError> {
     let mut source = serde_json::Deserializer::from_str(text);
     let value = <&RawValue>::deserialize(&mut source).map_err(|error| JsonError::syntax(text, error))?.get();
-    let mut validator = Validator { text: value, depth: 0, numbers: Vec::new() };
+    let mut validator = Validator { text: value, depth: 0, replacements: Vec::new() };
     validator.message(kind, value)?;
-    if validator.numbers.is_empty() {
+    if validator.replacements.is_empty() {
         return Ok(Cow::Borrowed(value));
     }
     let mut normalized = String::with_capacity(value.len());
     let mut done = 0;
-    for (start, end, number) in validator.numbers {
+    for (start, end, replacement) in validator.replacements {
         normalized.push_str(&value[done..start]);
-        normalized.push_str(&number.to_string());
+        normalized.push_str(&replacement);
         done = end;
     }
     normalized.push_str(&value[done..]);
@@ -43,8 +43,8 @@ pub(super) fn validate<'a>(kind: &MessageDescriptor, text: &'a str) -> Result<Co
 struct Validator<'a> {
     text: &'a str,
     depth: usize,
-    /// The start, end and value of each integer that needs normalizing, in text order.
-    numbers: Vec<(usize, usize, i128)>,
+    /// The start, end and new text of each value that needs normalizing, in text order.
+    replacements: Vec<(usize, usize, String)>,
 }
 
 impl<'a> Validator<'a> {
@@ -96,6 +96,10 @@ impl<'a> Validator<'a> {
                 return read;
             }
             Kind::Bool => matches!(value, "true" | "false"),
+            Kind::Bytes if is_text => {
+                self.join_lines(value);
+                true
+            }
             Kind::String | Kind::Bytes => is_text,
             Kind::Enum(_) => is_text || self.number(value, i32::MIN.into(), i32::MAX.into()),
             Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => {
@@ -122,9 +126,22 @@ impl<'a> Validator<'a> {
             return false;
         };
         if bare.contains(['.', 'e', 'E']) || bare == "-0" {
-            self.numbers.push((self.offset(value), self.offset(value) + value.len(), number));
+            self.replace(value, number.to_string());
         }
         true
+    }
+
+    /// Removes the line breaks that tools such as `base64` insert, and that Go's decoder skips.
+    fn join_lines(&mut self, value: &'a str) {
+        if value.contains('\\')
+            && let Ok(text) = serde_json::from_str::<String>(value)
+        {
+            self.replace(value, serde_json::Value::from(text.replace(['\r', '\n'], "")).to_string());
+        }
+    }
+
+    fn replace(&mut self, value: &'a str, replacement: String) {
+        self.replacements.push((self.offset(value), self.offset(value) + value.len(), replacement));
     }
 
     /// The offset of a slice of the text.
@@ -232,6 +249,15 @@ mod tests {
 
     fn range(text: &str) -> Result<String, String> {
         of("/v3/kv/range", text)
+    }
+
+    #[test]
+    fn only_base64_loses_its_line_breaks() {
+        let wrapped =
+            r#"{"success":[{"request_put":{"key":"YW\r\nJj\n","lease":1e1,"value":"YQ\u000a=="}}]}"#;
+        let joined = r#"{"success":[{"request_put":{"key":"YWJj","lease":10,"value":"YQ=="}}]}"#;
+        assert_eq!(of("/v3/kv/txn", wrapped).as_deref(), Ok(joined));
+        assert_eq!(of("/v3/auth/user/get", r#"{"name":"a\nb"}"#).as_deref(), Ok(r#"{"name":"a\nb"}"#));
     }
 
     #[test]

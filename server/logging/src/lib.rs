@@ -8,12 +8,15 @@
 //! Field names are logged verbatim, so quote those with hyphens: `"local-member-id" = id`. Wrap lists and objects in
 //! [`json`].
 
+mod backups;
 mod deprecated;
 mod error;
+mod file;
 mod json;
 mod layer;
 mod level;
 mod line;
+mod line_writer;
 mod notice;
 mod options;
 mod output;
@@ -30,6 +33,8 @@ mod time;
 #[allow(deprecated)]
 pub use deprecated::{init, init_styled};
 pub use error::LogError;
+#[doc(hidden)]
+pub use file::LogFile;
 pub use json::{Json, json};
 pub use layer::{EXIT, FATAL};
 pub use level::Level;
@@ -92,7 +97,8 @@ impl Logging {
     }
 
     fn over(options: &LogOptions, targets: Vec<Box<dyn target::Target>>) -> Result<Logging, LogError> {
-        let spawn = |target| sink::Sink::start(target, options.format);
+        let has_stderr = options.outputs.contains(&Output::Stderr);
+        let spawn = |target| sink::Sink::start(target, options.format, has_stderr);
         let sinks = targets.into_iter().map(spawn).collect::<Result<Vec<_>, _>>();
         let sinks = sinks.map_err(LogError::Thread)?;
         Ok(Logging { core: Arc::new(Core::new(options.level, options.format, sinks)) })

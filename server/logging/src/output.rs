@@ -2,15 +2,16 @@
 
 use crate::{
     LogError, LogStyle, Output, Rotation,
+    file::LogFile,
+    line_writer::LineWriter,
     rotate::RotatingFile,
     target::Target,
     terminal::{TextFormatter, wants_text},
 };
 use std::{
-    fs::{File, OpenOptions},
     io::{self, Write},
-    os::unix::net::UnixDatagram,
-    path::Path,
+    os::{fd::AsFd, unix::net::UnixDatagram},
+    path::PathBuf,
 };
 
 /// Opens an output.
@@ -24,61 +25,53 @@ pub(super) fn open(
         (Output::Stderr, _) if style.text_on_terminal && wants_text() => {
             Box::new(TextFormatter::new(style.brief_start))
         }
-        (Output::Stderr, _) => Box::new(Stderr),
-        (Output::Stdout, _) => Box::new(Stdout),
-        (Output::Journal, _) => Box::new(Journal::open().map_err(failed)?),
-        (Output::File(path), None) => Box::new(append(path).map_err(failed)?),
+        (Output::Stderr, _) => Box::new(LineWriter::new(io::stderr())),
+        (Output::Stdout, _) => Box::new(LineWriter::new(io::stdout())),
+        (Output::Journal, _) => Box::new(Journal::open(JOURNAL.into()).map_err(failed)?),
+        (Output::File(path), None) => Box::new(LogFile::open(path, 0o666).map_err(failed)?),
         (Output::File(path), Some(rotation)) => {
             Box::new(RotatingFile::open(path.clone(), rotation.clone(), style).map_err(failed)?)
         }
     })
 }
 
-/// Opens a file to append to.
-pub(super) fn append(path: &Path) -> io::Result<File> {
-    OpenOptions::new().append(true).create(true).open(path)
-}
-
-struct Stderr;
-
-impl Target for Stderr {
-    fn write(&mut self, lines: &[u8]) -> io::Result<()> {
-        io::stderr().lock().write_all(lines)
+impl<F: AsFd + Send> Target for LineWriter<F> {
+    fn write(&mut self, mut lines: &[u8]) -> io::Result<()> {
+        LineWriter::write(self, &mut lines)
     }
 }
 
 impl Target for TextFormatter {
     fn write(&mut self, lines: &[u8]) -> io::Result<()> {
-        Stderr.write(self.text(&String::from_utf8_lossy(lines)).as_bytes())
+        io::stderr().write_all(self.text(&String::from_utf8_lossy(lines)).as_bytes())
     }
 }
 
-struct Stdout;
-
-impl Target for Stdout {
-    fn write(&mut self, lines: &[u8]) -> io::Result<()> {
-        let mut stdout = io::stdout().lock();
-        stdout.write_all(lines)?;
-        stdout.flush()
+impl Target for LogFile {
+    fn write(&mut self, mut lines: &[u8]) -> io::Result<()> {
+        self.append(&mut lines)
     }
 }
 
-impl Target for File {
-    fn write(&mut self, lines: &[u8]) -> io::Result<()> {
-        self.write_all(lines)
-    }
+/// The systemd journal: a datagram for each line, in its native protocol. Lines that it does not take go to stderr.
+struct Journal {
+    socket: UnixDatagram,
+    path: PathBuf,
 }
-
-/// The systemd journal: a datagram for each line, in its native protocol.
-struct Journal(UnixDatagram);
 
 const JOURNAL: &str = "/run/systemd/journal/socket";
 
 impl Journal {
-    fn open() -> io::Result<Self> {
+    fn open(path: PathBuf) -> io::Result<Self> {
         let socket = UnixDatagram::unbound()?;
-        socket.connect(JOURNAL)?;
-        Ok(Journal(socket))
+        socket.connect(&path)?;
+        Ok(Journal { socket, path })
+    }
+
+    /// Connects again after a failure, because a restart of the journal may have replaced its socket.
+    fn send(&self, datagram: &[u8]) -> io::Result<usize> {
+        let send = || self.socket.send(datagram);
+        send().or_else(|_| self.socket.connect(&self.path).and_then(|()| send()))
     }
 }
 
@@ -89,7 +82,7 @@ impl Target for Journal {
                 format!("PRIORITY={}\nSYSLOG_IDENTIFIER=etcd\nMESSAGE=", priority(line)).into_bytes();
             datagram.extend_from_slice(line);
             datagram.push(b'\n');
-            if self.0.send(&datagram).is_err() {
+            if self.send(&datagram).is_err() {
                 io::stderr().lock().write_all(&[line, b"\n"].concat())?;
             }
         }
@@ -129,5 +122,24 @@ mod tests {
         for (line, expected) in cases {
             assert_eq!(priority(line), expected);
         }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_replaced_journal_socket_gets_the_next_line() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("socket");
+        let first = UnixDatagram::bind(&path)?;
+        let mut journal = Journal::open(path.clone())?;
+        // Unlike a close, this also holds while another test's child process has a copy of the descriptor.
+        first.shutdown(std::net::Shutdown::Read)?;
+        std::fs::remove_file(&path)?;
+        let second = UnixDatagram::bind(&path)?;
+        second.set_nonblocking(true)?;
+        journal.write(b"line\n")?;
+        let mut datagram = [0; 100];
+        let length = second.recv(&mut datagram)?;
+        assert!(datagram[..length].ends_with(b"MESSAGE=line\n"));
+        Ok(())
     }
 }

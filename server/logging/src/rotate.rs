@@ -1,136 +1,117 @@
 //! Log file rotation by size.
 //!
-//! `etcd.log` is renamed to `etcd-2026-11-22T17-00-00.000.log`. Such backups are removed by count and age.
+//! While a rotation fails, lines go to the file that is open. A thread of its own cleans up the [`Backups`], at the start and
+//! after each rotation, so that no line waits for a compression.
 
-use crate::{LogStyle, Rotation, target::Target, time::file_stamp};
-use flate2::{Compression, write::GzEncoder};
+use crate::{LogStyle, Rotation, backups::Backups, file::LogFile, target::Target};
+use crossbeam_channel::{Receiver, Sender, bounded};
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::{Path, PathBuf},
-    time::{Duration, SystemTime},
+    fs, io,
+    path::PathBuf,
+    thread::JoinHandle,
+    time::{SystemTime, UNIX_EPOCH},
 };
+
+/// As in etcd, the first file is readable only by its owner.
+const MODE: u32 = 0o600;
 
 /// The current log file and its rotation limits.
 pub(super) struct RotatingFile {
     path: PathBuf,
-    rule: Rotation,
-    style: LogStyle,
-    file: File,
-    bytes: u64,
+    max_bytes: u64,
+    file: LogFile,
+    backups: Backups,
+    /// The time in the name of the last backup.
+    rotated_at: SystemTime,
+    /// Whether the last rotation failed.
+    is_failing: bool,
+    /// The thread that cleans up, and the channel that wakes it.
+    cleaner: Option<(Sender<()>, JoinHandle<()>)>,
 }
 
 impl RotatingFile {
-    /// Opens `path`, which may hold lines already.
+    /// Opens `path`, which may hold lines already. A file that this user may not write is rotated first.
     pub(super) fn open(path: PathBuf, rule: Rotation, style: LogStyle) -> io::Result<Self> {
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)?;
-        }
-        let file = append(&path)?;
-        let bytes = file.metadata()?.len();
-        Ok(RotatingFile { path, rule, style, file, bytes })
-    }
-
-    fn rotate(&mut self) -> io::Result<()> {
-        let backup = self.backup_path(SystemTime::now());
-        fs::rename(&self.path, &backup)?;
-        self.file = append(&self.path)?;
-        self.bytes = 0;
-        if self.style.compress_rotated
-            && let Err(error) = compress(&backup)
-        {
-            tracing::warn!(file = %backup.display(), %error, "failed to compress rotated log file");
-            let _ = fs::remove_file(compressed(&backup));
-        }
-        self.remove_old(SystemTime::now());
-        Ok(())
-    }
-
-    /// The prefix and suffix around the timestamp in a backup's name.
-    fn parts(&self) -> (String, String) {
-        let text = |part: Option<&std::ffi::OsStr>| part.unwrap_or_default().to_string_lossy().into_owned();
-        let extension = text(self.path.extension());
-        let dot = if extension.is_empty() { String::new() } else { format!(".{extension}") };
-        (format!("{}-", text(self.path.file_stem())), dot)
-    }
-
-    fn folder(&self) -> &Path {
-        self.path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-    }
-
-    /// An unused backup name: several rotations may happen within one millisecond.
-    fn backup_path(&self, now: SystemTime) -> PathBuf {
-        let (start, end) = self.parts();
-        let name = |later| {
-            let stamp = file_stamp(now + Duration::from_millis(later), self.style.local_file_names);
-            self.folder().join(format!("{start}{stamp}{end}"))
-        };
-        (0..).map(name).find(|path| !path.exists() && !compressed(path).exists()).unwrap_or_else(|| name(0))
-    }
-
-    /// Removes backups beyond the limits. One that cannot be removed is left to the next rotation.
-    fn remove_old(&self, now: SystemTime) {
-        let (start, end) = self.parts();
-        let Ok(entries) = fs::read_dir(self.folder()) else { return };
-        let stamped = |name: &str| {
-            let rest = name.strip_prefix(&start)?;
-            let stamp = rest.strip_suffix(&format!("{end}.gz")).or(rest.strip_suffix(&end))?;
-            (stamp.len() == 23 && stamp.as_bytes()[10] == b'T').then(|| stamp.to_owned())
-        };
-        let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        let mut backups: Vec<(String, String)> =
-            names.filter_map(|name| Some((stamped(&name)?, name))).collect();
-        backups.sort_unstable_by(|a, b| b.cmp(a));
-        let age = Duration::from_secs(self.rule.max_age_days.saturating_mul(86_400));
-        let oldest =
-            now.checked_sub(age).map_or(String::new(), |time| file_stamp(time, self.style.local_file_names));
-        for (rank, (stamp, name)) in backups.iter().enumerate() {
-            let too_many = self.rule.max_backups > 0 && rank >= self.rule.max_backups;
-            let too_old = self.rule.max_age_days > 0 && *stamp < oldest;
-            if too_many || too_old {
-                let _ = fs::remove_file(self.folder().join(name));
+        path.parent().map(fs::create_dir_all).transpose()?;
+        let (max_bytes, mut rotated_at) = (rule.max_bytes, UNIX_EPOCH);
+        let backups = Backups::of(&path, rule, style);
+        let file = match LogFile::open(&path, MODE) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied && path.is_file() => {
+                fs::rename(&path, backups.next_path(&mut rotated_at)).map_err(|_| error)?;
+                LogFile::open(&path, MODE)?
             }
+            opened => opened?,
+        };
+        let ((wake, wakes), cleaned) = (bounded(1), backups.clone());
+        let thread = std::thread::Builder::new().name("log-backups".into());
+        let cleaner = Some((wake, thread.spawn(move || clean_up(&cleaned, &wakes))?));
+        Ok(RotatingFile { path, max_bytes, file, backups, rotated_at, is_failing: false, cleaner })
+    }
+
+    /// Begins a new file. A failure is logged once.
+    fn rotate(&mut self) {
+        let rotated = match fs::rename(&self.path, self.backups.next_path(&mut self.rotated_at)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => self.file.reopen_if_moved(),
+        };
+        match (&rotated, &self.cleaner) {
+            // If the channel is full, the thread is about to wake anyway.
+            (Ok(()), Some((wake, _))) => _ = wake.try_send(()),
+            (Err(error), _) if !self.is_failing => {
+                let file = self.path.display();
+                tracing::warn!(%file, %error, "failed to rotate the log file; it grows until a rotation succeeds");
+            }
+            _ => {}
         }
+        self.is_failing = rotated.is_err();
     }
 }
 
-fn compressed(path: &Path) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".gz");
-    name.into()
-}
-
-/// Replaces a file by its compressed copy. New lines stay queued until it finishes.
-fn compress(path: &Path) -> io::Result<()> {
-    let mut copy = GzEncoder::new(append(&compressed(path))?, Compression::fast());
-    io::copy(&mut File::open(path)?, &mut copy)?;
-    copy.finish()?.sync_all()?;
-    fs::remove_file(path)
-}
-
-/// Opens a file for appending. As in etcd, a new file gets mode 0600.
-fn append(path: &Path) -> io::Result<File> {
-    OpenOptions::new().append(true).create(true).mode(0o600).open(path)
+/// Cleans up now and after each wake. A lasting failure is logged once.
+fn clean_up(backups: &Backups, wakes: &Receiver<()>) {
+    let mut is_failing = false;
+    for () in std::iter::once(()).chain(wakes) {
+        let cleaned = backups.clean_up();
+        if let Err(error) = &cleaned
+            && !is_failing
+        {
+            tracing::warn!(%error, "failed to remove or compress rotated log files; retrying at each rotation");
+        }
+        is_failing = cleaned.is_err();
+    }
 }
 
 impl Target for RotatingFile {
     fn write(&mut self, lines: &[u8]) -> io::Result<()> {
-        for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            if self.bytes > 0 && self.bytes + line.len() as u64 > self.rule.max_bytes {
-                self.rotate()?;
+        self.file.follow();
+        // A failed rotation is retried once per batch.
+        let mut may_rotate = true;
+        for mut line in lines.split_inclusive(|byte| *byte == b'\n') {
+            let bytes = self.file.size();
+            if may_rotate && bytes > 0 && bytes + line.len() as u64 > self.max_bytes {
+                self.rotate();
+                may_rotate = !self.is_failing;
             }
-            self.file.write_all(line)?;
-            self.bytes += line.len() as u64;
+            self.file.write(&mut line)?;
         }
         Ok(())
+    }
+}
+
+/// Runs on the output's thread, which an exiting process does not wait for.
+impl Drop for RotatingFile {
+    fn drop(&mut self) {
+        if let Some((wake, thread)) = self.cleaner.take() {
+            drop(wake);
+            let _ = thread.join();
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use oxetcd_testkit::syncs::{Trace, step};
+    use std::os::unix::fs::PermissionsExt;
 
     fn written(rule: Rotation, lines: usize) -> (tempfile::TempDir, Vec<String>) {
         let dir = tempfile::tempdir().expect("a temporary folder");
@@ -157,19 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compressed_copy_is_synced_before_its_original_is_removed() {
-        let trace = Trace::of(|root| {
-            fs::write(root.join("old.log"), "line\n")?;
-            step("compress");
-            Ok(compress(&root.join("old.log"))?)
-        });
-        let Some(trace) = trace else { return };
-        trace.assert_ends_with("compress", &["write old.log.gz", "sync old.log.gz", "remove old.log"]);
-    }
-
-    #[test]
     fn creates_directories_and_owner_only_files() {
-        use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().expect("a temporary folder");
         let path = dir.path().join("a").join("b").join("etcd.log");
         let rule = Rotation { max_bytes: 1, max_age_days: 0, max_backups: 0 };
@@ -192,6 +161,7 @@ mod tests {
         let mut file = RotatingFile::open(dir.path().join("etcd.log"), rule, LogStyle::default())
             .expect("the folder is writable");
         file.write(b"line 001\nline 002\nline 003\nline 004\nline 005\n").expect("the folder is writable");
+        drop(file);
         let names: Vec<String> = fs::read_dir(dir.path())
             .expect("the folder is there")
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
@@ -202,5 +172,62 @@ mod tests {
             "{names:?}"
         );
         assert_eq!(fs::read_to_string(dir.path().join("etcd.log")).unwrap_or_default(), "line 005\n");
+    }
+
+    const SMALL: Rotation = Rotation { max_bytes: 4, max_age_days: 0, max_backups: 0 };
+
+    #[test]
+    fn a_moved_file_is_begun_again() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("etcd.log");
+        let mut file = RotatingFile::open(path.clone(), SMALL, LogStyle::default())?;
+        file.write(b"one\n")?;
+        fs::rename(&path, dir.path().join("moved"))?;
+        file.write(b"two\n")?;
+        assert_eq!(fs::read_to_string(&path)?, "two\n");
+        Ok(())
+    }
+
+    #[test]
+    fn lines_are_kept_while_rotation_fails() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        // The name of a backup would be too long.
+        let path = dir.path().join("x".repeat(250));
+        RotatingFile::open(path.clone(), SMALL, LogStyle::default())?.write(b"one\ntwo\n")?;
+        assert_eq!(fs::read_to_string(&path)?, "one\ntwo\n");
+        Ok(())
+    }
+
+    #[test]
+    fn new_and_compressed_files_keep_the_mode() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("etcd.log");
+        fs::write(&path, "one\n")?;
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o664))?;
+        let style = LogStyle { compress_rotated: true, ..LogStyle::default() };
+        RotatingFile::open(path, SMALL, style)?.write(b"two\n")?;
+        let mode = |entry: io::Result<fs::DirEntry>| Ok(entry?.metadata()?.permissions().mode() & 0o777);
+        assert_eq!(fs::read_dir(&dir)?.map(mode).collect::<io::Result<Vec<_>>>()?, [0o664; 2]);
+        Ok(())
+    }
+
+    #[test]
+    fn the_start_prunes_and_finishes_an_interrupted_compression() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let backup = |year, end| dir.path().join(format!("etcd-{year}-01-01T00-00-00.000.log{end}"));
+        for (year, end) in [("2001", ""), ("2002", ""), ("2003", ""), ("2003", ".gz"), ("mine", "")] {
+            fs::write(backup(year, end), year)?;
+        }
+        let style = LogStyle { compress_rotated: true, ..LogStyle::default() };
+        drop(RotatingFile::open(dir.path().join("etcd.log"), Rotation { max_backups: 2, ..SMALL }, style)?);
+        for year in ["2002", "2003"] {
+            assert_eq!(
+                io::read_to_string(flate2::read::GzDecoder::new(fs::File::open(backup(year, ".gz"))?))?,
+                year
+            );
+        }
+        assert!(backup("mine", "").exists());
+        assert_eq!(fs::read_dir(&dir)?.count(), 4);
+        Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 /// The beginnings of their messages. Any line that is not listed is shown, so a slow or failing start explains itself.
-const ROUTINE: [&str; 16] = [
+const ROUTINE: [&str; 17] = [
     "Running:",
     "Running http and grpc server on single port",
     "it isn't recommended to use default name",
@@ -16,6 +16,7 @@ const ROUTINE: [&str; 16] = [
     "became leader",
     "members changed",
     "leader changed",
+    "raft.node:",
     "serving peers",
     "published local member",
     "serving the console",

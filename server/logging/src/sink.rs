@@ -7,7 +7,8 @@ use crate::{
 };
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use std::{
-    fmt, io,
+    fmt,
+    io::{self, Write},
     sync::{
         Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering},
@@ -43,10 +44,12 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Sink {
     /// Spawns the writer thread of `target`. It exits when the sink is dropped and the queue is drained.
-    pub(super) fn start(target: Box<dyn Target>, format: Format) -> io::Result<Sink> {
+    /// `has_stderr` says whether stderr is among the log's outputs.
+    pub(super) fn start(target: Box<dyn Target>, format: Format, has_stderr: bool) -> io::Result<Sink> {
         let (queue, work) = bounded(MAX_QUEUED_LINES);
         let state = Arc::new(State::default());
-        let writer = Writer { target, format, work, state: state.clone(), reported: 0 };
+        let writer =
+            Writer { target, format, work, state: state.clone(), reported: 0, has_stderr, is_failing: false };
         std::thread::Builder::new().name("log".into()).spawn(move || writer.run())?;
         Ok(Sink { queue, state })
     }
@@ -89,6 +92,9 @@ struct Writer {
     state: Arc<State>,
     /// Dropped lines that have been reported in the log.
     reported: u64,
+    has_stderr: bool,
+    /// Whether the last write failed.
+    is_failing: bool,
 }
 
 impl Writer {
@@ -124,7 +130,12 @@ impl Writer {
     }
 
     fn write(&mut self, batch: &mut Vec<u8>, lines: u64) {
-        if !batch.is_empty() && self.target.write(batch).is_err() {
+        if !batch.is_empty()
+            && let Err(error) = self.target.write(batch)
+        {
+            if !std::mem::replace(&mut self.is_failing, true) {
+                self.report_failure(&error);
+            }
             self.state.dropped.fetch_add(lines, Ordering::Relaxed);
             return batch.clear();
         }
@@ -134,11 +145,28 @@ impl Writer {
             let mut notice = Line::new(self.format);
             notice.field("lines", &(dropped - self.reported));
             let caller = line::caller(Some(file!()), Some(line!()));
-            let notice =
-                notice.finish(Level::Warn, &caller, "dropped log lines because the output was too slow");
+            let notice = notice.finish(
+                Level::Warn,
+                &caller,
+                "dropped log lines because the output was too slow or failed",
+            );
             if self.target.write(&notice).is_ok() {
                 self.reported = dropped;
+                self.is_failing = false;
             }
         }
+    }
+
+    /// Says on stderr that this output fails: through its queue if it has one, because stderr may block.
+    fn report_failure(&self, error: &io::Error) {
+        const MESSAGE: &str = "failed to write to a log output; its lines are dropped until a write succeeds";
+        if self.has_stderr {
+            return tracing::warn!(%error, "{MESSAGE}");
+        }
+        let mut notice = Line::new(self.format);
+        notice.field("error", &error.to_string());
+        let caller = line::caller(Some(file!()), Some(line!()));
+        // There is nowhere else to say it.
+        let _ = io::stderr().write_all(&notice.finish(Level::Warn, &caller, MESSAGE));
     }
 }

@@ -76,7 +76,7 @@ async fn blocked_log_output_does_not_block_server() -> Outcome {
 #[test]
 fn rotated_files_are_compressed_and_times_are_local() -> Outcome {
     let dir = tempfile::tempdir()?;
-    let (file, old) = (dir.path().join("etcd.log"), "x".repeat(1 << 20));
+    let (file, old) = (dir.path().join("etcd.log"), "x".repeat(1 << 20) + "\n");
     std::fs::write(&file, &old)?;
     std::fs::write(dir.path().join("etcd-2001-01-01T00-00-00.000.log.gz"), "one too many")?;
     let outputs = format!("--log-outputs=stderr,{}", file.display());
@@ -87,6 +87,8 @@ fn rotated_files_are_compressed_and_times_are_local() -> Outcome {
         std::fs::read_to_string(&file).is_ok_and(|log| log.contains("+0530\",\"caller\""))
     });
     assert!(is_logged, "no line in local time");
+    let is_compressed = || files(dir.path(), "log").len() == 1;
+    assert!(poll::until(Duration::from_secs(60), Duration::from_millis(20), is_compressed));
     let [rotated] = &files(dir.path(), "gz")[..] else { panic!("not exactly one rotated file") };
     assert!(std::io::read_to_string(flate2::read::GzDecoder::new(std::fs::File::open(rotated)?))? == old);
     let utc = jiff::Timestamp::now().strftime("etcd-%Y-%m-%dT%H-%M-%S.z").to_string();
@@ -129,5 +131,23 @@ fn a_stream_for_another_member_is_logged_in_etcds_words() -> Outcome {
     let mut statuses = (0..10_000).map(|_| http_with(server.peer(), "GET", &path, &headers, "").status);
     assert_eq!(statuses.find(|status| *status != 404), Some(412));
     server.wait_for_log("ignored streaming request; ID mismatch");
+    Ok(())
+}
+
+#[test]
+fn elections_are_logged_in_etcd_s_words_and_failed_v2_conditions_not_at_all() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    for status in [201, 412] {
+        assert_eq!(
+            http(server.endpoint(), "PUT", "/v2/keys/lock?prevExist=false&value=me", "").status,
+            status
+        );
+    }
+    let process = server.process();
+    process.terminate();
+    let log = process.log();
+    assert!(!log.contains("failed to apply request"), "{log}");
+    assert_eq!(log.matches(" elected leader ").count(), 1, "{log}");
     Ok(())
 }

@@ -3,6 +3,7 @@
 
 use crate::support::{Server, http, http_get};
 use etcd_client::{AlarmAction, AlarmType, Client, DeleteOptions, GetOptions, Txn, TxnOp};
+use oxetcd_testkit::{Member, poll::wait_until, server_program, start_cluster};
 use std::time::Duration;
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
@@ -168,5 +169,24 @@ fn every_request_that_adds_data_checks_the_quota() -> Outcome {
         assert!(http(server.endpoint(), "POST", path, body).status >= 400, "{path} {body}");
         assert!(http_get(server.endpoint(), "/health").1.contains("NOSPACE"), "{path} {body}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
+async fn a_member_without_clients_raises_the_alarm_for_its_own_quota() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let member = |name| Member::new(server_program(), name, dir.path());
+    let mut members = [member("large"), member("small").with_flags(["--quota-backend-bytes", QUOTA_BYTES])];
+    start_cluster(&mut members)?;
+    let mut client = Client::connect([members[0].url()], None).await?;
+    wait_until("a put is refused", async || {
+        let put = client.put("key", vec![7; 64 << 10], None).await;
+        put.is_err_and(|error| error.to_string().contains(FULL))
+    })
+    .await;
+    alarm_is_raised(&mut client).await?;
+    let status = client.status().await?;
+    assert!(status.db_size() < 1 << 30, "the other member is within its quota");
     Ok(())
 }

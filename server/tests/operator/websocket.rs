@@ -109,6 +109,7 @@ async fn reflection_lists_the_services() -> Outcome {
     let asked = [
         MessageRequest::ListServices(String::new()),
         MessageRequest::FileContainingSymbol("etcdserverpb.KV".to_owned()),
+        MessageRequest::FileContainingSymbol("grpc.health.v1.Health".to_owned()),
     ];
     let mut answers =
         client.server_reflection_info(futures::stream::iter(asked.map(ask))).await?.into_inner();
@@ -127,5 +128,14 @@ async fn reflection_lists_the_services() -> Outcome {
         return Err("no descriptor".into());
     };
     assert!(!files.file_descriptor_proto.is_empty());
+    assert!(names.contains("grpc.health.v1.Health"), "{names:?}");
+    let Some(MessageResponse::FileDescriptorResponse(files)) =
+        answers.message().await?.and_then(|answer| answer.message_response)
+    else {
+        return Err("no descriptor of the health service".into());
+    };
+    let mut pool = prost_reflect::DescriptorPool::new();
+    pool.decode_file_descriptor_proto(&files.file_descriptor_proto[0][..])?;
+    assert_eq!(pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()).count(), 3);
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Responses for HTTP/1 clients that close their sending side after the request, as `nc` and health checkers do.
 //!
 //! By default hyper drops the request at EOF. It can be told to ignore EOF, but then a lock or a watch would outlive its
-//! client. So EOF is held back for a moment if a request is unanswered.
+//! client. So EOF is held back for a moment if a request is unanswered. Requests that acquire something are the exception:
+//! EOF is also how a client gives up, and it would then hold a lock without knowing.
 //!
 //! HTTP/1 reads are also capped here: hyper doubles its buffer whenever a read fills it, and an idle connection keeps it.
 
@@ -9,6 +10,10 @@ use super::socket::poll_read_at_most;
 use std::{
     io,
     pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -21,8 +26,23 @@ const GRACE: Duration = Duration::from_secs(1);
 /// Just below a size of hyper's read buffer, which therefore grows no further.
 const HTTP1_READ_BYTES: usize = (64 << 10) - 1;
 
+/// The ends of the paths that acquire a lock or a leadership, in the gateway's form and in gRPC's.
+const ACQUIRING: [&str; 4] = ["/lock/lock", "/election/campaign", ".Lock/Lock", ".Election/Campaign"];
+
+/// Whether a connection's current request acquires something.
+#[derive(Clone, Default)]
+pub(super) struct Acquiring(Arc<AtomicBool>);
+
+impl Acquiring {
+    /// Notes the start of an HTTP/1 request.
+    pub(super) fn note(&self, path: &str) {
+        self.0.store(ACQUIRING.iter().any(|end| path.ends_with(end)), Ordering::Relaxed);
+    }
+}
+
 pub(super) struct HalfClose<S> {
     stream: S,
+    acquiring: Acquiring,
     /// Known from the first bytes on.
     is_http1: Option<bool>,
     is_unanswered: bool,
@@ -30,8 +50,8 @@ pub(super) struct HalfClose<S> {
 }
 
 impl<S> HalfClose<S> {
-    pub(super) fn new(stream: S) -> Self {
-        HalfClose { stream, is_http1: None, is_unanswered: false, grace: None }
+    pub(super) fn new(stream: S, acquiring: Acquiring) -> Self {
+        HalfClose { stream, acquiring, is_http1: None, is_unanswered: false, grace: None }
     }
 }
 
@@ -48,7 +68,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for HalfClose<S> {
             let read = &buffer.filled()[before..];
             if !read.is_empty() {
                 self.is_unanswered = *self.is_http1.get_or_insert_with(|| !read.starts_with(b"PRI "));
-            } else if self.is_unanswered && buffer.remaining() > 0 {
+            } else if self.is_unanswered
+                && buffer.remaining() > 0
+                && !self.acquiring.0.load(Ordering::Relaxed)
+            {
                 self.grace = Some(Box::pin(sleep(GRACE)));
             }
         }
@@ -97,9 +120,29 @@ mod tests {
     async fn only_reads_of_http1_are_capped() -> io::Result<()> {
         for (start, expected) in [(b"POST", HTTP1_READ_BYTES), (b"PRI ", 1 << 20)] {
             let (input, mut buffer) = ([&start[..], &vec![0; 1 << 20]].concat(), vec![0; 1 << 20]);
-            let mut stream = HalfClose::new(&input[..]);
+            let mut stream = HalfClose::new(&input[..], Acquiring::default());
             stream.read_exact(&mut buffer[..4]).await?;
             assert_eq!(stream.read(&mut buffer).await?, expected);
+        }
+        Ok(())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn eof_is_not_held_back_from_requests_that_acquire() -> io::Result<()> {
+        for (path, is_held_back) in [
+            ("/health", true),
+            ("/v3/lock/unlock", true),
+            ("/v3/lock/lock", false),
+            ("/v3beta/election/campaign", false),
+            ("/v3lockpb.Lock/Lock", false),
+        ] {
+            let acquiring = Acquiring::default();
+            let mut stream = HalfClose::new(&b"POST"[..], acquiring.clone());
+            stream.read_exact(&mut [0; 4]).await?;
+            acquiring.note(path);
+            let began = tokio::time::Instant::now();
+            assert_eq!(stream.read(&mut [0]).await?, 0);
+            assert_eq!(began.elapsed() >= GRACE, is_held_back, "{path}");
         }
         Ok(())
     }

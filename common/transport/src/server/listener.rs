@@ -3,7 +3,15 @@
 use super::{BindError, Remote, connection::Connection, descriptors::Share, tcp};
 use oxetcd_gotext::url::Parts;
 use oxetcd_tls::ServerTls;
-use std::{io, net::SocketAddr, os::unix::fs::FileTypeExt, path::PathBuf, sync::Arc, time::Duration};
+use parking_lot::Mutex;
+use std::{
+    io,
+    net::SocketAddr,
+    os::unix::fs::FileTypeExt,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::{
     net::{TcpListener, UnixListener},
     sync::Semaphore,
@@ -11,6 +19,8 @@ use tokio::{
 
 /// The pause after a failed accept.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// Failed accepts that are less far apart belong to one outage, which is logged once.
+const OUTAGE_GAP: Duration = Duration::from_secs(10);
 
 /// A bound socket and its TLS settings.
 pub struct Listener {
@@ -24,6 +34,7 @@ pub struct Listener {
     /// Limits open connections, and may be shared with other listeners; `None` means unlimited.
     pub permits: Option<Arc<Semaphore>>,
     pub(super) share: Share,
+    last_failure: Mutex<Option<Instant>>,
 }
 
 enum Socket {
@@ -92,6 +103,7 @@ impl Listener {
             tls,
             permits: None,
             share: Share::default(),
+            last_failure: Mutex::new(None),
         }
     }
 
@@ -109,7 +121,7 @@ impl Listener {
         Ok(Listener::new(Socket::Tcp(socket), address, tls))
     }
 
-    /// Waits for the next connection, then for its permit. Failures are logged and retried.
+    /// Waits for the next connection, then for its permit. Failures are retried.
     pub async fn accept(&self) -> Connection {
         loop {
             match self.try_accept().await {
@@ -119,7 +131,12 @@ impl Listener {
                     }
                     return connection;
                 }
-                Err(error) => tracing::warn!(%error, "accept failed"),
+                Err(error) => {
+                    let previous = self.last_failure.lock().replace(Instant::now());
+                    if previous.is_none_or(|time| time.elapsed() > OUTAGE_GAP) {
+                        tracing::warn!(address = self.authority, %error, "accept failed; retrying");
+                    }
+                }
             }
             // The usual cause is a lack of file descriptors, so wait for some to be closed.
             tokio::time::sleep(ACCEPT_BACKOFF).await;

@@ -53,7 +53,7 @@ use batch::Batch;
 use coalesce::OpenRequests;
 use executor::{Executor, Placements};
 use futures::{FutureExt, TryFutureExt};
-use half_close::HalfClose;
+use half_close::{Acquiring, HalfClose};
 use hyper::{
     Request, Response,
     body::Incoming,
@@ -175,6 +175,8 @@ impl Server {
         let account = self.memory.as_ref().map(|memory| Account::open(memory, remote));
         let evicted = account.clone();
         let stream = Filtered::new(stream, remote, self.log.clone(), batch.clone(), activity.clone());
+        let acquiring = Acquiring::default();
+        let (owed_flush, stream) = (stream.owed_flush(), HalfClose::new(stream, acquiring.clone()));
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
@@ -184,8 +186,10 @@ impl Server {
                 server.placements.of(&request),
                 account.as_ref().map(|account| account.inner().clone()),
             );
-            let in_progress = (request.version() < http::Version::HTTP_2)
-                .then(|| activity.begin(http_body::Body::size_hint(request.body()).exact()));
+            let in_progress = (request.version() < http::Version::HTTP_2).then(|| {
+                acquiring.note(request.uri().path());
+                activity.begin(http_body::Body::size_hint(request.body()).exact())
+            });
             let response = (server.handler)(request, remote, account.clone());
             counter.count(response.map_ok(|response| {
                 let response = match in_progress {
@@ -195,7 +199,6 @@ impl Server {
                 Outgoing::wrap(dated(response), account)
             }))
         });
-        let (owed_flush, stream) = (stream.owed_flush(), HalfClose::new(stream));
         let builder = self.builder(executor.clone());
         let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
         let mut connection = match shutdown {

@@ -1,12 +1,12 @@
 //! TCP listeners that behave like Go's.
 //!
-//! An empty host, `0.0.0.0` and `[::]` all bind every local address, IPv4 and IPv6. A name that resolves to both families, as
-//! `localhost` often does, binds its IPv4 address. TCP keepalive is on, or the connection of a client that lost power would
-//! never close.
+//! An empty host, `0.0.0.0` and `[::]` all bind every local address, IPv4 and, if the host has it, IPv6. A name that resolves
+//! to both families, as `localhost` often does, binds its IPv4 address. TCP keepalive is on, or the connection of a client that
+//! lost power would never close.
 
 pub use crate::keepalive::keep_alive;
 
-use rustix::net::sockopt;
+use rustix::{io::Errno, net::sockopt};
 use std::{
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
@@ -19,20 +19,29 @@ const BACKLOG: u32 = 4096;
 /// Listens on `address`, which is `host:port`. `reuse_port` sets `SO_REUSEPORT`.
 ///
 /// # Errors
-/// When the host does not resolve, or none of its addresses can be bound.
+/// When the host does not resolve, or the first of its addresses that this machine has cannot be bound.
 pub async fn listen(address: &str, reuse_port: bool) -> io::Result<TcpListener> {
     let addresses = match address.strip_prefix(':').map(str::parse) {
         Some(Ok(port)) => vec![(Ipv4Addr::UNSPECIFIED, port).into()],
         _ => lookup_host(address).await?.collect(),
     };
-    let mut last_error = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
-    for address in ipv4_first(addresses) {
-        match bind(address, reuse_port) {
-            Ok(listener) => return Ok(listener),
-            Err(error) => last_error = error,
+    bind_first(ipv4_first(addresses), |address| open(address, reuse_port))
+}
+
+/// Binds the first address that this machine has. One that is in use is not skipped: two servers would share the name.
+fn bind_first<T>(addresses: Vec<SocketAddr>, open: impl Fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
+    let mut first_error = None;
+    for address in addresses {
+        match bind(address, &open) {
+            Err(error)
+                if matches!(Errno::from_io_error(&error), Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT)) =>
+            {
+                first_error.get_or_insert(error);
+            }
+            bound => return bound,
         }
     }
-    Err(last_error)
+    Err(first_error.unwrap_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the name has no address")))
 }
 
 /// IPv4 first; otherwise in the resolver's order.
@@ -41,17 +50,16 @@ fn ipv4_first(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     addresses
 }
 
-fn bind(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
+fn bind<T>(address: SocketAddr, open: impl Fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
     if !address.ip().is_unspecified() {
-        return open(address, reuse_port);
+        return open(address);
     }
-    let dual_stack = open((Ipv6Addr::UNSPECIFIED, address.port()).into(), reuse_port);
-    match dual_stack {
+    match open((Ipv6Addr::UNSPECIFIED, address.port()).into()) {
         // IPv6 may be disabled.
-        Err(error) if address.is_ipv4() && error.kind() != io::ErrorKind::AddrInUse => {
-            open(address, reuse_port)
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            open((Ipv4Addr::UNSPECIFIED, address.port()).into())
         }
-        bound => bound,
+        dual_stack => dual_stack,
     }
 }
 
@@ -105,5 +113,30 @@ mod tests {
         let (accepted, _) = listener.accept().await.expect("a connection");
         assert!(sockopt::socket_keepalive(&accepted).expect("readable"));
         assert_eq!(sockopt::tcp_keepidle(&accepted).expect("readable"), KEEPALIVE_IDLE);
+    }
+
+    /// What is bound for `addresses`, if those that start with `failing` fail with `error`.
+    fn bound(addresses: &[&str], failing: &str, error: Errno) -> Result<String, Option<Errno>> {
+        let addresses = addresses.iter().map(|text| text.parse().expect("an address")).collect();
+        let open = |address: SocketAddr| match address.to_string() {
+            text if text.starts_with(failing) => Err(error.into()),
+            text => Ok(text),
+        };
+        bind_first(addresses, open).map_err(|error| Errno::from_io_error(&error))
+    }
+
+    #[test]
+    fn wildcards_need_no_ipv6() {
+        for wildcard in ["[::]:1", "0.0.0.0:1"] {
+            assert_eq!(bound(&[wildcard], "[", Errno::AFNOSUPPORT), Ok("0.0.0.0:1".into()));
+            assert_eq!(bound(&[wildcard], "[", Errno::ADDRINUSE), Err(Some(Errno::ADDRINUSE)));
+        }
+    }
+
+    #[test]
+    fn only_addresses_that_the_machine_lacks_are_skipped() {
+        let localhost = ["127.0.0.1:1", "[::1]:1"];
+        assert_eq!(bound(&localhost, "127.", Errno::ADDRNOTAVAIL), Ok("[::1]:1".into()));
+        assert_eq!(bound(&localhost, "127.", Errno::ADDRINUSE), Err(Some(Errno::ADDRINUSE)));
     }
 }

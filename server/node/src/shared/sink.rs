@@ -42,7 +42,7 @@ impl Sink for Shared {
                 self.metrics.leader_changed(previous, leader, leader == self.member_id);
                 self.leadership.changed(leader, term);
                 if previous != leader {
-                    tracing::info!(leader = format!("{leader:x}"), term, "leader changed");
+                    log_leader_change(self.member_id, previous, leader, term);
                 }
             }
             Event::Progress => self.position.has_progressed.store(true, Ordering::Relaxed),
@@ -155,4 +155,15 @@ impl Shared {
             MemberChange::Promote(_) => {}
         }
     }
+}
+
+/// Logs the change, also in etcd's words, which scripts count. 0 stands for no leader.
+fn log_leader_change(member: u64, previous: u64, leader: u64, term: u64) {
+    tracing::info!(leader = format!("{leader:x}"), term, "leader changed");
+    let change = match (previous, leader) {
+        (0, _) => format!("elected leader {leader:x}"),
+        (_, 0) => format!("lost leader {previous:x}"),
+        _ => format!("changed leader from {previous:x} to {leader:x}"),
+    };
+    tracing::info!("raft.node: {member:x} {change} at term {term}");
 }

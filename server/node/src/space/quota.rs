@@ -1,5 +1,6 @@
 //! The space quota. A request that would exceed it is rejected and raises the NOSPACE alarm. While the
 //! alarm is active, requests that grow the store are rejected; deletes and compactions still work.
+//! Members differ in size and may differ in quota, so each also checks after puts that entered at another member.
 
 use crate::{Error, shared::Shared};
 use oxetcd_api::etcdserverpb::{
@@ -7,6 +8,7 @@ use oxetcd_api::etcdserverpb::{
     alarm_request::AlarmAction, request_op::Request,
 };
 use oxetcd_metrics::Refused;
+use std::{sync::Arc, time::Duration};
 
 /// The estimated size of a lease, in bytes.
 pub const LEASE_BYTES: u64 = 64;
@@ -14,6 +16,8 @@ pub const LEASE_BYTES: u64 = 64;
 const KEY_OVERHEAD_BYTES: u64 = 256;
 /// The part of the quota that must be free after NOSPACE: with less, the next few writes would raise the alarm again.
 const FREE_PART: u64 = 20;
+/// How often a member compares its size with its quota.
+const MONITOR_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An upper bound on the bytes that a put adds to the store.
 pub fn of_put(put: &PutRequest) -> u64 {
@@ -48,6 +52,25 @@ pub(crate) async fn check(shared: &Shared, cost_bytes: u64) -> Result<(), Error>
     }
     shared.metrics().queues.refuse(Refused::Quota);
     Err(Error::NoSpace)
+}
+
+/// Raises the alarm whenever applied puts leave this member over its quota. Without puts it does not, so that an alarm
+/// that was disarmed stays so, as in etcd.
+pub(crate) async fn monitor(shared: Arc<Shared>, quota_bytes: u64) {
+    let put_bytes = || shared.machine().store().put_bytes();
+    // The count at the last two checks: the size shows a put only after the next commit.
+    let mut earlier = [put_bytes(); 2];
+    loop {
+        tokio::time::sleep(MONITOR_INTERVAL).await;
+        let now = put_bytes();
+        let has_grown = now != earlier[0];
+        earlier = [earlier[1], now];
+        if shared.machine().alarms().no_space() {
+            earlier = [now; 2];
+        } else if has_grown && shared.size().in_use_bytes >= quota_bytes {
+            raise(&shared).await;
+        }
+    }
 }
 
 /// Whether a member that was full may take writes again.

@@ -241,6 +241,10 @@ fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
     if let Some(compact) = AutoCompact::new(shared.clone(), config.storage.auto_compaction) {
         tokio::spawn(compact.run());
     }
+    if let Some(quota_bytes) = config.storage.quota_bytes {
+        let monitor = crate::space::quota::monitor(shared.clone(), quota_bytes);
+        tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(monitor));
+    }
     if let Some(quota_bytes) = config.storage.quota_bytes.filter(|_| config.storage.auto_disarm_nospace) {
         let disarm = AutoDisarm { member: shared.clone(), quota_bytes };
         tokio::spawn(disarm.run(shared.shutdown.token().cancelled_owned()));

@@ -57,6 +57,8 @@ impl<'a> ApplyMeter<'a> {
         self.took = took;
         let success = match outcome {
             Ok(_) | Err(ApplyError::Store(oxetcd_mvcc::Error::Compacted)) => true,
+            // The ordinary answer to a v2 condition that does not hold, which clients poll for.
+            Err(ApplyError::V2(_)) => false,
             Err(error) => {
                 let request = describe::entry(data.clone());
                 tracing::warn!(?took, request, error = %error, "failed to apply request");

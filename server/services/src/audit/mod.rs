@@ -6,6 +6,7 @@
 //!
 //! Lines hold names only: of keys, users, roles, leases. Values and passwords are never logged. A stream (a watch, a
 //! keep-alive) is one line, written when it ends, and each of its watchers has another. A new file is readable only by its owner.
+//! The log follows its path when the file is moved or removed.
 
 mod details;
 mod fields;
@@ -17,16 +18,23 @@ pub use http_call::HttpCall;
 pub(crate) use queue::Record;
 
 use line::Lines;
+use oxetcd_logging::LogFile;
+use parking_lot::Mutex;
 use prometheus::IntCounter;
 use queue::{Queue, Records};
 use std::{
-    fs::{File, OpenOptions},
-    io::Write,
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
-    sync::Arc,
-    thread::JoinHandle,
+    sync::{
+        Arc,
+        mpsc::{self, RecvTimeoutError},
+    },
+    time::{Duration, Instant},
 };
+
+/// How long a stopping member waits for the last records to be written.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Overflows of the queue that are less far apart are logged once.
+const OVERFLOW_GAP: Duration = Duration::from_secs(60);
 
 /// The audit log cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -39,11 +47,14 @@ pub struct AuditError {
     pub source: std::io::Error,
 }
 
-/// The audit log. Dropping it flushes the queued records.
+/// The audit log. Dropping it flushes the queued records, unless the file blocks for five seconds.
 pub struct Audit {
     queue: Arc<Queue>,
     dropped: IntCounter,
-    writer: Option<JoinHandle<()>>,
+    last_overflow: Mutex<Option<Instant>>,
+    /// Disconnected when the writer has ended.
+    ended: Mutex<mpsc::Receiver<()>>,
+    flush_timeout: Duration,
 }
 
 impl Audit {
@@ -53,20 +64,26 @@ impl Audit {
     /// When the file cannot be opened, or the thread cannot be started.
     pub fn append_to(path: &Path, dropped: IntCounter) -> Result<Arc<Audit>, AuditError> {
         let failed = |source| AuditError { path: path.to_owned(), source };
-        let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path).map_err(failed)?;
-        let queue = Arc::new(Queue::default());
-        let writer = {
-            let (queue, dropped) = (queue.clone(), dropped.clone());
-            let thread = std::thread::Builder::new().name("audit".into());
-            thread.spawn(move || write(&queue, file, &dropped)).map_err(failed)?
+        let file = LogFile::open(path, 0o600).map_err(failed)?;
+        let (queue, (running, ended)) = (Arc::new(Queue::default()), mpsc::channel());
+        let (records, lost) = (queue.clone(), dropped.clone());
+        let writer = move || {
+            write(&records, file, &lost);
+            drop(running);
         };
-        Ok(Arc::new(Audit { queue, dropped, writer: Some(writer) }))
+        std::thread::Builder::new().name("audit".into()).spawn(writer).map_err(failed)?;
+        let (last_overflow, ended) = (Mutex::new(None), Mutex::new(ended));
+        Ok(Arc::new(Audit { queue, dropped, last_overflow, ended, flush_timeout: FLUSH_TIMEOUT }))
     }
 
     /// Queues a finished call, with its encoded request as far as it was kept. Never waits.
     pub(crate) fn record(&self, record: Record, request: &[u8]) {
         if !self.queue.push(record, request) {
             self.dropped.inc();
+            let previous = self.last_overflow.lock().replace(Instant::now());
+            if previous.is_none_or(|time| time.elapsed() > OVERFLOW_GAP) {
+                tracing::warn!("the audit log is too slow; records are dropped until it catches up");
+            }
         }
     }
 }
@@ -74,25 +91,30 @@ impl Audit {
 impl Drop for Audit {
     fn drop(&mut self) {
         self.queue.close();
-        if let Some(writer) = self.writer.take() {
-            // A panic of the writer has already been logged.
-            let _ = writer.join();
+        if self.ended.get_mut().recv_timeout(self.flush_timeout) == Err(RecvTimeoutError::Timeout) {
+            tracing::warn!("the audit log is blocked; stopping without its last records");
         }
     }
 }
 
 /// Writes until the queue is closed and empty.
-fn write(queue: &Queue, mut file: File, dropped: &IntCounter) {
+fn write(queue: &Queue, mut file: LogFile, dropped: &IntCounter) {
     let (mut lines, mut records, mut fails) = (Lines::default(), Records::default(), false);
     while queue.take(&mut records) {
         lines.text.clear();
         records.iter().for_each(|(record, request)| lines.push(record, request));
-        let written = file.write_all(&lines.text);
-        if let Err(error) = &written {
-            dropped.inc_by(records.len() as u64);
-            if !fails {
+        let mut unwritten = &lines.text[..];
+        if unwritten.is_empty() {
+            continue;
+        }
+        let written = file.append(&mut unwritten);
+        dropped.inc_by(unwritten.iter().filter(|byte| **byte == b'\n').count() as u64);
+        match (&written, fails) {
+            (Err(error), false) => {
                 tracing::warn!(%error, "failed to write the audit log; records are dropped until a write succeeds");
             }
+            (Ok(()), true) => tracing::info!("writing the audit log again"),
+            _ => {}
         }
         fails = written.is_err();
     }
@@ -102,10 +124,7 @@ fn write(queue: &Queue, mut file: File, dropped: &IntCounter) {
 mod tests {
     use super::*;
     use oxetcd_transport::server::Remote;
-    use std::{
-        os::unix::fs::PermissionsExt,
-        time::{Duration, SystemTime},
-    };
+    use std::{os::unix::fs::PermissionsExt, time::SystemTime};
     use tonic::Code;
 
     fn record() -> Record {
@@ -120,13 +139,30 @@ mod tests {
         }
     }
 
+    fn open(path: &Path, dropped: &IntCounter, flush_timeout: Duration) -> Audit {
+        let audit = Audit::append_to(path, dropped.clone()).expect("it can be opened");
+        let mut audit = Arc::into_inner(audit).expect("the only handle");
+        audit.flush_timeout = flush_timeout;
+        audit
+    }
+
+    #[test]
+    fn a_stalled_reader_does_not_block_the_drop() {
+        let (_unread, pipe) = std::io::pipe().expect("a pipe");
+        let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&pipe));
+        let dropped = IntCounter::new("dropped", "lines").expect("a counter");
+        let audit = open(Path::new(&path), &dropped, Duration::from_millis(10));
+        (0..20_000).for_each(|_| audit.record(record(), &[]));
+        drop(audit);
+    }
+
     #[test]
     fn drop_flushes_all_records() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("audit.log");
         let dropped = IntCounter::new("dropped", "lines").expect("a counter");
         for _ in 0..2 {
-            let audit = Audit::append_to(&path, dropped.clone()).expect("a new file");
+            let audit = open(&path, &dropped, Duration::MAX);
             (0..1000).for_each(|_| audit.record(record(), &[]));
         }
         let text = std::fs::read_to_string(&path).expect("a text");
@@ -142,7 +178,7 @@ mod tests {
     #[test]
     fn write_failure_only_drops_and_counts_lines() {
         let dropped = IntCounter::new("dropped", "lines").expect("a counter");
-        let audit = Audit::append_to(Path::new("/dev/full"), dropped.clone()).expect("it can be opened");
+        let audit = open(Path::new("/dev/full"), &dropped, Duration::MAX);
         (0..100).for_each(|_| audit.record(record(), &[]));
         drop(audit);
         assert_eq!(dropped.get(), 100);

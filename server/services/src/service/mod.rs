@@ -4,6 +4,7 @@ mod cluster;
 pub(crate) mod election;
 pub(crate) mod gate;
 mod health;
+mod health_descriptor;
 pub(crate) mod lease;
 mod local;
 mod lock;

@@ -42,7 +42,9 @@ impl Reflection {
 }
 
 fn builder() -> Builder<'static> {
-    Builder::configure().register_encoded_file_descriptor_set(DESCRIPTORS)
+    Builder::configure()
+        .register_encoded_file_descriptor_set(DESCRIPTORS)
+        .register_file_descriptor_set(super::health_descriptor::files())
 }
 
 fn answer<B>(built: &Built, request: Request<B>) -> ResponseFuture
