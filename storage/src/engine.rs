@@ -109,6 +109,15 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
+    /// Checks that the next open would find the files that this engine writes. It may block.
+    ///
+    /// # Errors
+    /// When they were removed, moved or replaced.
+    #[doc(hidden)]
+    fn check_files(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// `Some` if the engine keeps its records on another machine.
     fn remote(&self) -> Option<&dyn Remote> {
         None

@@ -9,7 +9,7 @@ use std::{
     fs::{self, File},
     io,
     os::unix::fs::FileExt,
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 /// The number that follows the header of a bbolt file's first page.
@@ -84,4 +84,33 @@ pub fn refuse_existing(engine: &'static str, path: &Path) -> Result<()> {
     let message =
         format!("{} has the name that a new database needs; move it out of the folder", path.display());
     Err(Error::Engine { engine, message })
+}
+
+/// Checks that the open database at `path` still exists.
+///
+/// # Errors
+/// When it does not. If that cannot be determined, it passes.
+pub fn check_present(path: &Path) -> Result<()> {
+    if matches!(path.try_exists(), Ok(false)) { Err(lost(path)) } else { Ok(()) }
+}
+
+/// The error for an open database that is no longer at `path`.
+pub fn lost(path: &Path) -> Error {
+    let message =
+        format!("the open database is no longer at {}; save a snapshot before a stop", path.display());
+    Error::Io(io::Error::new(io::ErrorKind::NotFound, message))
+}
+
+/// Where a finished copy is kept if it cannot be renamed to `target`, and the original there is gone.
+pub fn pending_path(target: &Path) -> PathBuf {
+    let mut path = target.as_os_str().to_owned();
+    path.push(".pending-rename");
+    path.into()
+}
+
+/// Renames the finished `copy` to the [`pending_path`] of `target`, unless that is taken. Returns the path that it has afterwards.
+pub fn keep_pending(copy: &Path, target: &Path) -> PathBuf {
+    let pending = pending_path(target);
+    let is_renamed = pending.symlink_metadata().is_err() && fs::rename(copy, &pending).is_ok();
+    if is_renamed { pending } else { copy.to_owned() }
 }

@@ -3,11 +3,12 @@
 //! * The old file is never written, so its readers and its hard links keep their contents.
 //! * A symbolic link stays, and the file that it names is replaced.
 //! * The new file gets the old one's owner, group, mode, ACL and SELinux label, as far as the process may set them.
+//! * If a failed rename has removed the old file, as on an SMB share, the new one is kept, and the error names it.
 //! * In a shared directory such as `/tmp`, another user's file or link is replaced without any of that: anybody could have
 //!   put it there.
 
 use crate::{DatadirError, ReplaceError, dirs::is_mount_point, sync_name};
-use oxetcd_storage::Ownership;
+use oxetcd_storage::{Ownership, folder};
 use rustix::{
     fs::{FlockOperation, Mode, OFlags, flock},
     io::Errno,
@@ -34,6 +35,8 @@ pub struct Replacement {
     file: File,
     temporary: PathBuf,
     target: PathBuf,
+    /// The new file is complete, and the old one is gone.
+    is_only_copy: bool,
 }
 
 impl Replacement {
@@ -63,7 +66,7 @@ impl Replacement {
         if let Some(old) = old {
             FileAccess::of(&target, &old).apply(&file);
         }
-        Ok(Replacement { file, temporary, target })
+        Ok(Replacement { file, temporary, target, is_only_copy: false })
     }
 
     /// The new file, open for writing.
@@ -79,31 +82,38 @@ impl Replacement {
     /// Puts the new file in place, durably.
     ///
     /// # Errors
-    /// File system errors. The path then holds either the complete old file or the complete new one.
-    pub fn commit(self) -> Result<(), ReplaceError> {
+    /// File system errors. The path then holds either the complete old file or the complete new one, except
+    /// after [`ReplaceError::Pending`].
+    pub fn commit(mut self) -> Result<(), ReplaceError> {
         let unsynced = |source| ReplaceError::Sync { path: self.target.clone(), source };
         self.file.sync_all().map_err(unsynced)?;
         if !is_at(&self.file, &self.temporary) {
             return Err(ReplaceError::Busy(self.temporary.clone()));
         }
+        let had_old = self.target.symlink_metadata().is_ok();
         // Go reports a directory in the way as EEXIST.
         let renamed = if self.target.is_dir() {
             Err(Errno::EXIST.into())
         } else {
             fs::rename(&self.temporary, &self.target)
         };
-        renamed.map_err(|source| ReplaceError::Rename {
-            from: self.temporary.clone(),
-            to: self.target.clone(),
-            source,
-        })?;
+        // NFS may report an error for a rename that it has done.
+        if let Some(source) = renamed.err().filter(|_| !is_at(&self.file, &self.target)) {
+            let to = self.target.clone();
+            self.is_only_copy = had_old && to.symlink_metadata().is_err();
+            if self.is_only_copy {
+                let kept = folder::keep_pending(&self.temporary, &to);
+                return Err(ReplaceError::Pending { kept, to, source });
+            }
+            return Err(ReplaceError::Rename { from: self.temporary.clone(), to, source });
+        }
         sync_name(&self.target).map_err(unsynced)
     }
 }
 
 impl Drop for Replacement {
     fn drop(&mut self) {
-        if is_at(&self.file, &self.temporary) {
+        if !self.is_only_copy && is_at(&self.file, &self.temporary) {
             let _ = fs::remove_file(&self.temporary);
         }
         // Unlocks explicitly: closing does not release the lock while a forked child has the descriptor.
@@ -115,7 +125,7 @@ impl Drop for Replacement {
 /// preserved as by [`Replacement`].
 ///
 /// # Errors
-/// The errors of `write` or the file system. The old file is left unchanged.
+/// The errors of `write` or the file system. The old file is left unchanged, except as by [`ReplaceError::Pending`].
 pub fn replace_file(
     path: &Path,
     write: impl FnOnce(&File) -> Result<(), DatadirError>,

@@ -1,5 +1,7 @@
 //! The syncs that make the files of a data directory durable. The tests start child processes, and so are a program of their own.
 
+mod smb;
+
 use oxetcd_datadir::{Finding, Marker, make_dir, replace_file};
 use oxetcd_testkit::syncs::{Trace, step};
 use std::io::Write as _;

@@ -137,7 +137,7 @@ impl LockedFile {
     }
 
     /// Whether `path` names this file.
-    fn is_at(&self, path: &Path) -> io::Result<bool> {
+    pub(crate) fn is_at(&self, path: &Path) -> io::Result<bool> {
         let (locked, named) = (self.file().metadata()?, path.metadata()?);
         Ok((locked.dev(), locked.ino()) == (named.dev(), named.ino()))
     }

@@ -128,7 +128,12 @@ impl Lmdb {
         new.set_sync(true)?;
         new.sync()?;
         self.dir.copy_ownership(old.path(), generation)?;
-        new.renamed(self.dir.publish(generation)?);
+        let path = self.dir.data_path(generation);
+        let was_free = !path.exists();
+        // If the copy could not be removed again, the next open would prefer it, and lose later commits to the old file.
+        let published =
+            self.dir.publish(generation).inspect_err(|_| writer.is_failed |= was_free && path.exists());
+        new.renamed(published?);
         *writer = next;
         *self.env.write() = Arc::new(new);
         *self.free.lock() = None;
@@ -322,6 +327,11 @@ impl Engine for Lmdb {
         }
         self.dir.end_replacing(generation);
         replaced
+    }
+
+    fn check_files(&self) -> Result<()> {
+        // The lock keeps a defragmentation from removing the file meanwhile.
+        oxetcd_storage::folder::check_present(self.env.read().path())
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

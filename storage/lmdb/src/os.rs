@@ -28,6 +28,12 @@ pub(crate) fn find_map(_file: &File) -> Option<MapRange> {
     None
 }
 
+/// Exempts a map from `mlockall`, under which its pages could not be released.
+pub(crate) fn unlock(map: MapRange) {
+    // SAFETY: changes no content and no protection. A failure only costs memory.
+    unsafe { libc::munlock(map.address as *const _, map.len) };
+}
+
 /// Releases the resident pages of a map. They are faulted back in from the page cache on access.
 pub(crate) fn drop_pages(map: MapRange) {
     // SAFETY: a shared map of a file, read-only in this process: no content is lost, readers fault it back.
@@ -75,5 +81,18 @@ mod tests {
         assert!(mapped_bytes(&File::open(STATM).expect("procfs")).is_some_and(|bytes| bytes > 0));
         drop(env);
         assert!(find_map(&file).is_none());
+    }
+
+    #[test]
+    fn a_locked_map_is_unlocked_so_that_it_can_be_released() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let _env = lmdb::Environment::new().open(dir.path()).expect("an environment");
+        let map =
+            find_map(&File::open(dir.path().join("data.mdb")).expect("its data file")).expect("its map");
+        // SAFETY: the first page of a live map, which the file covers.
+        assert_eq!(unsafe { libc::mlock(map.address as *const _, 1) }, 0);
+        crate::resident::Resident::new(Some(map), usize::MAX / 2).touched(1 << 30);
+        let status = procfs::process::Process::myself().and_then(|process| process.status());
+        assert_eq!(status.expect("procfs").vmlck, Some(0));
     }
 }

@@ -59,6 +59,8 @@ impl State {
     fn check(&mut self) {
         let mapped_bytes = || os::mapped_bytes(self.statm.as_ref()?);
         let (Some(map), Some(mapped)) = (self.map, mapped_bytes()) else { return };
+        // The process may have locked its memory since the last check.
+        os::unlock(map);
         if mapped > self.others_bytes + self.limit_bytes {
             os::drop_pages(map);
             self.others_bytes = mapped_bytes().unwrap_or(0);

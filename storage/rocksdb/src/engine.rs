@@ -277,6 +277,10 @@ impl Engine for RocksDb {
         after.iter().try_for_each(|name| files::keep_ownership(&shared.path, name))
     }
 
+    fn check_files(&self) -> Result<()> {
+        oxetcd_storage::folder::check_present(&self.shared.path.join("CURRENT"))
+    }
+
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
         Ok(Box::new(RocksCheckpoint(Held::new(self.shared.clone(), |shared| shared.db.snapshot()))))
     }

@@ -4,6 +4,7 @@ use crate::{
     Options, copy,
     error::{NAME, engine},
     files::Dir,
+    journal::JOURNAL,
     space,
     store::Store,
     undo::View,
@@ -202,6 +203,11 @@ impl Engine for Sled {
         }
         self.dir.end_replacing(generation);
         replaced
+    }
+
+    fn check_files(&self) -> Result<()> {
+        // A replaced database is removed only after its last handle is dropped.
+        oxetcd_storage::folder::check_present(&self.store().path().join(JOURNAL))
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

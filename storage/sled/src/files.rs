@@ -20,7 +20,10 @@ use oxetcd_storage::{
     generations::{self, Current, Stamp},
     inherit_owner,
 };
-use rustix::fs::{FlockOperation, flock};
+use rustix::{
+    fs::{FlockOperation, flock},
+    io::Errno,
+};
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
@@ -189,11 +192,13 @@ pub(crate) fn set_has_journal(path: &Path, has_journal: bool) -> io::Result<()> 
     file.sync_all()
 }
 
-/// Waits until sled's threads have closed `log`, shortly after its last handle is dropped. `false` on timeout.
+/// Waits until sled's threads have closed `log`, shortly after its last handle is dropped. `false` on timeout, or if
+/// the lock cannot be tested.
 pub(crate) fn wait_for_sled(log: &File) -> bool {
     let began = Instant::now();
-    while flock(log, FlockOperation::NonBlockingLockExclusive).is_err() {
-        if began.elapsed() > END_TIMEOUT {
+    // A shared lock conflicts with sled's too. NFS grants an exclusive one only on a file that is open for writing.
+    while let Err(errno) = flock(log, FlockOperation::NonBlockingLockShared) {
+        if ![Errno::WOULDBLOCK, Errno::INTR].contains(&errno) || began.elapsed() > END_TIMEOUT {
             return false;
         }
         std::thread::sleep(END_POLL);
@@ -275,5 +280,18 @@ impl Drop for Cleanup {
             drop(UnlinkedFile::unlink_all(&path.join("blobs")));
             let _ = remove(path);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waiting_for_sled_needs_no_exclusive_lock() -> io::Result<()> {
+        let log = tempfile::NamedTempFile::new()?;
+        flock(log.as_file(), FlockOperation::LockShared)?;
+        assert!(wait_for_sled(&File::open(log.path())?));
+        Ok(())
     }
 }

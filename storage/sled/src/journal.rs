@@ -110,9 +110,21 @@ impl Journal {
             return Err(error);
         }
         self.named(self.file.metadata().and_then(|old| copy_ownership(&old, &new.file)))?;
-        self.named(fs::rename(&new.path, &self.path))?;
+        let renamed = fs::rename(&new.path, &self.path);
+        if renamed.is_err() && self.path.exists() {
+            return self.named(renamed);
+        }
+        let temporary = new.path;
         *self = Journal { path: self.path.clone(), ..new };
-        self.named(File::open(self.path.with_file_name(".")).and_then(|dir| dir.sync_all()))
+        // An SMB client removes an open target, and then fails. The target is closed now.
+        let finished = renamed
+            .or_else(|_| fs::rename(&temporary, &self.path))
+            .and_then(|()| File::open(self.path.with_file_name("."))?.sync_all());
+        // Never `Error::Full`, which tells the caller that the old journal is intact.
+        finished.map_err(|error| {
+            let (temporary, path) = (temporary.display(), self.path.display());
+            Error::Io(io::Error::other(format!("cannot durably rename {temporary} to {path}: {error}")))
+        })
     }
 
     fn cut(&mut self, bytes: u64) -> Result<()> {

@@ -38,6 +38,19 @@ pub enum ReplaceError {
         /// The cause.
         source: io::Error,
     },
+    /// The rename has failed, and removed the old file. An SMB share does that if the old file is open.
+    #[error(
+        "could not replace {0} ({2}), and the file system removed it, as SMB shares do; rename the complete new file {1} to {0}",
+        .to.display(), .kept.display(), reason(.source)
+    )]
+    Pending {
+        /// The new file.
+        kept: PathBuf,
+        /// The file to replace.
+        to: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
 }
 
 /// The owner or mode of a file could not be set.

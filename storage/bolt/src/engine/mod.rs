@@ -35,7 +35,7 @@ use node::Content;
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::{
     Batch, Checkpoint, DefragBacklog, Durability, Engine, Op, Result, Resumable, Size, Table, Visit,
-    VisitFound, catch_up,
+    VisitFound, catch_up, folder,
 };
 use parking_lot::{Condvar, Mutex, RwLock};
 use std::{
@@ -100,10 +100,11 @@ impl Bolt {
 
     fn open_with(path: PathBuf, open: fn(LockedFile) -> crate::Result<Store>) -> Result<Self> {
         let failed = |error| error::failed_at(&path, error);
+        Name::recover(&path)?;
         if !path.metadata().is_ok_and(|file| file.len() > 0)
             && let Some(dir) = std::path::absolute(&path)?.parent().filter(|dir| dir.is_dir())
         {
-            oxetcd_storage::folder::refuse_other_engines(NAME, dir)?;
+            folder::refuse_other_engines(NAME, dir)?;
         }
         let mut locked = LockedFile::open_or_create(&path).map_err(failed)?;
         let name = Name::new(&path)?;
@@ -112,6 +113,7 @@ impl Bolt {
             let made = dense::write(&temporary, None).map_err(failed)?;
             name.replace(&temporary, &made, &locked)?;
             std::mem::replace(&mut locked, made).set_retired();
+            name.finish_rename(&locked)?;
         } else {
             // A killed defragmentation leaves its copy behind, or a name that is not durable yet.
             let _ = fs::remove_file(temporary);
@@ -194,9 +196,21 @@ impl Bolt {
         Ok(())
     }
 
+    fn finish_rename(&self) -> std::io::Result<()> {
+        if !self.name.is_pending() {
+            return Ok(());
+        }
+        self.name.finish_rename(&self.writer.lock().store.file.locked)
+    }
+
     /// Rewrites the file if another program removed, moved or replaced it: the open file is then the only good copy,
     /// and the next start would not find it. For the same reason a failure must not stop the member.
     fn restore_if_unlinked(&self) {
+        // It fails while readers have the old file open. The data has a name meanwhile, and the first failure was logged.
+        let _ = self.finish_rename();
+        if self.name.is_pending() {
+            return;
+        }
         let is_unlinked = {
             let store = &self.writer.lock().store;
             !store.is_failed
@@ -299,6 +313,7 @@ impl Engine for Bolt {
     fn defragment(&self) -> Result<()> {
         let _one = self.copying.lock();
         self.name.check_dir()?;
+        self.finish_rename()?;
         let (view, temporary) = {
             let mut writer = self.writer.lock();
             let temporary = self.name.temporary(&writer.store.file.locked)?;
@@ -307,10 +322,28 @@ impl Engine for Bolt {
         };
         let replaced = self.replace(view, &temporary);
         self.writer.lock().backlog = None;
-        // The file still exists only if the defragmentation was aborted.
-        let _ = fs::remove_file(temporary);
+        if self.name.is_pending() {
+            // The old file may be closed by now. If not, a later commit tries again.
+            let _ = self.finish_rename();
+        } else {
+            // The file still exists only if the defragmentation was aborted.
+            let _ = fs::remove_file(temporary);
+        }
         self.caught_up.notify_all();
         replaced
+    }
+
+    fn check_files(&self) -> Result<()> {
+        let is_missing = || {
+            let current = self.current.read().clone();
+            self.name.is_missing(current.file())
+        };
+        // A defragmentation holds the writer's lock from its rename until it has switched to the copy.
+        let is_confirmed = || {
+            let _writer = self.writer.lock();
+            is_missing()
+        };
+        if is_missing() && is_confirmed() { Err(folder::lost(self.name.path())) } else { Ok(()) }
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

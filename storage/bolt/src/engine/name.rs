@@ -1,9 +1,13 @@
 //! The database's path, and its replacement by a new file.
 //!
 //! The new file replaces the target of a symbolic link, and gets the owner and mode of the old one.
+//!
+//! A failed rename may have removed its target: an SMB client does that if the target is open. The new file is then the only one
+//! with a name, so the engine continues on it as `db.pending-rename`. The rename is repeated once the old file is closed, or else
+//! at the next open.
 
 use crate::LockedFile;
-use oxetcd_storage::{copy_ownership, fs::if_exists};
+use oxetcd_storage::{copy_ownership, folder, fs::if_exists};
 use parking_lot::Mutex;
 use std::{
     fs::{self, File, Metadata},
@@ -32,13 +36,17 @@ pub(super) struct Name {
     dir: File,
     dir_id: (u64, u64),
     is_superseded: AtomicBool,
+    /// Where the engine's file is while its rename to `path` is pending.
+    pending: Mutex<Option<PathBuf>>,
 }
 
 impl Name {
     pub(super) fn new(path: &Path) -> io::Result<Arc<Name>> {
         let path = std::path::absolute(path)?;
         let dir = File::open(parent(&path))?;
-        let name = Arc::new(Name { dir_id: id(&dir.metadata()?), path, dir, is_superseded: false.into() });
+        let dir_id = id(&dir.metadata()?);
+        let name =
+            Arc::new(Name { path, dir, dir_id, is_superseded: false.into(), pending: Mutex::default() });
         let mut names = NAMES.lock();
         names.retain(|name| name.strong_count() > 0);
         names.push(Arc::downgrade(&name));
@@ -60,36 +68,94 @@ impl Name {
     }
 
     /// Renames `new` from `from` over this engine's file `old`; `false` if the engine is superseded. An unexpected file
-    /// at the path is preserved under another name. The caller must call [`Name::sync`]. After an error nothing was
-    /// renamed.
+    /// at the path is preserved under another name. The caller must call [`Name::sync`]. After an error `old` is
+    /// still in place. If it has lost its name, a failed rename becomes pending instead.
     pub(super) fn replace(&self, from: &Path, new: &LockedFile, old: &LockedFile) -> io::Result<bool> {
-        let old = old.file().metadata()?;
-        copy_ownership(&old, new.file())?;
+        let old_metadata = old.file().metadata()?;
+        copy_ownership(&old_metadata, new.file())?;
         let _renaming = NAMES.lock();
         if self.is_superseded() {
             return Ok(false);
         }
         self.check_dir()?;
         let target = self.target();
-        if let Some(foreign) = if_exists(target.metadata())?.filter(|found| id(found) != id(&old)) {
-            let kept = target.with_extension(format!("replaced.{}", foreign.ino()));
-            match fs::hard_link(&target, &kept) {
-                Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
-                _ => tracing::warn!(path = %kept.display(), "kept the file that had replaced the database"),
+        let Err(error) = keep_foreign(&target, &old_metadata).and_then(|()| rename(from, &target, new))
+        else {
+            return Ok(true);
+        };
+        let has_lost_name = match target.metadata() {
+            Ok(named) => id(&named) != id(&old_metadata),
+            Err(error) => error.kind() == ErrorKind::NotFound || old.file().metadata()?.nlink() == 0,
+        };
+        if !has_lost_name {
+            return Err(error);
+        }
+        self.postpone(folder::keep_pending(from, &target), &error);
+        Ok(true)
+    }
+
+    fn postpone(&self, pending: PathBuf, error: &io::Error) {
+        tracing::warn!(path = %pending.display(), %error, "the database stays under this name until it can be renamed");
+        *self.pending.lock() = Some(pending);
+    }
+
+    /// Whether the engine's file has another name, because its rename has failed.
+    pub(super) fn is_pending(&self) -> bool {
+        self.pending.lock().is_some()
+    }
+
+    /// Repeats the rename of the engine's `file`, if one is pending. If the engine is superseded, removes the file instead.
+    pub(super) fn finish_rename(&self, file: &LockedFile) -> io::Result<()> {
+        let Some(from) = self.pending.lock().clone() else { return Ok(()) };
+        let _renaming = NAMES.lock();
+        let target = self.target();
+        // Another thread may have finished it, or another program removed the file.
+        if is_at(file, &from) {
+            if self.is_superseded() {
+                fs::remove_file(&from)?;
+            } else {
+                keep_foreign(&target, &file.file().metadata()?)?;
+                rename(&from, &target, file)?;
+                tracing::info!(path = %target.display(), "the database has its name again");
             }
         }
-        rename(from, &target).map(|()| true)
+        *self.pending.lock() = None;
+        self.sync()
+    }
+
+    /// Finishes a rename that an earlier process has left pending. A file that holds data is never replaced.
+    pub(super) fn recover(path: &Path) -> io::Result<()> {
+        let target = resolve(path);
+        let pending = folder::pending_path(&target);
+        if !pending.is_file() {
+            return Ok(());
+        }
+        match target.metadata() {
+            Ok(file) if file.len() > 0 => {
+                tracing::warn!(path = %pending.display(), "kept a copy of the database; delete it unless the database lacks data");
+                Ok(())
+            }
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            _ => fs::rename(&pending, &target).map_err(|error| cannot_replace(&target, &error)),
+        }
     }
 
     /// Renames `new` from `from` over whatever is at the path, and supersedes the engines open on it. The caller must
     /// call [`Name::sync`]. After an error nothing was renamed.
     pub(super) fn take_over(&self, from: &Path, new: &LockedFile) -> io::Result<()> {
         let target = self.target();
-        if let Some(old) = if_exists(target.metadata())? {
-            copy_ownership(&old, new.file())?;
+        let old = if_exists(target.metadata())?;
+        if let Some(old) = &old {
+            copy_ownership(old, new.file())?;
         }
         let names = NAMES.lock();
-        rename(from, &target)?;
+        if let Err(error) = rename(from, &target, new) {
+            let has_removed_old = old.is_some() && matches!(target.try_exists(), Ok(false));
+            // The caller may remove `from` after a success.
+            let pending = has_removed_old.then(|| folder::keep_pending(from, &target));
+            let Some(pending) = pending.filter(|pending| pending != from) else { return Err(error) };
+            self.postpone(pending, &error);
+        }
         for other in names.iter().filter_map(Weak::upgrade).filter(|other| !std::ptr::eq(&**other, self)) {
             if other.dir_id == self.dir_id && other.path.file_name() == self.path.file_name() {
                 other.is_superseded.store(true, Ordering::Release);
@@ -116,6 +182,15 @@ impl Name {
         file.nlink() == 0 || is_elsewhere && self.check_dir().is_ok()
     }
 
+    /// Whether the next open would miss the engine's `file`. It waits for a rename that is in progress.
+    pub(super) fn is_missing(&self, file: &LockedFile) -> bool {
+        let is_lost = || file.file().metadata().is_ok_and(|file| self.has_lost(&file));
+        is_lost() && {
+            let _renaming = NAMES.lock();
+            !self.is_superseded() && is_lost()
+        }
+    }
+
     /// Fails if the directory was removed, moved or replaced since the open.
     pub(super) fn check_dir(&self) -> io::Result<()> {
         let dir = parent(&self.path);
@@ -126,25 +201,49 @@ impl Name {
         Err(io::Error::new(ErrorKind::NotFound, text))
     }
 
-    /// The path with symbolic links at its end resolved, dangling ones too.
     fn target(&self) -> PathBuf {
-        let mut target = self.path.clone();
-        for _ in 0..LINKS_MAX {
-            let Ok(link) = target.read_link() else { break };
-            target = parent(&target).join(link);
-        }
-        target
+        resolve(&self.path)
     }
 }
 
-fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to).map_err(|error| {
-        let cause = match error.kind() {
-            ErrorKind::ResourceBusy => "it is a mount point; mount its directory instead".to_owned(),
-            _ => error.to_string(),
-        };
-        io::Error::new(error.kind(), format!("cannot replace {}: {cause}", to.display()))
-    })
+/// The path with symbolic links at its end resolved, dangling ones too.
+fn resolve(path: &Path) -> PathBuf {
+    let mut target = path.to_owned();
+    for _ in 0..LINKS_MAX {
+        let Ok(link) = target.read_link() else { break };
+        target = parent(&target).join(link);
+    }
+    target
+}
+
+/// Gives the file at `target` a second name, unless it is `own`.
+fn keep_foreign(target: &Path, own: &Metadata) -> io::Result<()> {
+    let Some(foreign) = target.metadata().ok().filter(|found| id(found) != id(own)) else { return Ok(()) };
+    let kept = target.with_extension(format!("replaced.{}", foreign.ino()));
+    match fs::hard_link(target, &kept) {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+        Err(_) => {}
+        Ok(()) => tracing::warn!(path = %kept.display(), "kept the file that had replaced the database"),
+    }
+    Ok(())
+}
+
+/// Renames `file`. NFS may report an error for a rename that it has done, if it had to repeat the request.
+fn rename(from: &Path, to: &Path, file: &LockedFile) -> io::Result<()> {
+    fs::rename(from, to)
+        .or_else(|error| if is_at(file, to) { Ok(()) } else { Err(cannot_replace(to, &error)) })
+}
+
+fn cannot_replace(path: &Path, error: &io::Error) -> io::Error {
+    let cause = match error.kind() {
+        ErrorKind::ResourceBusy => "it is a mount point; mount its directory instead".to_owned(),
+        _ => error.to_string(),
+    };
+    io::Error::new(error.kind(), format!("cannot replace {}: {cause}", path.display()))
+}
+
+fn is_at(file: &LockedFile, path: &Path) -> bool {
+    file.is_at(path).unwrap_or(false)
 }
 
 fn parent(path: &Path) -> &Path {

@@ -41,6 +41,11 @@ impl Published {
         Arc::new(Published { file, state: Mutex::new(state) })
     }
 
+    /// The open file.
+    pub(super) fn file(&self) -> &LockedFile {
+        &self.file.locked
+    }
+
     /// Makes a newer commit visible.
     pub(super) fn publish(&self, store: &Store) {
         let mut state = self.state.lock();
