@@ -8,6 +8,10 @@
 
 #![expect(clippy::disallowed_methods, reason = "this crate is the replacement for `statvfs`")]
 
+mod smb;
+
+pub use smb::{is_file_on_smb, is_on_smb};
+
 use rustix::{fs::StatVfs, io::Errno};
 use std::{fs::File, io, os::unix::fs::MetadataExt, path::Path};
 
@@ -83,11 +87,13 @@ pub fn reserve(file: &File, from: u64, end: u64) -> io::Result<()> {
 
 /// Extends `file` with zeros to at least `len` bytes, and allocates them if the system can.
 ///
+/// Only the added bytes are requested: XFS needs free space for the whole request, even for the part that is allocated already.
+///
 /// # Errors
 /// When the disk is full, or fails. The file then has the length and the blocks that it had before.
 pub fn extend(file: &File, len: u64) -> io::Result<()> {
     #[cfg(any(target_os = "linux", target_os = "android", target_os = "freebsd"))]
-    match allocate(file, rustix::fs::FallocateFlags::empty(), 0, len) {
+    match allocate(file, rustix::fs::FallocateFlags::empty(), file.metadata()?.len(), len) {
         // The file stays sparse. Writing to every block, as glibc's `posix_fallocate` does, would take seconds.
         Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {}
         allocated => return Ok(allocated?),

@@ -3,6 +3,9 @@
 //! Linux has two independent kinds of file locks. etcd takes an open file description lock (`F_OFD_SETLK`);
 //! older versions of this program took `flock`. Both are taken here, so a holder of either is detected. On
 //! other systems etcd uses `flock` too.
+//!
+//! On an SMB share the two kinds conflict with each other, unless it is mounted with `nobrl`. That refusal is kept on purpose: locks
+//! are mandatory there, so they would block this process's own readers.
 
 use std::fs::File;
 use std::io;
@@ -47,6 +50,11 @@ pub(super) fn take(mut file: File) -> io::Result<Locked> {
             Err((returned, Errno::EWOULDBLOCK)) if attempts < ATTEMPTS => file = returned,
             Err((returned, errno)) => {
                 range::release(&returned);
+                if oxetcd_space::is_file_on_smb(&returned) {
+                    return Err(io::Error::other(
+                        "SMB shares are not supported; use a local file system or NFS",
+                    ));
+                }
                 return Err(errno.into());
             }
         }

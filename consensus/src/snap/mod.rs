@@ -16,7 +16,7 @@ pub use error::SnapError;
 use error::io_error;
 use prost::Message;
 
-use crate::disk::{Disk, Open};
+use crate::disk::{Disk, DiskFile, Open};
 use crate::pb::{raftpb, snappb, walpb};
 
 const SUFFIX: &str = ".snap";
@@ -43,7 +43,9 @@ impl SnapStore {
         let path = self.path(metadata.term(), metadata.index());
         let data = snapshot.encode_to_vec();
         let wrapper = snappb::Snapshot { crc: Some(crc32c::crc32c(&data)), data: Some(data.into()) };
-        let done = self.write(&path, &wrapper.encode_to_vec());
+        // If this fails, an earlier file of the same snapshot is still whole, and must stay.
+        let file = self.disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
+        let done = self.write(file, &path, &wrapper.encode_to_vec());
         if done.is_err() {
             // If the partial file cannot be removed, loading skips it.
             let _ = self.disk.remove_file(&path);
@@ -51,8 +53,7 @@ impl SnapStore {
         done
     }
 
-    fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), SnapError> {
-        let mut file = self.disk.open(path, Open::Create).map_err(io_error("create", path))?;
+    fn write(&self, mut file: Box<dyn DiskFile>, path: &Path, bytes: &[u8]) -> Result<(), SnapError> {
         file.write_at(bytes, 0).map_err(io_error("write", path))?;
         file.sync_data().map_err(io_error("sync", path))?;
         self.disk.sync_dir(&self.dir).map_err(io_error("sync", &self.dir))
@@ -176,16 +177,18 @@ impl SnapStore {
         self.remove(names.iter().filter(old))
     }
 
+    /// Tries all files, so that one which cannot be removed does not keep the others. Returns the first error.
     fn remove<'a>(&self, names: impl Iterator<Item = &'a String>) -> Result<usize, SnapError> {
-        let mut removed = 0;
+        let (mut removed, mut outcome) = (0, Ok(()));
         for path in names.map(|name| self.dir.join(name)) {
             match self.disk.remove_file(&path) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                other => other.map_err(io_error("remove", &path))?,
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    outcome = outcome.and(Err(io_error("remove", &path)(error)));
+                }
+                _ => removed += 1,
             }
-            removed += 1;
         }
-        Ok(removed)
+        outcome.map(|()| removed)
     }
 
     fn list(&self) -> Result<Vec<String>, SnapError> {

@@ -9,6 +9,7 @@
 //!
 //! The *indexed* variants leave the entries on disk, and return a [`WalEntries`]. The others load all entries into memory.
 
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use super::entries::{WalEntries, read_all};
 use super::error::{WalError, io_error};
 use super::index::LogIndex;
 use super::replay::{self, Replay, Tail};
-use super::segments::Segments;
+use super::segments::{Segments, remove_temporaries};
 use super::settle::{back_up_torn_segment, settle, sync_parent};
 use super::{Wal, WalOptions};
 use crate::disk::{Disk, Open};
@@ -233,7 +234,22 @@ fn truncate_tail(disk: &dyn Disk, dir: &Path, tail: &mut Tail, options: WalOptio
     if options.fsync {
         file.sync_data().map_err(io_error("sync", &path))?;
     }
-    file.allocate(options.segment_bytes).map_err(io_error("allocate", &path))
+    let mut allocate = || file.allocate(options.segment_bytes);
+    let is_full =
+        |error: &io::Error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+    let mut allocated = allocate();
+    if allocated.as_ref().is_err_and(is_full) {
+        // This segment is needed before the spare one that a crash has left.
+        remove_temporaries(disk, dir);
+        allocated = allocate();
+    }
+    match allocated {
+        Err(error) if is_full(&error) => {
+            tracing::warn!(path = %path.display(), %error, "failed to preallocate the WAL segment; it grows with each write");
+            Ok(())
+        }
+        allocated => allocated.map_err(io_error("allocate", &path)),
+    }
 }
 
 /// Scans a log that no process is writing, from where a member would restart.

@@ -7,6 +7,7 @@
 //! 3. *Released*: unlocked, because a snapshot covers its entries.
 //! 4. *Purged*: removed, oldest first, so that the remaining segments have no gap.
 
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -22,6 +23,17 @@ pub(super) fn temporaries(disk: &dyn Disk, dir: &Path) -> [PathBuf; 2] {
     let is_free = |name: &String| !names.contains(name) || is_unfinished_segment(disk, &dir.join(name));
     let mut free = (0u64..).map(|number| format!("{number}.tmp")).filter(is_free);
     [(); 2].map(|()| dir.join(free.next().unwrap_or_default()))
+}
+
+/// Removes the preallocated segments in `dir`. A failure is only logged.
+pub(super) fn remove_temporaries(disk: &dyn Disk, dir: &Path) {
+    for path in temporaries(disk, dir) {
+        if let Err(error) = disk.remove_file(&path)
+            && error.kind() != ErrorKind::NotFound
+        {
+            tracing::warn!(%error, path = %path.display(), "failed to remove the preallocated WAL segment");
+        }
+    }
 }
 
 /// Whether a file is empty, or begins with zeros or with the frame of a checksum record.
@@ -122,13 +134,7 @@ impl Segments {
     /// Removes the preallocated file, and one that a crash has left.
     pub(super) fn drop_next(&mut self) {
         self.next = None;
-        for path in temporaries(self.disk.as_ref(), &self.dir) {
-            if let Err(error) = self.disk.remove_file(&path)
-                && error.kind() != std::io::ErrorKind::NotFound
-            {
-                tracing::warn!(%error, path = %path.display(), "failed to remove the preallocated WAL segment");
-            }
-        }
+        remove_temporaries(self.disk.as_ref(), &self.dir);
     }
 
     /// Gives the last segment its real name, durably, and prepares another.
@@ -172,9 +178,9 @@ impl Segments {
         let mut removed = Vec::new();
         for name in names.into_iter().take(surplus).take_while(|name| name.sequence < oldest_kept) {
             let path = self.dir.join(name.file_name());
-            match self.disk.open(&path, Open::Write) {
+            match self.open_unused(&path) {
                 // Another process has locked the segment. Later segments must stay too, or there would be a gap.
-                Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => break,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 other => removed.push(other.map_err(io_error("lock", &path))?),
             }
             self.disk.remove_file(&path).map_err(io_error("remove", &path))?;
@@ -183,5 +189,18 @@ impl Segments {
             self.disk.sync_dir(&self.dir).map_err(io_error("sync", &self.dir))?;
         }
         Ok(removed)
+    }
+
+    /// Opens a segment for its removal, which needs no permission to write it. Fails with `WouldBlock` if it is locked.
+    fn open_unused(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        match self.disk.open(path, Open::Write) {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+                if self.disk.is_locked(path)? {
+                    return Err(ErrorKind::WouldBlock.into());
+                }
+                self.disk.open(path, Open::Read)
+            }
+            opened => opened,
+        }
     }
 }

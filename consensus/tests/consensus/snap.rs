@@ -142,3 +142,25 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_file_that_cannot_be_removed_does_not_keep_the_others() {
+    let (disk, store) = store();
+    for index in 1..=4 {
+        store.save(&snapshot(1, index)).unwrap();
+    }
+    disk.fail_after(0, Fault::Error(ErrorKind::PermissionDenied));
+    assert!(store.purge(1).is_err());
+    assert_eq!(store.positions().unwrap(), [(1, 1), (1, 4)]);
+}
+
+#[test]
+fn a_save_that_cannot_open_its_file_keeps_the_earlier_one() {
+    let (disk, store) = store();
+    store.save(&snapshot(1, 1)).unwrap();
+    let name = disk.list(Path::new(DIR)).unwrap().remove(0);
+    let locked = disk.open(&path(&name), oxetcd_consensus::disk::Open::Write).unwrap();
+    assert!(store.save(&snapshot(1, 1)).is_err());
+    drop(locked);
+    assert_eq!(store.load(1, 1).unwrap(), snapshot(1, 1));
+}

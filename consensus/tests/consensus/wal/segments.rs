@@ -1,10 +1,12 @@
 //! Many segments: cutting, opening in the middle, removing.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
-use oxetcd_consensus::disk::{Fault, MemDisk};
+use oxetcd_consensus::disk::{Fault, MemDisk, Open};
 use oxetcd_consensus::raftpb::{Entry, HardState};
-use oxetcd_consensus::{Disk, Wal, WalError, walpb};
+use oxetcd_consensus::{Disk, OsDisk, Wal, WalError, walpb};
 
 use super::support::*;
 
@@ -261,4 +263,34 @@ fn zeros_written_ahead_cover_no_entry_and_do_not_extend_a_segment() {
     disk.crash(1);
     assert_eq!(disk.contents(&segments(&disk)[0]).unwrap().len() as u64, SEGMENT_BYTES);
     assert!(open(&disk, SEGMENT_BYTES).unwrap().1.entries == entries);
+}
+
+#[test]
+fn a_log_opens_on_a_disk_without_room_for_a_whole_segment() {
+    let disk = MemDisk::new();
+    drop(long_log(&disk, 1));
+    // A crash leaves the spare segment. This disk counts its space even after it is removed.
+    disk.open(&dir().join("0.tmp"), Open::Create).unwrap().allocate(4096).unwrap();
+    disk.set_capacity(Some(6000));
+    let (mut wal, replay) = open(&disk, 4096).unwrap();
+    assert_eq!(replay.entries.len(), 1);
+    wal.append(&[entry(1, 2, 500)], None, true).unwrap();
+    drop(wal);
+    assert_eq!(open(&disk, 4096).unwrap().1.entries.len(), 2);
+}
+
+#[test]
+fn read_only_segments_are_purged() {
+    let root = tempfile::tempdir().unwrap();
+    let mut wal = Wal::create(Arc::new(OsDisk), root.path(), METADATA, options(4096)).unwrap();
+    for index in 1..=30 {
+        wal.append(&[entry(1, index, 500)], Some(&state(1, index)), false).unwrap();
+    }
+    wal.save_snapshot(&snapshot(1, 30)).unwrap();
+    wal.release_to(30);
+    // This restricts only users other than root.
+    let oldest = root.path().join("0000000000000000-0000000000000000.wal");
+    fs::set_permissions(&oldest, fs::Permissions::from_mode(0o400)).unwrap();
+    assert!(wal.purge(1).unwrap() > 0);
+    assert!(!oldest.exists());
 }
