@@ -87,4 +87,6 @@ pub use replacement::{FileAccess, Replacement, is_foreign, replace_file};
 pub use restore::Restore;
 pub use restore_source::RestoreSource;
 pub use survivor::Survivor;
+#[doc(hidden)]
+pub use v2_tree::load_logged_v2_tree;
 pub use v2_tree::load_v2_tree;

@@ -8,7 +8,13 @@
 //! A killed process leaves the marker behind, unlocked. The server checks for it, or it would take the directory for a
 //! new member's and start an empty cluster.
 
-use crate::{DatadirError, dirs::LOST_AND_FOUND, make_dir, ownership::hand_over, sync_name};
+use crate::{
+    DatadirError, OwnershipError,
+    dirs::LOST_AND_FOUND,
+    make_dir,
+    ownership::{hand_over, warn_if_refused},
+    sync_name,
+};
 use oxetcd_consensus::{OsDisk, Wal, WalOptions};
 use oxetcd_storage::Ownership;
 use rustix::{
@@ -114,14 +120,10 @@ impl NewDir {
     /// Syncs the directories and removes the marker.
     ///
     /// # Errors
-    /// When ownership cannot be set or a sync fails.
+    /// When a sync fails, or a change of owner does. A refusal to change it is only logged.
     pub(crate) fn finish(mut self) -> Result<(), DatadirError> {
         if let Some(owner) = self.owner {
-            self.wal_files().iter().try_for_each(|file| hand_over(file, false, owner))?;
-            let made = self.made.iter().rev().map(|dir| (dir, true));
-            for (dir, recursive) in made.chain(self.wal_parents.iter().map(|dir| (dir, false))) {
-                hand_over(dir, recursive, owner)?;
-            }
+            warn_if_refused(self.hand_over(owner))?;
         }
         let member_dir = self.data_dir.join("member");
         let finish = || {
@@ -135,6 +137,13 @@ impl NewDir {
         finish().map_err(|error| failed(&self.data_dir, error))?;
         (self.made, self.wal_parents, self.mark, self.has_made_wal) = Default::default();
         Ok(())
+    }
+
+    /// Gives all that was created to `owner`.
+    fn hand_over(&self, owner: Ownership) -> Result<(), OwnershipError> {
+        self.wal_files().iter().try_for_each(|file| hand_over(file, false, owner))?;
+        self.made.iter().rev().try_for_each(|dir| hand_over(dir, true, owner))?;
+        self.wal_parents.iter().try_for_each(|dir| hand_over(dir, false, owner))
     }
 
     fn make(&mut self, dir: &Path) -> Result<(), DatadirError> {

@@ -25,13 +25,14 @@ const SET_GROUP_ID: u32 = 0o2000;
 /// it opens. Threads that it starts keep the owner's effective ids.
 ///
 /// # Errors
-/// When root cannot restore a file's owner. Other users cannot change owners, and preserve only group and mode.
+/// When root fails to restore a file's owner; a refusal is only logged. Other users cannot change owners, and preserve only group and mode.
 pub fn keep_ownership<T>(data_dir: &Path, work: impl FnOnce() -> T) -> Result<T, OwnershipError> {
     let snap_dir = data_dir.join("member/snap");
     let before: BTreeMap<PathBuf, Metadata> = data_files(&snap_dir).into_iter().collect();
     let Some(default) = default_permissions(&snap_dir, &before) else { return Ok(work()) };
     let done = as_user(default, work);
     let predecessors: BTreeMap<_, _> = before.iter().map(|(path, old)| (without_digits(path), old)).collect();
+    let mut outcome = Ok(());
     for (path, metadata) in data_files(&snap_dir) {
         let old = before.get(&path).or_else(|| predecessors.get(&without_digits(&path)).copied());
         let wanted = match old {
@@ -44,10 +45,23 @@ pub fn keep_ownership<T>(data_dir: &Path, work: impl FnOnce() -> T) -> Result<T,
             None => default,
         };
         if Ownership::of(&metadata) != wanted {
-            set(&path, wanted)?;
+            outcome = outcome.and(set(&path, wanted));
         }
     }
-    Ok(done)
+    warn_if_refused(outcome).map(|()| done)
+}
+
+/// Turns a refusal to change an owner into a warning. Root may lack that right: in a container without capabilities, in a user
+/// namespace, or on NFS with `root_squash`. The files are complete, and may well be usable as they are.
+pub(crate) fn warn_if_refused(outcome: Result<(), OwnershipError>) -> Result<(), OwnershipError> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+    match outcome {
+        Err(error) if matches!(error.source.kind(), PermissionDenied | InvalidInput | Unsupported) => {
+            tracing::warn!(%error, "new files keep their creator as owner; chown them if the member runs as another user");
+            Ok(())
+        }
+        outcome => outcome,
+    }
 }
 
 /// Gives `path`, and all below it if `recursive`, to the owner and group of `owner`. Modes stay.

@@ -7,23 +7,54 @@ use crate::{
     DatadirError,
     members::{Membership, RaftFiles},
 };
-use oxetcd_consensus::{OsDisk, Replay, Wal};
+use oxetcd_consensus::{OsDisk, Replay, Wal, wal::WalEntries};
+use oxetcd_machine::{v2_is_for_tree, v2_request};
 use oxetcd_v2::Tree;
-use std::{path::Path, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// The methods of v2 requests that change keys.
+const WRITES: [&str; 3] = ["PUT", "POST", "DELETE"];
 
 /// Reads the v2 tree of a stopped member. `wal_dir` overrides the default WAL directory.
 ///
 /// # Errors
 /// When the WAL is locked, or files are damaged or missing.
 pub fn load_v2_tree(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Tree, DatadirError> {
-    let (usual, snap_dir) = (data_dir.join("member/wal"), data_dir.join("member/snap"));
-    let wal_dir = wal_dir.unwrap_or(&usual);
-    if let Err(source) = wal_dir.metadata() {
-        return Err(DatadirError::Stat { path: wal_dir.to_owned(), source });
-    }
-    let (replay, _) = Wal::read_indexed(Arc::new(OsDisk), wal_dir)?;
+    let (wal_dir, replay, _) = read_log(data_dir, wal_dir)?;
     // Uncommitted entries may never commit.
-    until(&replay, &snap_dir, wal_dir, replay.hard_state.commit())
+    until(&replay, &data_dir.join("member/snap"), &wal_dir, replay.hard_state.commit())
+}
+
+/// As [`load_v2_tree`], but with the writes after the stored commit index, and their number.
+///
+/// That index is stored lazily, so the last writes of a killed member follow it although they were acknowledged.
+///
+/// # Errors
+/// As [`load_v2_tree`].
+#[doc(hidden)]
+pub fn load_logged_v2_tree(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(Tree, usize), DatadirError> {
+    let (wal_dir, replay, entries) = read_log(data_dir, wal_dir)?;
+    let commit = replay.hard_state.commit().max(replay.start.index());
+    let last = entries.last_index().unwrap_or(commit);
+    let mut unconfirmed = 0;
+    for entry in entries.read(commit + 1..=last) {
+        let data = entry?.data.filter(v2_is_for_tree);
+        let request = data.as_ref().and_then(v2_request);
+        unconfirmed += usize::from(request.is_some_and(|request| WRITES.contains(&request.method())));
+    }
+    Ok((until(&replay, &data_dir.join("member/snap"), &wal_dir, last)?, unconfirmed))
+}
+
+fn read_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(PathBuf, Replay, WalEntries), DatadirError> {
+    let wal_dir = wal_dir.map_or_else(|| data_dir.join("member/wal"), Path::to_owned);
+    if let Err(source) = wal_dir.metadata() {
+        return Err(DatadirError::Stat { path: wal_dir, source });
+    }
+    let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), &wal_dir)?;
+    Ok((wal_dir, replay, entries))
 }
 
 /// The tree after entry `last` of a log that starts at a snapshot in `snap_dir`.
@@ -52,7 +83,6 @@ mod tests {
         raftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata},
         walpb,
     };
-    use oxetcd_machine::v2_request;
     use prost::Message as _;
 
     fn put(index: u64, key: &str, value: &str) -> Entry {
@@ -89,6 +119,8 @@ mod tests {
         let pair = |key: &str, value: &str| (format!("/1/{key}"), Some(value.to_owned()));
         drop(wal);
         assert_eq!(found(dir.path()), [pair("a", "1"), pair("d/b", "2")]);
+        let (logged, unconfirmed) = load_logged_v2_tree(dir.path(), None).expect("it can be read");
+        assert_eq!((logged.files("/1").len(), unconfirmed), (3, 1), "a killed member's last write");
 
         // A snapshot after the second entry; the third is overwritten, and a fourth appended.
         let mut tree = Tree::default();

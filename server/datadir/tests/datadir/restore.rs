@@ -402,3 +402,25 @@ fn killed_restore_is_reported_as_incomplete() {
         assert!(killed.exists());
     }
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn root_restores_without_the_right_to_change_owners() {
+    use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+    let dir = tempfile::tempdir().expect("a directory");
+    let restore = restore(dir.path(), None);
+    save(&old_cluster(), &restore.snapshot);
+    fs::create_dir(&restore.data_dir).expect("created");
+    if std::os::unix::fs::chown(&restore.data_dir, Some(1234), Some(5678)).is_err() {
+        return oxetcd_testkit::skip("files of other users need root");
+    }
+    // Capabilities belong to a thread.
+    let restoring = std::thread::spawn(move || {
+        let mut sets = capabilities(None).expect("readable");
+        sets.effective.remove(CapabilitySet::CHOWN);
+        set_capabilities(None, sets).expect("dropping one is permitted");
+        restore.execute(&mut |_| {}).map_err(|error| error.to_string())
+    });
+    assert_eq!(restoring.join().expect("no panic"), Ok(()));
+    assert!(dir.path().join("data/member/snap/db").exists());
+}
