@@ -43,4 +43,13 @@ pub enum Error {
     #[error(transparent)]
     #[doc(hidden)]
     DataDir(Box<oxetcd_config::ConfigError>),
+    /// The member's files are unusable, and on an SMB share.
+    #[error("{source} ({} is on an SMB share, which is not supported)", dir.display())]
+    #[doc(hidden)]
+    Smb {
+        /// The directory on the share.
+        dir: PathBuf,
+        /// The failure.
+        source: Box<FatalError>,
+    },
 }

@@ -2,6 +2,7 @@
 
 mod root_user;
 mod runtime;
+mod smb;
 mod sockets;
 mod waiting;
 
@@ -83,11 +84,12 @@ impl Member {
         config: Config,
         factory: Option<Arc<dyn EngineFactory>>,
     ) -> Result<Member, Error> {
+        let share = smb::warn(&config);
         loop {
             let runtime = MemberRuntime::new(oxetcd_node::async_workers(&config))?;
             match Member::launch_in(runtime, config.clone(), factory.clone()).await {
                 Err(error) if Member::prepare_replacement(&config, &error) => {}
-                launched => return launched,
+                launched => return launched.map_err(|error| smb::explain(error, share)),
             }
         }
     }
@@ -241,14 +243,17 @@ impl Member {
     }
 }
 
-/// Keeps what the process touches out of swap. Pages are locked as they are touched: an engine maps far more than it
-/// uses.
+/// Keeps what the process touches out of swap. Pages are locked as they are touched, since far more is reserved than
+/// used. LMDB exempts its map again.
 #[cfg(target_os = "linux")]
 fn lock_memory() -> Result<(), Error> {
     use rustix::mm::{MlockAllFlags, mlockall};
     mlockall(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
         .map_err(|error| Error::LockMemory(error.into()))?;
-    tracing::info!("memory is kept out of swap");
+    tracing::warn!(
+        "--memory-mlock keeps this process's memory out of swap; unlike etcd's, it does not lock the database file, \
+         so reads may wait for the disk"
+    );
     Ok(())
 }
 

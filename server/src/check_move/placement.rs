@@ -29,6 +29,18 @@ pub(super) fn examine(member: &MemberDirs, config: &Config, process: Option<&Pro
             "Do not restart the member, and save a backup. Correct its settings if they have changed. If its files were deleted, replace it: see docs/recovery.md.",
         );
     }
+    // The copy is opened on another file system, so it shows nothing of this.
+    if let Some(dir) =
+        [&member.snap_dir, &member.wal_dir].into_iter().find(|dir| oxetcd_space::is_on_smb(dir))
+    {
+        add(
+            format!(
+                "{} is on an SMB share, where oxetcd does not start with the usual mount options",
+                dir.display()
+            ),
+            "Stop the member, and move its data to a local file system or NFS: see docs/engines.md.",
+        );
+    }
     if let Some(process) = process
         && let Some(dir) =
             [&member.snap_dir, &member.wal_dir].into_iter().find(|dir| is_in_container_layer(dir, process))

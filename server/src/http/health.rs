@@ -9,7 +9,7 @@ use http::StatusCode;
 use oxetcd_api::etcdserverpb::AlarmType;
 use oxetcd_gotext::url::unescape_query;
 use oxetcd_node::{Error, Node, Unreached};
-use std::{fmt::Write, time::Duration};
+use std::{fmt::Write, io, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
 const LIVEZ: &[&str] = &["serializable_read"];
@@ -74,6 +74,8 @@ enum CheckError {
     Read(#[from] Error),
     #[error(transparent)]
     Unreached(#[from] Unreached),
+    #[error(transparent)]
+    Files(#[from] io::Error),
 }
 
 async fn check(member: &Node, name: &str) -> Result<(), CheckError> {
@@ -81,6 +83,8 @@ async fn check(member: &Node, name: &str) -> Result<(), CheckError> {
     let is_corrupt = || maintenance.alarms().iter().any(|alarm| alarm.alarm() == AlarmType::Corrupt);
     match name {
         "data_corruption" if is_corrupt() => Err(CheckError::Corrupt),
+        // A restart would lose the data, so this must never become part of liveness.
+        "data_corruption" => Ok(maintenance.check_files().await?),
         "serializable_read" => Ok(maintenance.check_health(false).await?),
         "linearizable_read" => Ok(maintenance.check_health(true).await?),
         "non_learner" if member.is_learner() => Err(CheckError::Learner),

@@ -7,6 +7,7 @@ mod support;
 
 mod engine_damage;
 mod engines;
+mod file_faults;
 mod go_dir;
 mod locks;
 mod log_end;

@@ -18,7 +18,9 @@ pub(super) fn remove(snap_dir: &Path) -> Result<(), FatalError> {
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = entry.path();
         if is_leftover(&name, &path) {
-            fs::remove_file(path).map_err(failed)?;
+            if let Err(error) = fs::remove_file(&path) {
+                tracing::warn!(path = %path.display(), %error, "cannot remove a file left over from an interrupted transfer");
+            }
         } else if may_be_leftover(&name) {
             let bytes = entry.metadata().map_or(0, |file| file.len());
             tracing::warn!(path = %path.display(), bytes, "kept a file that may be left over from an interrupted transfer; delete it unless it is yours");

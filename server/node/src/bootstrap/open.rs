@@ -161,7 +161,11 @@ pub(crate) fn boot(
         .map_err(|error| with_advice(error, &path, is_import))?;
     rollback.arm(generations);
     let unreadable = |error| with_advice(error, &path, false);
-    leftovers::remove(&snap_dir)?;
+    // If the database is lost, a leftover may be its only copy. It then stays unless the log can rebuild the data.
+    let has_data = state.applied().is_ok_and(|applied| applied.index > 0);
+    if has_data {
+        leftovers::remove(&snap_dir)?;
+    }
     check_wal_is_not_lost(&state.buffer, has_wal, &wal_dir).map_err(unreadable)?;
     check_storage_version(&state.buffer).map_err(unreadable)?;
     log = reopened.map_or_else(|| create(&disk, &wal_dir, wal_options, options), Ok)?;
@@ -169,6 +173,9 @@ pub(crate) fn boot(
     let state = install::catch_up(&home, state, &log.restored, &path)?;
     let applied = state.applied()?.index;
     check_wal_reaches_applied(log.last_index(), applied, &wal_dir)?;
+    if !has_data {
+        leftovers::remove(&snap_dir)?;
+    }
     // A volatile engine's records are in the WAL.
     findings::clear_outdated(&snap_dir, applied > 0 || has_wal && home.is_volatile(), has_wal)?;
     let (established, machine, compaction) =
@@ -182,7 +189,9 @@ pub(crate) fn boot(
     rollback.commit(state.dir.as_deref());
     // A volatile engine needs the snapshot's database again at the next start.
     let oldest_needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
-    snapshots.release_databases(oldest_needed)?;
+    if let Err(error) = snapshots.release_databases(oldest_needed) {
+        tracing::warn!(%error, "cannot remove an installed database");
+    }
     // An engine that works on etcd's database in place has nothing to export.
     let timeout = if home.is_in_place() { Duration::ZERO } else { options.stop_export_timeout };
     let snap_dir = HeldDir::open(&snap_dir)?;

@@ -20,13 +20,15 @@ use oxetcd_api::etcdserverpb::{
 };
 use oxetcd_machine::Downgrade;
 use oxetcd_mvcc::HashPair;
-use std::{sync::Arc, time::Instant};
+use std::{io, sync::Arc, time::Instant};
 use tokio::sync::Semaphore;
 
 /// The quota that etcd reports when none is set.
 const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 /// Limits the threads that health checks can leave blocked on a hung disk.
 static HEALTH_READS: Semaphore = Semaphore::const_new(4);
+/// The same for checks of the files. They have their own limit, so that they never delay a liveness check.
+static FILE_CHECKS: Semaphore = Semaphore::const_new(4);
 
 /// Operations on this member. With auth enabled, methods that take a [`Context`] need the root role unless they say
 /// otherwise; those that take none are for probes and other members, and check nothing.
@@ -191,6 +193,19 @@ impl Maintenance<'_> {
             Ok(shared.machine().store().range(&request).map(drop)?)
         });
         read.await.map_err(|_| Error::Stopped)?
+    }
+
+    /// Checks that a restart would find the database that this member writes. The future can be dropped while the disk hangs.
+    #[doc(hidden)]
+    pub async fn check_files(self) -> io::Result<()> {
+        let permit = FILE_CHECKS.acquire().await.map_err(io::Error::other)?;
+        let shared = self.0.clone();
+        let check = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            shared.check_files()?;
+            shared.machine().buffer().engine().check_files().map_err(io::Error::other)
+        });
+        check.await?
     }
 
     /// Runs `work` on a background thread. It continues if the caller is cancelled, so it must record its own metrics.

@@ -6,7 +6,8 @@ use crate::{
     bootstrap::{Booted, findings::stored_divergence},
     coordination::{corruption::PeerAdmission, data_loss::listen_if_alone},
     log::raft::{
-        BacklogLimit, Inbox, MemberHost, PeerGate, RaftLog, RaftLoop, ReadsUpTo, Snapshotter, WalSpace,
+        BacklogLimit, Inbox, MemberHost, PeerGate, PurgeStatus, RaftLog, RaftLoop, ReadsUpTo, Snapshotter,
+        WalSpace,
     },
     overload::MemoryBudget,
     peer::Dialer,
@@ -56,6 +57,7 @@ pub(crate) fn run(
         snapshots: Mutex::new(schedule),
         is_wanted: snapshot_wanted.clone(),
         logged_bytes: logged_bytes.clone(),
+        database_purge: PurgeStatus::new("snap.db"),
         metrics: metrics.clone(),
     };
     let mut install =
@@ -96,6 +98,7 @@ pub(crate) fn run(
             snapshot_wanted,
             metrics: shared.metrics.clone(),
             logged_bytes,
+            snapshot_purge: PurgeStatus::new("snap"),
             space: WalSpace::new(booted.wal_dir, booted.entries, config.raft.max_wals as usize),
             max_snapshots: config.raft.max_snapshots as usize,
             max_learners: config.cluster.max_learners,

@@ -4,7 +4,7 @@
 //! next batch, which is group commit without a timer.
 
 use super::{
-    PeerGate, conf_change,
+    PeerGate, PurgeStatus, conf_change,
     host::ReplicaHost,
     inbox::{Input, Mail, Rounds},
     pending_reads::ReadsUpTo,
@@ -49,6 +49,7 @@ pub(crate) struct RaftLoop {
     pub(crate) space: WalSpace,
     /// `--max-snapshots`; 0 keeps all files.
     pub(crate) max_snapshots: usize,
+    pub(crate) snapshot_purge: PurgeStatus,
     pub(crate) max_learners: usize,
     /// Whether [`Marker::UnlistedPeer`] is stored. It is cleared when this member has listened, and has a leader.
     pub(crate) has_met_unlisted_peer: bool,
@@ -91,11 +92,12 @@ impl RaftLoop {
             if stop {
                 return Ok(());
             }
-            self.space.purge_unpinned(&mut self.wal)?;
+            self.space.purge_unpinned(&mut self.wal);
             self.inbox.next(started + self.replica.deadline(), &mut round);
             let now = started.elapsed();
             if now >= space_check_at {
                 space_check_at = now + WalSpace::CHECK_INTERVAL;
+                self.space.retry_purge(&mut self.wal);
                 self.replica.set_wal_limit(self.space.limit_bytes(sink.database_bytes()));
             }
             for mail in round.drain(..) {
@@ -137,10 +139,10 @@ impl RaftLoop {
             }
             Work::ReleaseLog(index) => {
                 if self.max_snapshots > 0 {
-                    self.snapshots.purge_before(index, self.max_snapshots)?;
+                    self.snapshot_purge.record(self.snapshots.purge_before(index, self.max_snapshots));
                 }
                 self.wal.release_to(index);
-                self.space.purge(&mut self.wal)?;
+                self.space.purge(&mut self.wal);
             }
             Work::Restore(snapshot) => {
                 let metadata = snapshot.metadata.unwrap_or_default();

@@ -1,6 +1,9 @@
 //! Raft's snapshots, made on the commit loop's thread. The engine itself is a snapshot's content, so its file is small.
 
-use super::inbox::{Inbox, Input};
+use super::{
+    PurgeStatus,
+    inbox::{Inbox, Input},
+};
 use crate::{
     FatalError,
     log::{Sink, View},
@@ -33,6 +36,8 @@ pub(crate) struct Snapshotter {
     /// The bytes appended to the WAL since the last snapshot that was saved here.
     pub(crate) logged_bytes: Arc<AtomicU64>,
     pub(crate) metrics: Arc<Metrics>,
+    /// The removal of received databases.
+    pub(crate) database_purge: PurgeStatus,
 }
 
 impl Snapshotter {
@@ -85,7 +90,7 @@ impl SnapshotHost for Saving<'_> {
     fn release_log(&mut self) -> Result<(), FatalError> {
         let record = snapshot_record(&self.saved);
         let index = record.index();
-        self.snapshotter.store.release_databases(index)?;
+        self.snapshotter.database_purge.record(self.snapshotter.store.release_databases(index));
         self.inbox.send(Input::SnapshotSaved(record));
         // As in etcd, a small `--snapshot-count` also trims the log in memory more often.
         self.inbox.send(Input::Applied(index));

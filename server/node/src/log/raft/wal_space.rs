@@ -1,6 +1,7 @@
 //! Bounds the disk space of the write-ahead log: how much is kept for lagging followers, and when segments are removed.
 
-use crate::{FatalError, overload::background};
+use super::PurgeStatus;
+use crate::overload::background;
 use oxetcd_consensus::{Wal, disk::DiskFile, wal::WalEntries};
 use std::{path::PathBuf, time::Duration};
 
@@ -15,6 +16,7 @@ pub(crate) struct WalSpace {
     max_wals: usize,
     /// The oldest segment that raft needed at the last purge.
     pinned_segment: Option<u64>,
+    status: PurgeStatus,
 }
 
 impl WalSpace {
@@ -22,7 +24,7 @@ impl WalSpace {
     pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
     pub(crate) fn new(dir: PathBuf, entries: WalEntries, max_wals: usize) -> Self {
-        WalSpace { dir, entries, max_wals, pinned_segment: None }
+        WalSpace { dir, entries, max_wals, pinned_segment: None, status: PurgeStatus::new("wal") }
     }
 
     /// The most entries to keep for followers.
@@ -32,20 +34,25 @@ impl WalSpace {
     }
 
     /// Removes the segments beyond `--max-wals` that neither a restart nor a follower needs.
-    pub(super) fn purge(&mut self, wal: &mut Wal) -> Result<(), FatalError> {
+    pub(super) fn purge(&mut self, wal: &mut Wal) {
         self.pinned_segment = self.entries.oldest_segment();
         if self.max_wals > 0 {
-            close_later(wal.unlink_old(self.max_wals)?);
+            close_later(self.status.record(wal.unlink_old(self.max_wals)).unwrap_or_default());
         }
-        Ok(())
     }
 
     /// Purges again if raft has let go of segments that the last purge had to leave.
-    pub(super) fn purge_unpinned(&mut self, wal: &mut Wal) -> Result<(), FatalError> {
+    pub(super) fn purge_unpinned(&mut self, wal: &mut Wal) {
         if self.pinned_segment.is_some() && self.pinned_segment != self.entries.oldest_segment() {
-            self.purge(wal)?;
+            self.purge(wal);
         }
-        Ok(())
+    }
+
+    /// Purges again if the last purge has failed.
+    pub(super) fn retry_purge(&mut self, wal: &mut Wal) {
+        if self.status.is_failing() {
+            self.purge(wal);
+        }
     }
 }
 

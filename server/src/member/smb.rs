@@ -1,0 +1,43 @@
+//! Names an SMB share as the likely cause of a failed start: the errors that it causes look like those of other faults.
+
+use crate::Error;
+use oxetcd_config::Config;
+use oxetcd_node::FatalError;
+use std::path::PathBuf;
+
+/// Warns if the member's data is on an SMB share, and returns the directory that is.
+pub(super) fn warn(config: &Config) -> Option<PathBuf> {
+    if config.datastore().endpoint.is_some() {
+        return None;
+    }
+    let member = &config.member;
+    let wal_dir = member.wal_dir.clone().unwrap_or_else(|| member.data_dir.join("member/wal"));
+    let dir = [member.data_dir.join("member/snap"), wal_dir]
+        .into_iter()
+        .find(|dir| oxetcd_space::is_on_smb(dir))?;
+    tracing::warn!(dir = %dir.display(), "the data is on an SMB share, which is not supported; use a local file system or NFS");
+    Some(dir)
+}
+
+/// Adds the `share` to an error of the member's files.
+pub(super) fn explain(error: Error, share: Option<PathBuf>) -> Error {
+    match (error, share) {
+        (Error::Node(source), Some(dir)) if is_of_files(&source) => {
+            Error::Smb { dir, source: Box::new(source) }
+        }
+        (error, _) => error,
+    }
+}
+
+fn is_of_files(error: &FatalError) -> bool {
+    match error {
+        FatalError::Failed(cause) => is_of_files(cause),
+        FatalError::Data(_)
+        | FatalError::Engine(_)
+        | FatalError::Store(_)
+        | FatalError::Wal(_)
+        | FatalError::Snapshot(_)
+        | FatalError::System(_) => true,
+        _ => false,
+    }
+}
