@@ -218,7 +218,9 @@ fn resolve(path: &Path) -> PathBuf {
 
 /// Gives the file at `target` a second name, unless it is `own`.
 fn keep_foreign(target: &Path, own: &Metadata) -> io::Result<()> {
-    let Some(foreign) = target.metadata().ok().filter(|found| id(found) != id(own)) else { return Ok(()) };
+    let Some(foreign) = if_exists(target.metadata())?.filter(|found| id(found) != id(own)) else {
+        return Ok(());
+    };
     let kept = target.with_extension(format!("replaced.{}", foreign.ino()));
     match fs::hard_link(target, &kept) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
