@@ -52,7 +52,7 @@ fn check_response() -> DescriptorProto {
         value: value.collect(),
         ..Default::default()
     };
-    let status = field("status", 1, Type::Enum, Some("HealthCheckResponse.ServingStatus"));
+    let status = field("status", 1, Type::Enum, Some(&nested(RESPONSE, "ServingStatus")));
     DescriptorProto { enum_type: vec![statuses], ..message(RESPONSE, vec![status]) }
 }
 
@@ -61,7 +61,8 @@ fn list_response() -> DescriptorProto {
     let pair = vec![field("key", 1, Type::String, None), field("value", 2, Type::Message, Some(RESPONSE))];
     let options = Some(MessageOptions { map_entry: Some(true), ..Default::default() });
     let entry = DescriptorProto { options, ..message("StatusesEntry", pair) };
-    let mut statuses = field("statuses", 1, Type::Message, Some("HealthListResponse.StatusesEntry"));
+    let mut statuses =
+        field("statuses", 1, Type::Message, Some(&nested("HealthListResponse", "StatusesEntry")));
     statuses.set_label(Label::Repeated);
     DescriptorProto { nested_type: vec![entry], ..message("HealthListResponse", vec![statuses]) }
 }
@@ -80,6 +81,10 @@ fn field(name: &str, number: i32, kind: Type, type_name: Option<&str>) -> FieldD
         type_name: type_name.map(full_name),
         ..Default::default()
     }
+}
+
+fn nested(parent: &str, name: &str) -> String {
+    format!("{parent}.{name}")
 }
 
 fn full_name(name: &str) -> String {
