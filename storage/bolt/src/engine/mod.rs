@@ -105,6 +105,7 @@ impl Bolt {
             && let Some(dir) = std::path::absolute(&path)?.parent().filter(|dir| dir.is_dir())
         {
             folder::refuse_other_engines(NAME, dir)?;
+            Name::keep_orphans(&path)?;
         }
         let mut locked = LockedFile::open_or_create(&path).map_err(failed)?;
         let name = Name::new(&path)?;

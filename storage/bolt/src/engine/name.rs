@@ -10,6 +10,7 @@ use crate::LockedFile;
 use oxetcd_storage::{copy_ownership, folder, fs::if_exists};
 use parking_lot::Mutex;
 use std::{
+    collections::HashSet,
     fs::{self, File, Metadata},
     io::{self, ErrorKind},
     os::unix::fs::MetadataExt,
@@ -138,6 +139,31 @@ impl Name {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
             _ => fs::rename(&pending, &target).map_err(|error| cannot_replace(&target, &error)),
         }
+    }
+
+    /// Renames the temporary copies beside the missing database `path` whose original is gone. Each may be the only copy.
+    /// Its name has the original's inode number, which a new database is likely to get, and with it that name.
+    pub(super) fn keep_orphans(path: &Path) -> io::Result<()> {
+        let target = resolve(&std::path::absolute(path)?);
+        let Some(entries) = if_exists(fs::read_dir(parent(&target)))? else { return Ok(()) };
+        let (mut inodes, mut copies) = (HashSet::new(), Vec::new());
+        for entry in entries {
+            let entry = entry?;
+            let Some(file) = if_exists(entry.metadata())?.filter(Metadata::is_file) else { continue };
+            let name = entry.file_name();
+            let number = name.to_str().and_then(|name| name.strip_prefix(TEMPORARY)?.strip_prefix('.'));
+            match number.and_then(|number| number.parse::<u64>().ok()) {
+                Some(original) => copies.push((entry.path(), file.ino(), original)),
+                None => _ = inodes.insert(file.ino()),
+            }
+        }
+        for (copy, inode, _) in copies.into_iter().filter(|(_, _, original)| !inodes.contains(original)) {
+            let kept = target.with_extension(format!("kept.{inode}"));
+            if if_exists(fs::rename(copy, &kept))?.is_some() {
+                tracing::warn!(path = %kept.display(), "the database is missing; kept a copy of it, which may be incomplete");
+            }
+        }
+        Ok(())
     }
 
     /// Renames `new` from `from` over whatever is at the path, and supersedes the engines open on it. The caller must

@@ -164,3 +164,22 @@ fn a_symbolic_link_an_owner_and_a_mode_survive() {
         assert_eq!(fs::read_dir(place.path()).unwrap().count(), 1);
     }
 }
+
+#[test]
+fn a_new_database_spares_the_copy_of_a_lost_one() {
+    let (dir, path) = new_path();
+    drop(open_with(&path, "old"));
+    let (bytes, inode) = (fs::read(&path).unwrap(), path.metadata().unwrap().ino());
+    let copy = dir.path().join(format!("tmp-db.{inode}"));
+    fs::write(&copy, &bytes).unwrap();
+    let kept = dir.path().join(format!("db.kept.{}", copy.metadata().unwrap().ino()));
+    // The copy of a database that is in place may be in the making.
+    drop(Bolt::open(dir.path().join("other")).unwrap());
+    assert!(copy.exists());
+
+    fs::remove_file(&path).unwrap();
+    for _ in 0..2 {
+        drop(Bolt::open(&path).unwrap());
+        assert!(fs::read(&kept).unwrap() == bytes);
+    }
+}
