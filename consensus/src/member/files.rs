@@ -39,6 +39,7 @@ pub(super) struct Files {
     snaps: SnapStore,
     /// `snap2/`, in a directory that began in format 1.
     extended_snaps: Option<SnapStore>,
+    is_purge_failing: bool,
 }
 
 impl Files {
@@ -91,7 +92,7 @@ impl Files {
             wal.close()?;
             (wal, replay) = Wal::open_newest(disk, &wal_dir, config.wal)?;
         }
-        Ok((Files { wal, snaps, extended_snaps }, replay.into()))
+        Ok((Files { wal, snaps, extended_snaps, is_purge_failing: false }, replay.into()))
     }
 
     pub(super) fn began_in_format_1(&self) -> bool {
@@ -112,14 +113,22 @@ impl Files {
         }
     }
 
-    /// Removes the WAL segments and snapshot files that the recorded snapshot at `index` has made obsolete.
-    pub(super) fn release(&mut self, index: u64) -> Result<(), MemberError> {
+    /// Removes the WAL segments and snapshot files that the recorded snapshot at `index` has made obsolete. A failure
+    /// costs only disk space: it is logged once, and the next snapshot tries again.
+    pub(super) fn release(&mut self, index: u64) {
         self.wal.release_to(index);
-        self.wal.purge(1)?;
+        let mut failure = self.wal.purge(1).err().map(MemberError::from);
         for store in self.extended_snaps.iter().chain([&self.snaps]) {
-            store.purge_before(index, 0)?;
+            failure = failure.or(store.purge_before(index, 0).err().map(MemberError::from));
         }
-        Ok(())
+        match &failure {
+            Some(error) if !self.is_purge_failing => {
+                tracing::warn!(%error, "failed to purge old files; will keep trying");
+            }
+            None if self.is_purge_failing => tracing::info!("purging old files works again"),
+            _ => {}
+        }
+        self.is_purge_failing = failure.is_some();
     }
 }
 

@@ -96,7 +96,7 @@ impl<S: Replicated> Member<S> {
             Work::Append { entries, hard_state, sync } => {
                 self.files.wal.append(&entries, hard_state.as_ref(), sync)?;
             }
-            Work::ReleaseLog(index) => self.files.release(index)?,
+            Work::ReleaseLog(index) => self.files.release(index),
             Work::Restore(snapshot) => {
                 self.applier.restore(&snapshot)?;
                 self.snapshot = self.applier.applied;

@@ -112,6 +112,20 @@ fn old_files_are_removed_by_count_and_by_size() {
 }
 
 #[test]
+fn a_file_that_cannot_be_purged_does_not_stop_the_member() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::new(oxetcd_consensus::OsDisk);
+    let mut member = Member::open_on(disk, dir.path(), config(1, 1), Journal::default()).unwrap();
+    let first = dir.path().join("snap/0000000000000001-0000000000000001.snap");
+    // A directory cannot be removed as a file, not even by root.
+    let obstacle = dir.path().join("snap/0000000000000000-0000000000000001.snap");
+    std::fs::create_dir(&obstacle).unwrap();
+    assert!(first.exists());
+    (0..12).for_each(|number| write(&mut member, number).unwrap());
+    assert!(!first.exists());
+}
+
+#[test]
 fn the_largest_command_is_read_back() {
     let disk = MemDisk::new();
     let mut member = open(&disk, config(1, 1)).unwrap();
