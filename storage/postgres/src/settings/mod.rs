@@ -7,7 +7,7 @@ mod url;
 
 pub use error::SettingsError;
 
-use password::Password;
+use password::{Password, SecretFile};
 use ssl::Ssl;
 use std::{
     fmt,
@@ -83,9 +83,9 @@ impl Settings {
         let pgpass = || Some(home.as_ref()?.join(".pgpass")).filter(|path| path.exists());
         let passfile = parameters.get("passfile").map(PathBuf::from).or_else(pgpass);
         let password = match (password_file, parameters.get("password")) {
-            (Some(path), _) => Password::File(path.into()),
+            (Some(path), _) => Password::File(SecretFile::new(path.into())),
             (None, Some(password)) => Password::Given(password.clone()),
-            (None, None) => passfile.map_or(Password::None, Password::Passfile),
+            (None, None) => passfile.map(SecretFile::new).map_or(Password::None, Password::Passfile),
         };
         password.read([""; 4])?;
         Ok(Settings {

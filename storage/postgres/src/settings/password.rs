@@ -1,11 +1,14 @@
 //! Sources of the password. Files are read for every connection, so a password can be rotated without a restart.
+//! While a file is missing, unreadable or malformed, as in the middle of a rotation, its last good content stands in.
 
 use super::SettingsError;
 use oxetcd_gotext::password::{decode, only_line};
+use parking_lot::Mutex;
 use std::{
     fs,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 /// Where the password comes from.
@@ -15,9 +18,9 @@ pub(super) enum Password {
     /// The URL, or `PGPASSWORD`.
     Given(String),
     /// A file with nothing but the password.
-    File(PathBuf),
+    File(SecretFile),
     /// A file in the format of `.pgpass`.
-    Passfile(PathBuf),
+    Passfile(SecretFile),
 }
 
 impl Password {
@@ -26,18 +29,55 @@ impl Password {
         match self {
             Password::None => Ok(None),
             Password::Given(password) => Ok(Some(password.clone())),
-            Password::File(path) => match only_line(&read_text(path)?) {
-                Some(password) => Ok(Some(password.to_owned())),
-                None => Err(SettingsError::MalformedPassword { path: path.clone() }),
-            },
-            Password::Passfile(path) => {
-                if fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o077 != 0) {
-                    let path = path.display().to_string();
+            Password::File(file) => {
+                let password = file.read(|text| only_line(&text).map(str::to_owned))?;
+                Ok(Some(password))
+            }
+            Password::Passfile(file) => {
+                if fs::metadata(&file.path).is_ok_and(|file| file.permissions().mode() & 0o077 != 0) {
+                    let path = file.path.display().to_string();
                     tracing::warn!(path, "ignoring a passfile with group or world access; chmod it to 0600");
                     return Ok(None);
                 }
-                Ok(read_text(path)?.lines().find_map(|line| password_in(line, connection)))
+                Ok(file.read(Some)?.lines().find_map(|line| password_in(line, connection)))
             }
+        }
+    }
+}
+
+/// A file, and its last good content, which clones share.
+#[derive(Clone)]
+pub(super) struct SecretFile {
+    path: PathBuf,
+    last: Arc<Mutex<Last>>,
+}
+
+#[derive(Default)]
+struct Last {
+    content: Option<String>,
+    is_failing: bool,
+}
+
+impl SecretFile {
+    pub(super) fn new(path: PathBuf) -> SecretFile {
+        SecretFile { path, last: Arc::default() }
+    }
+
+    /// What `parse` makes of the file's text, or else made of it last. A lasting failure is logged once.
+    fn read(&self, parse: impl FnOnce(String) -> Option<String>) -> Result<String, SettingsError> {
+        let malformed = || SettingsError::MalformedPassword { path: self.path.clone() };
+        let read = read_text(&self.path).and_then(|text| parse(text).ok_or_else(malformed));
+        let mut last = self.last.lock();
+        let was_failing = std::mem::replace(&mut last.is_failing, read.is_err());
+        match (read, last.content.clone()) {
+            (Ok(content), _) => Ok(last.content.insert(content).clone()),
+            (Err(error), Some(content)) => {
+                if !was_failing {
+                    tracing::warn!(%error, "keeping the previous database password");
+                }
+                Ok(content)
+            }
+            (Err(error), None) => Err(error),
         }
     }
 }
@@ -61,4 +101,24 @@ fn password_in(line: &str, connection: [&str; 4]) -> Option<String> {
     }
     let matches = fields.iter().zip(connection).all(|(field, wanted)| field == "*" || field == wanted);
     fields.into_iter().nth(4).filter(|_| matches)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_password_stands_in_for_a_missing_or_empty_file() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("password");
+        let password = Password::File(SecretFile::new(path.clone()));
+        let read = || password.read([""; 4]).ok().flatten();
+        assert_eq!(read(), None);
+        for (content, expected) in [("old", "old"), ("", "old"), ("new", "new")] {
+            fs::write(&path, content).expect("writable");
+            assert_eq!(read().as_deref(), Some(expected));
+            fs::remove_file(&path).expect("removable");
+            assert_eq!(read().as_deref(), Some(expected));
+        }
+    }
 }
