@@ -1,10 +1,14 @@
 //! A log file that follows its path: when it is moved, removed or replaced, the next lines go to the file at the path.
 
 use crate::line_writer::LineWriter;
+use rustix::{
+    fs::{Mode, OFlags},
+    io::Errno,
+};
 use std::{
     fs::{self, File, Metadata, OpenOptions},
     io,
-    os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown},
+    os::unix::fs::{FileExt, FileTypeExt, MetadataExt, OpenOptionsExt, fchown},
     path::{Path, PathBuf},
 };
 
@@ -25,6 +29,23 @@ impl LogFile {
     pub fn open(path: &Path, mode: u32) -> io::Result<LogFile> {
         let file = OpenOptions::new().append(true).create(true).mode(mode).open(path)?;
         Ok(LogFile { path: path.to_owned(), writer: writer(path, file), is_astray: false })
+    }
+
+    /// As [`LogFile::open`], but `None` instead of waiting for the reader of a named pipe.
+    ///
+    /// # Errors
+    /// As [`LogFile::open`].
+    pub fn try_open(path: &Path, mode: u32) -> io::Result<Option<LogFile>> {
+        if !fs::metadata(path).is_ok_and(|file| file.file_type().is_fifo()) {
+            return LogFile::open(path, mode).map(Some);
+        }
+        let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        // The probe stays open meanwhile, or the reader would see the end of the pipe.
+        match rustix::fs::open(path, flags, Mode::empty()) {
+            Ok(_probe) => LogFile::open(path, mode).map(Some),
+            Err(Errno::NXIO) => Ok(None),
+            Err(errno) => Err(errno.into()),
+        }
     }
 
     /// Appends `lines` to the file that is at the path now, or to the previous one while that cannot be opened.

@@ -31,6 +31,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The mode of a new file.
+const MODE: u32 = 0o600;
 /// How long a stopping member waits for the last records to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Overflows of the queue that are less far apart are logged once.
@@ -64,11 +66,14 @@ impl Audit {
     /// When the file cannot be opened, or the thread cannot be started.
     pub fn append_to(path: &Path, dropped: IntCounter) -> Result<Arc<Audit>, AuditError> {
         let failed = |source| AuditError { path: path.to_owned(), source };
-        let file = LogFile::open(path, 0o600).map_err(failed)?;
+        let file = LogFile::try_open(path, MODE).map_err(failed)?;
+        if file.is_none() {
+            tracing::warn!(path = %path.display(), "the audit log is a pipe without a reader; records wait for one");
+        }
         let (queue, (running, ended)) = (Arc::new(Queue::default()), mpsc::channel());
-        let (records, lost) = (queue.clone(), dropped.clone());
+        let (records, lost, owned_path) = (queue.clone(), dropped.clone(), path.to_owned());
         let writer = move || {
-            write(&records, file, &lost);
+            write(&records, &owned_path, file, &lost);
             drop(running);
         };
         std::thread::Builder::new().name("audit".into()).spawn(writer).map_err(failed)?;
@@ -97,8 +102,8 @@ impl Drop for Audit {
     }
 }
 
-/// Writes until the queue is closed and empty.
-fn write(queue: &Queue, mut file: LogFile, dropped: &IntCounter) {
+/// Writes until the queue is closed and empty. Without a `file`, it opens `path` for the first lines, which waits for a reader.
+fn write(queue: &Queue, path: &Path, mut file: Option<LogFile>, dropped: &IntCounter) {
     let (mut lines, mut records, mut fails) = (Lines::default(), Records::default(), false);
     while queue.take(&mut records) {
         lines.text.clear();
@@ -107,7 +112,8 @@ fn write(queue: &Queue, mut file: LogFile, dropped: &IntCounter) {
         if unwritten.is_empty() {
             continue;
         }
-        let written = file.append(&mut unwritten);
+        let opened = file.take().map_or_else(|| LogFile::open(path, MODE), Ok);
+        let written = opened.and_then(|opened| file.insert(opened).append(&mut unwritten));
         dropped.inc_by(unwritten.iter().filter(|byte| **byte == b'\n').count() as u64);
         match (&written, fails) {
             (Err(error), false) => {
@@ -154,6 +160,19 @@ mod tests {
         let audit = open(Path::new(&path), &dropped, Duration::from_millis(10));
         (0..20_000).for_each(|_| audit.record(record(), &[]));
         drop(audit);
+    }
+
+    #[test]
+    fn records_wait_for_the_first_reader_of_a_pipe() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("pipe");
+        assert!(std::process::Command::new("mkfifo").arg(&path).status().expect("mkfifo runs").success());
+        let dropped = IntCounter::new("dropped", "lines").expect("a counter");
+        let audit = open(&path, &dropped, Duration::MAX);
+        audit.record(record(), &[]);
+        let reader = std::io::BufReader::new(std::fs::File::open(&path).expect("the pipe"));
+        let line = std::io::BufRead::lines(reader).next().expect("a line").expect("readable");
+        assert!(line.contains("MemberList"), "{line}");
     }
 
     #[test]
