@@ -64,8 +64,10 @@ pub(super) async fn gather(
     let cluster_id = main_cluster(first.iter());
     // Every endpoint's own list: the members may disagree on it.
     let own = first.iter().filter(|sample| sample.cluster_id() == cluster_id);
-    own.flat_map(|sample| sample.members.iter().flatten())
-        .for_each(|member| add_new(&mut urls, &member.client_ur_ls));
+    let has_tls = session.config().tls.is_some();
+    for member in own.flat_map(|sample| sample.members.iter().flatten()) {
+        add_new(&mut urls, &urls_to_probe(session.endpoints(), &member.client_ur_ls, has_tls));
+    }
     first.extend(join_all(urls[given..].iter().map(|url| sampler.sample(url))).await);
 
     if first.iter().any(|sample| sample.member_id().is_some()) {
@@ -99,6 +101,13 @@ pub(super) async fn gather(
             Some(survey::read(&evidence.nodes(), &|url| sampler.config(url), scans, limit).await);
     }
     Ok(evidence)
+}
+
+/// The URLs at which to sample a member. If a `given` endpoint is encrypted, the token goes in the clear only to a member
+/// that has no encrypted URL.
+fn urls_to_probe(given: &[String], advertised: &[String], has_tls: bool) -> Vec<String> {
+    let kept = Endpoint::keep_encryption(given, advertised.to_vec(), has_tls);
+    if kept.is_empty() { advertised.to_vec() } else { kept }
 }
 
 /// Appends the addresses that `urls` lacks, without their userinfo: it is never used, and may hold a password.
@@ -251,5 +260,19 @@ impl TlsConnector for Recorder {
             }
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::urls_to_probe;
+
+    #[test]
+    fn an_encrypted_endpoint_hides_a_members_other_urls() {
+        let both = ["http://a:1".to_owned(), "https://a:2".to_owned()];
+        let (plain, encrypted) = both.split_at(1);
+        assert_eq!(urls_to_probe(encrypted, &both, true), encrypted);
+        assert_eq!(urls_to_probe(encrypted, plain, true), plain);
+        assert_eq!(urls_to_probe(plain, &both, true), both);
     }
 }
