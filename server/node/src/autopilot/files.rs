@@ -5,10 +5,10 @@
 //!   member/set-aside-N/{wal,snap}    data that was replaced; a WAL on another volume stays there, in set-aside-N
 //! ```
 
-use crate::{DataError, FatalError, bootstrap::Booted, coordination::join::has_log};
+use crate::{DataError, FatalError, bootstrap::Booted};
 use oxetcd_autopilot::{Files, Record, WAL_BYTES};
 use oxetcd_config::Config;
-use oxetcd_consensus::{Disk, OsDisk, Wal};
+use oxetcd_consensus::{Disk, OsDisk, Wal, WalError};
 use oxetcd_datadir::{make_dir, sync_name};
 use std::{
     fs::{self, File},
@@ -26,7 +26,6 @@ pub(crate) struct MemberFiles {
     snap_dir: PathBuf,
     pub(crate) wal_dir: PathBuf,
     pub(super) record: PathBuf,
-    pub(super) has_log: bool,
 }
 
 /// A fingerprint of the member's directories. It changes when a volume is mounted, or when data is moved in
@@ -35,7 +34,8 @@ pub(crate) struct MemberFiles {
 pub(super) struct Stamp {
     /// The device and inode of `member`, `snap` and the WAL's directory.
     dirs: [Option<(u64, u64)>; 3],
-    has_log: bool,
+    /// `None` if the WAL's directory cannot be listed.
+    has_log: Option<bool>,
 }
 
 impl MemberFiles {
@@ -45,8 +45,16 @@ impl MemberFiles {
             snap_dir: member_dir.join("snap"),
             wal_dir: config.member.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal")),
             record: member_dir.join("autopilot.json"),
-            has_log: has_log(config),
             member_dir,
+        }
+    }
+
+    /// Whether the member has a WAL. A failed listing is an error, or a healthy member would be replaced.
+    pub(super) fn has_log(&self) -> Result<bool, FatalError> {
+        match Wal::try_exists(&OsDisk, &self.wal_dir) {
+            // A later check names that mistake.
+            Err(WalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotADirectory => Ok(false),
+            found => found.map_err(|source| DataError::OpenWal { dir: self.wal_dir.clone(), source }.into()),
         }
     }
 
@@ -110,7 +118,7 @@ impl MemberFiles {
         let copies =
             |dir| Ok::<_, FatalError>(names(dir)?.iter().filter(|name| name.starts_with(SET_ASIDE)).count());
         Ok(Files {
-            has_data: self.has_log || names(&self.snap_dir)?.iter().any(|name| name != "lost+found"),
+            has_data: self.has_log()? || names(&self.snap_dir)?.iter().any(|name| name != "lost+found"),
             copies: copies(&self.member_dir)?.max(copies(&self.wal_dir)?),
             free_bytes: self.free_bytes(),
         })
@@ -120,7 +128,7 @@ impl MemberFiles {
     pub(super) fn stamp(&self) -> Stamp {
         let identify = |dir: &PathBuf| dir.metadata().ok().map(|dir| (dir.dev(), dir.ino()));
         let dirs = [&self.member_dir, &self.snap_dir, &self.wal_dir].map(identify);
-        Stamp { dirs, has_log: Wal::exists(&OsDisk, &self.wal_dir) }
+        Stamp { dirs, has_log: self.has_log().ok() }
     }
 
     /// The free bytes on the database's volume. If the WAL's volume has no room for a new WAL, returns the
@@ -146,6 +154,10 @@ impl MemberFiles {
     /// Moves the data into a new directory, which it returns. If that is interrupted, the next start moves the rest.
     pub(super) fn set_aside(&self) -> Result<PathBuf, FatalError> {
         let log = Wal::files(&OsDisk, &self.wal_dir);
+        // A failed listing looks like an empty one, and the log would stay behind.
+        if log.is_empty() && self.has_log()? {
+            return Err(failed(&self.wal_dir)(io::Error::other("cannot list the write-ahead log")));
+        }
         if let Some(locked) = log.iter().find(|file| OsDisk.is_locked(file).unwrap_or(false)) {
             return Err(DataError::InUse { dir: self.member_dir.clone(), locked: locked.clone() }.into());
         }
@@ -198,5 +210,18 @@ mod tests {
         let Some(trace) = trace else { return };
         trace.assert_ends_with("save", &["write *.tmp", "sync *.tmp", "rename * *.json", "sync member"]);
         trace.assert_ends_with("set aside", &["rename * */snap", "sync */set-aside-1", "sync member"]);
+    }
+
+    #[test]
+    fn a_log_that_cannot_be_listed_is_not_taken_for_none() -> Result<(), Box<dyn std::error::Error>> {
+        let root = tempfile::tempdir()?;
+        let files = MemberFiles::of(&Config::parse_flags([format!("--data-dir={}", root.path().display())])?);
+        make_dir(&files.snap_dir)?;
+        assert!(!files.has_log()?);
+        // A link to itself cannot be listed, even by root.
+        std::os::unix::fs::symlink("wal", &files.wal_dir)?;
+        assert!(files.has_log().is_err() && files.set_aside().is_err());
+        assert!(files.snap_dir.exists());
+        Ok(())
     }
 }

@@ -61,9 +61,9 @@ impl WaitingRoom {
     /// Creates the waiting room; `None` if the member can open its data without waiting.
     pub(crate) fn enter(config: &Config, metrics: &Arc<Metrics>) -> Result<Option<Arc<Self>>, FatalError> {
         let (files, founders) = (MemberFiles::of(config), founders(config)?);
-        let record = files.load()?;
-        let may_open = record.as_ref().map_or(files.has_log, |record| record.may_open(files.has_log));
-        if may_open || config.member.force_new_cluster && files.has_log {
+        let (record, has_log) = (files.load()?, files.has_log()?);
+        let may_open = record.as_ref().map_or(has_log, |record| record.may_open(has_log));
+        if may_open || config.member.force_new_cluster && has_log {
             return Ok(None);
         }
         let mut found = files.inspect()?;
