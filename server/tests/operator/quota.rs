@@ -190,3 +190,32 @@ async fn a_member_without_clients_raises_the_alarm_for_its_own_quota() -> Outcom
     assert!(status.db_size() < 1 << 30, "the other member is within its quota");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
+async fn a_member_that_catches_up_raises_no_alarm_for_compacted_puts() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let member = |name| {
+        Member::new(server_program(), name, dir.path()).with_flags(["--quota-backend-bytes", QUOTA_BYTES])
+    };
+    let slow = ["--compaction-batch-limit=1", "--compaction-sleep-interval=20ms"];
+    let mut members = [member("a"), member("b"), member("late").with_flags(slow)];
+    start_cluster(&mut members)?;
+    members[2].stop();
+    let mut client = Client::connect([members[0].url()], None).await?;
+    wait_until("a leader is left", async || client.put("key", "", None).await.is_ok()).await;
+    let physical = || Some(etcd_client::CompactionOptions::new().with_physical());
+    for number in 1..=100 {
+        let put = client.put("key", vec![7; 64 << 10], None).await?;
+        if number % 5 == 0 {
+            client.compact(put.header().ok_or("a header")?.revision(), physical()).await?;
+        }
+    }
+    members[2].spawn()?;
+    members[2].wait_until_serving()?;
+    let revision = client.put("key", "", None).await?.header().ok_or("a header")?.revision();
+    let mut late = Client::connect([members[2].url()], None).await?;
+    late.compact(revision, physical()).await?;
+    assert!(late.alarm(AlarmAction::Get, AlarmType::Nospace, None).await?.alarms().is_empty());
+    Ok(())
+}

@@ -67,9 +67,34 @@ pub(crate) async fn monitor(shared: Arc<Shared>, quota_bytes: u64) {
         earlier = [earlier[1], now];
         if shared.machine().alarms().no_space() {
             earlier = [now; 2];
-        } else if has_grown && shared.size().in_use_bytes >= quota_bytes {
+        } else if has_grown && stays_full(&shared, quota_bytes).await {
             raise(&shared).await;
         }
+    }
+}
+
+/// Whether this member is over its quota even when it has caught up and finished its compactions.
+/// Its size until then says nothing: it replays puts faster than it compacts them.
+async fn stays_full(shared: &Shared, quota_bytes: u64) -> bool {
+    if shared.size().in_use_bytes < quota_bytes {
+        return false;
+    }
+    let compacted = || shared.machine().store().compacted();
+    let mut previous_bytes = u64::MAX;
+    loop {
+        while shared.read_barrier().await.is_err() {
+            tokio::time::sleep(MONITOR_INTERVAL).await;
+        }
+        let revision = compacted();
+        if shared.compaction_finished(revision).await.is_err() {
+            return false;
+        }
+        let bytes = shared.size().in_use_bytes;
+        // A compaction that has arrived meanwhile gets its turn, as long as compactions gain on the puts.
+        if bytes < quota_bytes || compacted() == revision || bytes >= previous_bytes {
+            return bytes >= quota_bytes && !shared.machine().alarms().no_space();
+        }
+        previous_bytes = bytes;
     }
 }
 
