@@ -1,7 +1,8 @@
 //! HTTP requests to a cluster, with failover between members.
 //!
-//! A request goes to one member, and on failure to the next. A non-idempotent request goes on only if it was not sent. Before the
-//! first request, the members' client URLs replace the configured endpoints, unless `--no-sync` is set.
+//! A request goes to one member, and on failure to the next. A non-idempotent request goes on only if it was not sent, so it
+//! starts at a member that has just passed a health check. Before the first request,
+//! the members' client URLs replace the configured endpoints, unless `--no-sync` is set.
 
 use super::{
     error::{MemberError, RequestError},
@@ -16,6 +17,7 @@ use crate::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use http::{
     HeaderMap, Method, Request, Response,
     header::{AUTHORIZATION, CONTENT_TYPE},
@@ -24,7 +26,6 @@ use oxetcd_client::{Endpoint, HttpConnection, TlsConnector, TlsOptions};
 use oxetcd_gotext::url::{Parts, Url};
 use std::{
     cell::{Cell, RefCell},
-    hash::{BuildHasher as _, RandomState},
     io,
     path::PathBuf,
     sync::Arc,
@@ -229,9 +230,8 @@ impl Cluster {
         if count == 0 {
             return Err(RequestError::NoEndpoints);
         }
-        if call.once {
-            // Otherwise a frozen or isolated first member would fail the command however often it is repeated.
-            self.endpoints.borrow_mut().rotate_left(RandomState::new().hash_one(()) as usize % count);
+        if call.once && count > 1 {
+            self.prefer_healthy().await;
         }
         let endpoints = self.endpoints.borrow().clone();
         let mut errors = Vec::new();
@@ -255,6 +255,22 @@ impl Cluster {
             errors.push(error);
         }
         Err(RequestError::Cluster(errors))
+    }
+
+    /// Moves the member that is the first to report good health to the front, if any does.
+    async fn prefer_healthy(&self) {
+        let endpoints = self.endpoints.borrow().clone();
+        let checks = endpoints.iter().enumerate().map(|(at, endpoint)| async move {
+            let response = self.exchange(endpoint, &Call::get("/health"), &Cell::default()).await;
+            response.is_ok_and(|response| response.status().is_success()).then_some(at)
+        });
+        let mut checks: FuturesUnordered<_> = checks.collect();
+        while let Some(checked) = checks.next().await {
+            if let Some(at) = checked {
+                self.endpoints.borrow_mut().rotate_left(at);
+                return;
+            }
+        }
     }
 
     async fn send(

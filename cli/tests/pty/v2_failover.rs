@@ -40,12 +40,28 @@ fn a_write_whose_response_is_lost_is_not_sent_again() {
     let (sender, requests) = mpsc::channel();
     thread::spawn(move || {
         for mut connection in listener.incoming().map(Result::unwrap) {
-            connection.read_exact(&mut [0]).unwrap();
-            sender.send(()).unwrap();
+            let mut method = [0; 3];
+            connection.read_exact(&mut method).unwrap();
+            if method != *b"GET" {
+                sender.send(()).unwrap();
+            }
         }
     });
     for args in [&["mk", "k", "v"][..], &["rm", "k"], &["mk", "--in-order", "queue", "job"]] {
         assert!(!v2(&endpoints, args).status.success());
         assert_eq!(requests.try_iter().count(), 1, "{args:?}");
+    }
+}
+
+#[test]
+fn a_write_avoids_frozen_members() {
+    let server = Server::start();
+    // The kernel accepts connections, and nothing reads them.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let frozen = vec![format!("http://{}", listener.local_addr().unwrap()); 4].join(",");
+    let endpoints = format!("{frozen},http://{},{frozen}", server.endpoint());
+    for args in [&["mk", "k", "v"][..], &["rm", "k"], &["mk", "--in-order", "queue", "job"]] {
+        let output = v2(&endpoints, args);
+        assert!(output.status.success(), "{args:?}: {output:?}");
     }
 }
