@@ -22,7 +22,8 @@ impl FileTls {
     }
 
     /// The value of [`Config::tls`](crate::Config::tls) for a program's flags: a connector if `is_required`, if any option
-    /// is set, or if an endpoint's scheme requires TLS. All our programs decide here.
+    /// is set, or if the first endpoint's scheme requires TLS: as in etcd, endpoints without a scheme follow the first. All
+    /// our programs decide here.
     ///
     /// # Errors
     /// As [`FileTls::new`].
@@ -34,7 +35,7 @@ impl FileTls {
     ) -> Result<Option<Arc<dyn TlsConnector>>, TlsError> {
         let is_needed = is_required
             || options != TlsOptions::default()
-            || endpoints.iter().any(|endpoint| Endpoint::parse(endpoint).needs_tls());
+            || endpoints.first().is_some_and(|endpoint| Endpoint::parse(endpoint).needs_tls());
         Ok(if is_needed { Some(Arc::new(FileTls::new(options)?)) } else { None })
     }
 
@@ -76,5 +77,13 @@ mod tests {
         assert!(is_on(none(), false, "https://a:1") && is_on(none(), false, "unixs:a"));
         assert!(is_on(none(), true, "a:1"));
         assert!(is_on(TlsOptions { insecure_skip_verify: true, ..none() }, false, "a:1"));
+    }
+
+    #[test]
+    fn endpoints_without_a_scheme_follow_the_first() {
+        for (endpoints, has_tls) in [(["a:1", "https://b:1"], false), (["https://b:1", "a:1"], true)] {
+            let tls = FileTls::if_needed(TlsOptions::default(), false, &endpoints.map(String::from));
+            assert_eq!(tls.unwrap().is_some(), has_tls, "{endpoints:?}");
+        }
     }
 }

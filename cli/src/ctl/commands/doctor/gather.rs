@@ -45,8 +45,10 @@ pub(super) async fn gather(
         |path: &Path| Expiry::of_file(path).map(|all| (path.display().to_string(), all)).map_err(bad_args);
     let client_file = tls.cert_file.as_deref().map(read).transpose()?;
     let ca_file = tls.trusted_ca_file.as_deref().map(read).transpose()?;
+    let has_tls = session.config().tls.is_some();
+    let meets_tls = has_tls || session.endpoints().iter().any(|url| Endpoint::parse(url).needs_tls());
     let connector = |options| {
-        let connector = session.config().tls.as_ref().map(|_| ClientTls::new(options, Protocol::Grpc));
+        let connector = meets_tls.then(|| ClientTls::new(options, Protocol::Grpc));
         connector.transpose().map(|connector| connector.map(Arc::new)).map_err(bad_args)
     };
     let unverified = connector(TlsOptions { insecure_skip_verify: true, ..tls.clone() })?;
@@ -64,7 +66,6 @@ pub(super) async fn gather(
     let cluster_id = main_cluster(first.iter());
     // Every endpoint's own list: the members may disagree on it.
     let own = first.iter().filter(|sample| sample.cluster_id() == cluster_id);
-    let has_tls = session.config().tls.is_some();
     for member in own.flat_map(|sample| sample.members.iter().flatten()) {
         add_new(&mut urls, &urls_to_probe(session.endpoints(), &member.client_ur_ls, has_tls));
     }
@@ -183,8 +184,8 @@ impl Sampler<'_> {
 
     async fn sample_once(&self, url: &str) -> Sample {
         let (deadline, mut config) = (self.session.deadline(), self.config(url));
-        let recorder =
-            self.tls.clone().map(|tls| Arc::new(Recorder { tls, chain: OnceLock::new(), hangs_up: false }));
+        let tls = self.tls.clone().filter(|_| Endpoint::parse(url).is_encrypted(config.tls.is_some()));
+        let recorder = tls.map(|tls| Arc::new(Recorder { tls, chain: OnceLock::new(), hangs_up: false }));
         config.tls = recorder.clone().map(|recorder| recorder as Arc<dyn TlsConnector>);
         config.credentials = self.token_for(url).map(Credentials::Token);
         let client = match Client::connect(config).await {
