@@ -4,7 +4,7 @@
 
 use super::{global, session::tls_options};
 use crate::{
-    args::{Failure, Matches},
+    args::{Failure, Flag, Matches},
     exit,
     go::quote::quote,
 };
@@ -13,30 +13,44 @@ use oxetcd_client::{
     dns::{self, Resolver},
 };
 
+/// The endpoints that a command addresses.
+#[derive(Clone, Copy)]
+pub(crate) enum Targets<'a> {
+    /// Any one serves.
+    Any,
+    /// It matters which: `--endpoints` overrides the records, and TLS flags hide none.
+    Each,
+    /// As `Each`, but if this flag is set the command lists the members, and the records override `--endpoints`.
+    EachOrCluster(&'a Flag),
+}
+
 /// The discovered endpoints if a domain is given and has any, else `--endpoints`. With TLS flags, `https` records
-/// hide the `http` ones.
+/// hide the `http` ones. [`Targets`] has the exceptions.
 ///
 /// # Errors
 /// When the domain cannot be looked up.
-pub(super) fn endpoints(matches: &Matches) -> Result<Vec<String>, Failure> {
+pub(super) fn endpoints(matches: &Matches, targets: Targets<'_>) -> Result<Vec<String>, Failure> {
     let domain = matches.text(&global::DISCOVERY_SRV);
-    if !domain.is_empty() {
+    let is_named = matches.is_set(&global::ENDPOINTS)
+        && match targets {
+            Targets::Any => false,
+            Targets::Each => true,
+            Targets::EachOrCluster(flag) => !matches.bool(flag),
+        };
+    if !domain.is_empty() && !is_named {
         let found = discover(
             domain,
             matches.text(&global::DISCOVERY_SRV_NAME),
             matches.bool(&global::INSECURE_DISCOVERY),
         )?;
         if !found.is_empty() {
-            let has_tls = tls_options(matches) != TlsOptions::default();
-            return Ok(if has_tls { Endpoint::keep_encryption(&found, found.clone(), true) } else { found });
+            let keeps_to_tls = matches!(targets, Targets::Any)
+                && tls_options(matches) != TlsOptions::default()
+                && found.iter().any(|endpoint| Endpoint::parse(endpoint).needs_tls());
+            return Ok(without_insecure(found, !keeps_to_tls));
         }
     }
-    Ok(given(matches))
-}
-
-/// The value of `--endpoints`.
-pub(super) fn given(matches: &Matches) -> Vec<String> {
-    matches.list(&global::ENDPOINTS).iter().map(|endpoint| endpoint.trim().to_owned()).collect()
+    Ok(matches.list(&global::ENDPOINTS).iter().map(|endpoint| endpoint.trim().to_owned()).collect())
 }
 
 /// The endpoints in the SRV records of `domain`.
@@ -98,7 +112,7 @@ mod tests {
     fn endpoints_flag_is_used_without_srv_domain() {
         let mut matches = Matches::default();
         matches.set(&global::ENDPOINTS, Value::List(vec![b" a:1 ".to_vec(), b"b:2".to_vec()]));
-        assert_eq!(endpoints(&matches), Ok(vec!["a:1".to_owned(), "b:2".to_owned()]));
+        assert_eq!(endpoints(&matches, Targets::Any), Ok(vec!["a:1".to_owned(), "b:2".to_owned()]));
     }
 
     #[test]

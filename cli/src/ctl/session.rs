@@ -1,7 +1,8 @@
 //! Builds clients from the global flags.
 
 use super::{
-    discovery, environment, global,
+    discovery::{self, Targets},
+    environment, global,
     password::{self, Prompt},
 };
 use crate::{
@@ -48,31 +49,26 @@ impl Session {
     /// # Errors
     /// When they conflict or are invalid.
     pub fn begin(invocation: &mut Invocation) -> Result<Self, Failure> {
-        let out = invocation.out.clone();
-        Session::read(invocation, Some(Prompt::Stdio(&out)), None)
+        Session::begin_for(invocation, Targets::Any)
     }
 
-    /// [`Session::begin`] for commands that address each endpoint, or each member if the flag `whole_cluster` is set.
-    /// Without that flag, `--endpoints` overrides DNS discovery.
-    pub(crate) fn begin_per_member(
-        invocation: &mut Invocation,
-        whole_cluster: &Flag,
-    ) -> Result<Self, Failure> {
+    /// [`Session::begin`] for commands to which it matters which member serves them.
+    pub(crate) fn begin_for(invocation: &mut Invocation, targets: Targets<'_>) -> Result<Self, Failure> {
         let out = invocation.out.clone();
-        Session::read(invocation, Some(Prompt::Stdio(&out)), Some(whole_cluster))
+        Session::read(invocation, Some(Prompt::Stdio(&out)), targets)
     }
 
     /// [`Session::begin`] for commands that etcd lacks: no prompt goes to standard output, and no log line precedes an
     /// error.
     pub(crate) fn begin_extension(invocation: &mut Invocation) -> Result<Self, Failure> {
         log::hide_failed_calls();
-        Session::read(invocation, Some(Prompt::BesideOutput), None)
+        Session::read(invocation, Some(Prompt::BesideOutput), Targets::Any)
     }
 
     /// [`Session::begin_extension`], with the credentials left to [`Session::read_credentials`].
     pub(crate) fn begin_anonymous(invocation: &mut Invocation) -> Result<Self, Failure> {
         log::hide_failed_calls();
-        Session::read(invocation, None, None)
+        Session::read(invocation, None, Targets::Any)
     }
 
     pub(crate) fn read_credentials(&mut self, matches: &Matches, prompt: Prompt<'_>) -> Result<(), Failure> {
@@ -83,7 +79,7 @@ impl Session {
     fn read(
         invocation: &mut Invocation,
         prompt: Option<Prompt<'_>>,
-        whole_cluster: Option<&Flag>,
+        targets: Targets<'_>,
     ) -> Result<Self, Failure> {
         // Variables that `watch` reads by itself.
         let known: &[&str] = match invocation.command().name {
@@ -99,10 +95,7 @@ impl Session {
         } else if oxetcd_gotext::hint::is_enabled() {
             log::hide_failed_calls();
         }
-        let names_members =
-            matches.is_set(&global::ENDPOINTS) && whole_cluster.is_some_and(|flag| !matches.bool(flag));
-        let endpoints =
-            if names_members { discovery::given(matches) } else { discovery::endpoints(matches)? };
+        let endpoints = discovery::endpoints(matches, targets)?;
         let mut config = Config::new(endpoints.clone());
         // Commands have their own timeouts; `lock`, `elect` and `watch` wait for a member indefinitely.
         config.first_connection_timeout = None;

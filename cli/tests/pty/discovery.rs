@@ -92,3 +92,31 @@ fn commands_for_each_member_prefer_named_endpoints() {
         }
     }
 }
+
+#[test]
+fn tls_flags_hide_http_records_only_if_any_member_serves() {
+    let server = Server::start();
+    let port = server.endpoint().rsplit_once(':').expect("it has a port").1.parse().expect("a number");
+    // The member has no TLS, so its `https` record leads nowhere.
+    let names = NameServer::start([
+        ("_etcd-client-ssl._tcp.example.org", "localhost.", port),
+        ("_etcd-client._tcp.example.org", "localhost.", port),
+    ]);
+    let run =
+        |args: &[&str]| ctl(&names, &[&["-d", "example.org", "--insecure-skip-tls-verify"], args].concat());
+    let plain = format!("http://localhost.:{port}");
+    let (code, _, error) = run(&["--command-timeout=200ms", "get", "k"]);
+    let ignored = format!("ignoring discovered insecure endpoint \"{plain}\"\n");
+    assert!(code != Some(0) && error.starts_with(&ignored), "{error}");
+    let (_, out, error) = run(&["--command-timeout=200ms", "endpoint", "health"]);
+    assert!(format!("{out}{error}").contains(&format!("{plain} is ")), "{out}{error}");
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("backup");
+    let save = ["snapshot", "save", path.to_str().expect("UTF-8")];
+    let (_, _, error) = run(&save);
+    assert!(error.contains("one selected node, not multiple"), "{error}");
+    let named = format!("--endpoints=http://{}", server.endpoint());
+    let (code, _, error) = run(&[&[&*named], &save[..]].concat());
+    assert!(code == Some(0) && path.exists(), "{error}");
+}

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     args::{Command, Failure, Flag, Invocation},
-    ctl::{MAINTENANCE, Session},
+    ctl::{MAINTENANCE, Session, discovery::Targets},
     exit,
     go::duration::GoDuration,
     offline,
@@ -31,7 +31,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         deprecated("defrag");
         return offline::defrag::run(&dir, offline::wait(invocation));
     }
-    let session = Session::begin_per_member(invocation, &CLUSTER)?;
+    let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
     let mut failed = false;
     for endpoint in session.members(invocation.matches.bool(&CLUSTER)).await? {
         let client = connect(&session, &endpoint).await?;

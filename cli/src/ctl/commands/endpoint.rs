@@ -2,7 +2,7 @@
 
 use crate::{
     args::{Command, Failure, Flag, Invocation},
-    ctl::{MAINTENANCE, Session},
+    ctl::{MAINTENANCE, Session, discovery::Targets},
     exit,
     go::duration::GoDuration,
     print::{HashList, Health, HealthList, StatusList},
@@ -45,7 +45,7 @@ static HASH_KV: Command = Command {
 };
 
 async fn health(invocation: &mut Invocation) -> Result<(), Failure> {
-    let session = Session::begin_per_member(invocation, &CLUSTER)?;
+    let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
     let members = session.members(invocation.matches.bool(&CLUSTER)).await?;
     let checks = members.iter().map(|member| check(&session, member));
     let list = HealthList(futures::future::join_all(checks).await);
@@ -90,7 +90,7 @@ async fn alarms(client: &Client) -> Result<String, Error> {
 }
 
 async fn status(invocation: &mut Invocation) -> Result<(), Failure> {
-    let session = Session::begin_per_member(invocation, &CLUSTER)?;
+    let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
     let (mut list, mut failed) = (StatusList(Vec::new()), false);
     for endpoint in session.members(invocation.matches.bool(&CLUSTER)).await? {
         let client = connect(&session, &endpoint).await?;
@@ -107,7 +107,7 @@ async fn status(invocation: &mut Invocation) -> Result<(), Failure> {
 }
 
 async fn hash_kv(invocation: &mut Invocation) -> Result<(), Failure> {
-    let session = Session::begin_per_member(invocation, &CLUSTER)?;
+    let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
     let revision = invocation.matches.int(&REV);
     let (mut list, mut last_error) = (HashList(Vec::new()), None);
     for endpoint in session.members(invocation.matches.bool(&CLUSTER)).await? {

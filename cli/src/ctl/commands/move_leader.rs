@@ -3,7 +3,7 @@
 use super::{bad_args, expect_args, failed, parse_member_id};
 use crate::{
     args::{Command, Failure, Invocation},
-    ctl::{MAINTENANCE, Session},
+    ctl::{MAINTENANCE, Session, discovery::Targets},
     exit,
     print::LeaderMoved,
 };
@@ -19,7 +19,7 @@ pub(super) static MOVE_LEADER: Command = Command {
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "move-leader command needs 1 argument")?;
     let to = parse_member_id(&invocation.matches.args[0]).map_err(bad_args)?;
-    let session = Session::begin(invocation)?;
+    let session = Session::begin_for(invocation, Targets::Each)?;
     let endpoints = session.connect().await?.endpoints();
     let deadline = session.deadline();
     for endpoint in &endpoints {

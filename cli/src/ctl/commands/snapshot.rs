@@ -3,7 +3,7 @@
 use super::{deprecated, expect_args};
 use crate::{
     args::{Command, Failure, Invocation},
-    ctl::{MAINTENANCE, Session, global},
+    ctl::{MAINTENANCE, Session, discovery::Targets, global},
     exit,
     go::{duration::GoDuration, os_error, size::human_bytes},
     offline::{
@@ -100,7 +100,7 @@ enum SaveError {
 async fn save(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "snapshot save expects one argument <filename>")?;
     let path = PathBuf::from(OsString::from_vec(invocation.matches.args[0].clone()));
-    let session = Session::begin(invocation)?;
+    let session = Session::begin_for(invocation, Targets::Each)?;
     // A download may take long, so only an explicit timeout applies.
     let limited = invocation.matches.is_set(&global::COMMAND_TIMEOUT);
     let (deadline, fetch) = (session.deadline(), fetch(&session, limited, &path));
