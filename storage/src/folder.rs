@@ -8,7 +8,7 @@ use crate::{
 use std::{
     fs::{self, File},
     io,
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
 };
 
@@ -92,6 +92,18 @@ pub fn refuse_existing(engine: &'static str, path: &Path) -> Result<()> {
 /// When it does not. If that cannot be determined, it passes.
 pub fn check_present(path: &Path) -> Result<()> {
     if matches!(path.try_exists(), Ok(false)) { Err(lost(path)) } else { Ok(()) }
+}
+
+/// Checks that `path` still leads to the `open` file, and not to nothing or to a copy.
+///
+/// # Errors
+/// When it does not. If that cannot be determined, it passes.
+#[doc(hidden)]
+pub fn check_same_file(path: &Path, open: &File) -> Result<()> {
+    match (fs::metadata(path), open.metadata()) {
+        (Ok(named), Ok(open)) if (named.dev(), named.ino()) != (open.dev(), open.ino()) => Err(lost(path)),
+        _ => check_present(path),
+    }
 }
 
 /// The error for an open database that is no longer at `path`.

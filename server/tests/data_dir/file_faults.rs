@@ -41,6 +41,11 @@ fn a_member_whose_database_has_lost_its_name_is_live_but_not_ready() {
         for liveness in ["/livez", "/health"] {
             assert_eq!(http_get(server.endpoint(), liveness).0, 200, "{engine} {liveness}");
         }
+        if ["lmdb", "sled"].contains(&engine) {
+            fs::copy(&aside, &path).expect("copied");
+            let is_noticed = || (http_get(server.endpoint(), "/readyz").0 == 503).then_some(());
+            assert!(server.process().wait_until(is_noticed).is_ok(), "{engine} takes a copy for its file");
+        }
         fs::rename(&aside, &path).expect("moved back");
         assert_eq!(http_get(server.endpoint(), "/readyz/data_corruption").0, 200, "{engine}");
     }

@@ -331,7 +331,8 @@ impl Engine for Lmdb {
 
     fn check_files(&self) -> Result<()> {
         // The lock keeps a defragmentation from removing the file meanwhile.
-        oxetcd_storage::folder::check_present(self.env.read().path())
+        let env = self.env.read();
+        oxetcd_storage::folder::check_same_file(env.path(), env.pages().file())
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

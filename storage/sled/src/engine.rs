@@ -4,7 +4,6 @@ use crate::{
     Options, copy,
     error::{NAME, engine},
     files::Dir,
-    journal::JOURNAL,
     space,
     store::Store,
     undo::View,
@@ -207,7 +206,7 @@ impl Engine for Sled {
 
     fn check_files(&self) -> Result<()> {
         // A replaced database is removed only after its last handle is dropped.
-        oxetcd_storage::folder::check_present(&self.store().path().join(JOURNAL))
+        self.store().check_journal()
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

@@ -47,6 +47,10 @@ impl Journal {
         Ok(Journal { file, path, bytes, synced_bytes: bytes, is_torn: false })
     }
 
+    pub(crate) fn file(&self) -> &File {
+        &self.file
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }

@@ -9,7 +9,7 @@ use crate::{
     undo::{Undo, View},
 };
 use bytes::Bytes;
-use oxetcd_storage::{Batch, Error, Op, Result, SyncedMark, Table, Visit};
+use oxetcd_storage::{Batch, Error, Op, Result, SyncedMark, Table, Visit, folder};
 use parking_lot::{Mutex, RwLock};
 use sled::{Db, IVec};
 use std::{
@@ -23,6 +23,8 @@ use std::{
     time::Duration,
 };
 
+/// How long a check of the journal's file waits for a writer. A rewrite takes longer than a health check may.
+const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// A sentinel record, because sled treats unreadable files as empty.
 const MARK: &[u8] = &[0xff, b'm', b'a', b'r', b'k'];
 /// Key of the total size of all keys and values, which sled does not track.
@@ -157,6 +159,15 @@ impl Store {
     /// Where the files are.
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Checks that the open journal is the file at its path; while it is busy, only that there is one.
+    pub(crate) fn check_journal(&self) -> Result<()> {
+        let path = self.path.join(JOURNAL);
+        match self.journal.try_lock_for(CHECK_TIMEOUT) {
+            Some(journal) => folder::check_same_file(&path, journal.file()),
+            None => folder::check_present(&path),
+        }
     }
 
     /// Marks the files for removal when the last reader is dropped.
