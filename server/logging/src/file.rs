@@ -2,7 +2,7 @@
 
 use crate::line_writer::LineWriter;
 use rustix::{
-    fs::{Mode, OFlags},
+    fs::{OFlags, fcntl_getfl, fcntl_setfl},
     io::Errno,
 };
 use std::{
@@ -28,7 +28,7 @@ impl LogFile {
     /// When it cannot be opened for appending.
     pub fn open(path: &Path, mode: u32) -> io::Result<LogFile> {
         let file = OpenOptions::new().append(true).create(true).mode(mode).open(path)?;
-        Ok(LogFile { path: path.to_owned(), writer: writer(path, file), is_astray: false })
+        Ok(LogFile::of(path, file))
     }
 
     /// As [`LogFile::open`], but `None` instead of waiting for the reader of a named pipe.
@@ -36,16 +36,20 @@ impl LogFile {
     /// # Errors
     /// As [`LogFile::open`].
     pub fn try_open(path: &Path, mode: u32) -> io::Result<Option<LogFile>> {
-        if !fs::metadata(path).is_ok_and(|file| file.file_type().is_fifo()) {
-            return LogFile::open(path, mode).map(Some);
+        match open_at_once(OpenOptions::new().append(true).create(true).mode(mode), path) {
+            Ok(file) => Ok(Some(LogFile::of(path, file))),
+            Err(error)
+                if Errno::from_io_error(&error) == Some(Errno::NXIO)
+                    && fs::metadata(path).is_ok_and(|file| file.file_type().is_fifo()) =>
+            {
+                Ok(None)
+            }
+            Err(error) => Err(error),
         }
-        let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        // The probe stays open meanwhile, or the reader would see the end of the pipe.
-        match rustix::fs::open(path, flags, Mode::empty()) {
-            Ok(_probe) => LogFile::open(path, mode).map(Some),
-            Err(Errno::NXIO) => Ok(None),
-            Err(errno) => Err(errno.into()),
-        }
+    }
+
+    fn of(path: &Path, file: File) -> LogFile {
+        LogFile { path: path.to_owned(), writer: writer(path, file), is_astray: false }
     }
 
     /// Appends `lines` to the file that is at the path now, or to the previous one while that cannot be opened.
@@ -84,7 +88,7 @@ impl LogFile {
         let open = self.writer.file.metadata();
         let file = match (fs::metadata(&self.path), open) {
             (Ok(named), Ok(open)) if (named.dev(), named.ino()) == (open.dev(), open.ino()) => return Ok(()),
-            (Ok(_), _) => OpenOptions::new().append(true).open(&self.path)?,
+            (Ok(_), _) => open_at_once(OpenOptions::new().append(true), &self.path)?,
             // A pipe is for its reader to create.
             (Err(error), Ok(open)) if error.kind() != io::ErrorKind::NotFound || !open.is_file() => {
                 return Err(error);
@@ -99,6 +103,13 @@ impl LogFile {
         self.writer = writer(&self.path, file);
         Ok(())
     }
+}
+
+/// Opens `path`, but fails with `ENXIO` instead of waiting for the reader of a named pipe. Writes block as usual.
+fn open_at_once(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
+    let file = options.custom_flags(OFlags::NONBLOCK.bits().cast_signed()).open(path)?;
+    fcntl_setfl(&file, fcntl_getfl(&file)? - OFlags::NONBLOCK)?;
+    Ok(file)
 }
 
 /// A writer that begins on a new line, even if an earlier process has left a torn one.
@@ -116,7 +127,7 @@ fn writer(path: &Path, file: File) -> LineWriter<File> {
 
 /// Opens or creates a file for appending, with the mode, group and owner of `model` as far as this process may set them.
 pub(super) fn create_like(path: &Path, model: Option<&Metadata>) -> io::Result<File> {
-    let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
+    let file = open_at_once(OpenOptions::new().append(true).create(true).mode(0o600), path)?;
     if let Some(model) = model {
         // Only root may give a file away, and some file systems have no modes. The log matters more.
         let _ = fchown(&file, None, Some(model.gid()));
@@ -155,6 +166,25 @@ mod tests {
         fs::write(&path, "")?;
         log.append(&mut &b"4\n"[..])?;
         assert_eq!(fs::read_to_string(&path)?, "4\n");
+        Ok(())
+    }
+
+    #[test]
+    fn a_new_pipe_gets_the_lines_once_it_has_a_reader() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let (path, moved) = (dir.path().join("log"), dir.path().join("moved"));
+        let mut log = LogFile::open(&path, 0o600)?;
+        fs::rename(&path, &moved)?;
+        assert!(std::process::Command::new("mkfifo").arg(&path).status()?.success());
+        log.append(&mut &b"1\n"[..])?;
+        assert_eq!(fs::read_to_string(&moved)?, "1\n");
+
+        let mut reader = open_at_once(OpenOptions::new().read(true), &path)?;
+        log.append(&mut &b"2\n"[..])?;
+        let mut line = [0; 2];
+        io::Read::read_exact(&mut reader, &mut line)?;
+        assert_eq!(line, *b"2\n");
+        assert!(!fcntl_getfl(&log.writer.file)?.contains(OFlags::NONBLOCK));
         Ok(())
     }
 }

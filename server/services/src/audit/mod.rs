@@ -33,6 +33,8 @@ use std::{
 
 /// The mode of a new file.
 const MODE: u32 = 0o600;
+/// How often a pipe without a reader is tried.
+const READER_POLL: Duration = Duration::from_millis(100);
 /// How long a stopping member waits for the last records to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Overflows of the queue that are less far apart are logged once.
@@ -102,7 +104,20 @@ impl Drop for Audit {
     }
 }
 
-/// Writes until the queue is closed and empty. Without a `file`, it opens `path` for the first lines, which waits for a reader.
+/// Opens the pipe once it has a reader. A blocking open would not notice that the reader has created a new pipe.
+fn wait_for_reader(path: &Path) -> std::io::Result<LogFile> {
+    loop {
+        // A pipe is for its reader to create.
+        if path.exists()
+            && let Some(file) = LogFile::try_open(path, MODE)?
+        {
+            return Ok(file);
+        }
+        std::thread::sleep(READER_POLL);
+    }
+}
+
+/// Writes until the queue is closed and empty. Without a `file`, the first lines wait for a reader of the pipe at `path`.
 fn write(queue: &Queue, path: &Path, mut file: Option<LogFile>, dropped: &IntCounter) {
     let (mut lines, mut records, mut fails) = (Lines::default(), Records::default(), false);
     while queue.take(&mut records) {
@@ -112,7 +127,7 @@ fn write(queue: &Queue, path: &Path, mut file: Option<LogFile>, dropped: &IntCou
         if unwritten.is_empty() {
             continue;
         }
-        let opened = file.take().map_or_else(|| LogFile::open(path, MODE), Ok);
+        let opened = file.take().map_or_else(|| wait_for_reader(path), Ok);
         let written = opened.and_then(|opened| file.insert(opened).append(&mut unwritten));
         dropped.inc_by(unwritten.iter().filter(|byte| **byte == b'\n').count() as u64);
         match (&written, fails) {
