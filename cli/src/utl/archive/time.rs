@@ -2,7 +2,7 @@
 
 use jiff::{
     Span, Timestamp, ZonedDateTime,
-    civil::{Date, Time},
+    civil::{Date, DateTime, Time},
     fmt::{rfc2822, strtime},
     tz::{Offset, TimeZone},
 };
@@ -113,12 +113,15 @@ fn civil(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
     if matches!(&zones[..], [utc, offset] if is_utc(utc) && offset.starts_with(['+', '-'])) {
         zones.remove(0);
     }
+    let (date, time) = (date.join(" "), time.unwrap_or(Time::MIN));
+    let local = day(&date, now.date())?.to_datetime(time);
+    let zone = |name: &str| zone(name, now.time_zone(), local);
     let chosen = match zones.iter().find(|zone| zone.starts_with(['+', '-'])).or(zones.last()) {
-        Some(name) => zone(name, now).ok_or_else(|| TimeError::Zone(name.clone()))?,
+        Some(name) => zone(name).ok_or_else(|| TimeError::Zone(name.clone()))?,
         None => now.time_zone().clone(),
     };
-    let day = day(&date.join(" "), now.with_time_zone(chosen.clone()).date())?;
-    let found = chosen.to_ambiguous_timestamp(day.to_datetime(time.unwrap_or(Time::MIN))).unambiguous();
+    let day = day(&date, now.with_time_zone(chosen.clone()).date())?;
+    let found = chosen.to_ambiguous_timestamp(day.to_datetime(time)).unambiguous();
     let found = found.map_err(|_| TimeError::ClockChange)?;
     if let Some((_, word)) =
         weekdays.into_iter().find(|(at, _)| *at as i8 != day.weekday().to_monday_zero_offset())
@@ -126,7 +129,7 @@ fn civil(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
         return Err(TimeError::Contradiction(word));
     }
     for (at, name) in zones.iter().enumerate() {
-        match zone(name, now) {
+        match zone(name) {
             Some(other) if other.to_offset(found) == chosen.to_offset(found) => {}
             Some(_) => return Err(TimeError::Contradiction(name.clone())),
             // Go prints an offset and then its abbreviation.
@@ -193,8 +196,8 @@ fn day(text: &str, today: Date) -> Result<Date, TimeError> {
     if dates.all(|other| other == first) { Ok(first) } else { Err(TimeError::DayAndMonth) }
 }
 
-/// Abbreviations other than UTC are ambiguous, so only the local one is accepted.
-fn zone(name: &str, now: &ZonedDateTime) -> Option<TimeZone> {
+/// Abbreviations other than UTC are ambiguous, so only that of the zone `here` is accepted, as its clocks show `local`.
+fn zone(name: &str, here: &TimeZone, local: DateTime) -> Option<TimeZone> {
     if let Some(digits) = name.strip_prefix(['+', '-']) {
         let (hours, minutes) = digits
             .split_once(':')
@@ -206,11 +209,17 @@ fn zone(name: &str, now: &ZonedDateTime) -> Option<TimeZone> {
             .ok()
             .map(TimeZone::fixed);
     }
-    match name.to_uppercase().as_str() {
-        "Z" | "UTC" | "GMT" => Some(TimeZone::UTC),
-        local if local == now.strftime("%Z").to_string() => Some(TimeZone::fixed(now.offset())),
-        _ => TimeZone::get(name).ok().filter(|_| name.contains('/')),
+    if is_utc(name) || name.eq_ignore_ascii_case("Z") {
+        return Some(TimeZone::UTC);
     }
+    if name.contains('/') {
+        return TimeZone::get(name).ok();
+    }
+    // The two differ where the clocks were changed.
+    let readings = [here.to_ambiguous_timestamp(local).earlier(), here.to_ambiguous_timestamp(local).later()];
+    let mut readings = readings.into_iter().flatten().map(|time| time.to_zoned_datetime(here.clone()));
+    let reading = readings.find(|time| time.strftime("%Z").to_string().eq_ignore_ascii_case(name))?;
+    Some(TimeZone::fixed(reading.offset()))
 }
 
 #[cfg(test)]
@@ -279,6 +288,14 @@ mod tests {
         }
         assert_eq!(parsed("31 Jan 30 10:14 +0100 (CET)").as_deref(), Ok("2030-01-31T09:14:00Z"));
         assert!(parsed("31 Jan 30 10:14 JST (Tokyo)").is_err());
+    }
+
+    #[test]
+    fn the_local_abbreviation_is_that_of_the_time_itself() {
+        assert_eq!(parsed("2029-07-01 12:00 CEST").as_deref(), Ok("2029-07-01T10:00:00Z"));
+        assert_eq!(parsed("2029-07-01 12:00 CET"), Err(TimeError::Zone("CET".to_owned())));
+        assert_eq!(parsed("2029-10-28 02:30 CEST").as_deref(), Ok("2029-10-28T00:30:00Z"));
+        assert_eq!(parsed("2029-10-28 02:30 CET").as_deref(), Ok("2029-10-28T01:30:00Z"));
     }
 
     #[test]
