@@ -33,6 +33,8 @@ pub(crate) struct Inner {
     pub(crate) watch_streams: SharedStreams,
     pub(crate) renewals: Renewals,
     pub(crate) pending_watches: Arc<PendingWatches>,
+    /// Whether the last sync found no usable URL.
+    pub(crate) was_sync_empty: std::sync::atomic::AtomicBool,
 }
 
 impl Inner {

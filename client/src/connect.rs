@@ -34,6 +34,7 @@ impl Client {
             watch_streams: SharedStreams::default(),
             renewals: Renewals::default(),
             pending_watches: Arc::default(),
+            was_sync_empty: false.into(),
         });
         let client = Client::of(inner, CallOptions::default());
         match dial_timeout {

@@ -1,8 +1,9 @@
 //! Keys and values.
 
 use crate::{
-    Client, Error,
+    Client, Error, ErrorKind,
     call::{Retry, unary_calls},
+    order::Order,
     ordering,
     prefix::Prefix,
     responses::Responses,
@@ -37,9 +38,19 @@ impl Client {
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].
-    pub async fn range(&self, mut request: RangeRequest) -> Result<RangeResponse, Error> {
+    pub async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let Some(order) = &self.order else { return self.range_once(request).await };
-        request.serializable &= !order.needs_quorum();
+        if request.serializable && order.needs_quorum() {
+            match self.range_in_order(order, RangeRequest { serializable: false, ..request.clone() }).await {
+                // Learners serve only serializable reads.
+                Err(error) if error.is_kind(ErrorKind::NotSupportedForLearner) => {}
+                answer => return answer,
+            }
+        }
+        self.range_in_order(order, request).await
+    }
+
+    async fn range_in_order(&self, order: &Order, request: RangeRequest) -> Result<RangeResponse, Error> {
         let read = |client: Client| {
             let request = request.clone();
             async move { client.range_once(request).await }

@@ -41,7 +41,8 @@ impl Client {
     }
 
     /// As [`ordered`](Client::ordered), but reads are also no older than any response before this call, such as those of a
-    /// proxy before its restart. Reads are therefore linearizable until the first one, or a write, has succeeded.
+    /// proxy before its restart. Reads are therefore linearizable until the first one, or a write, has succeeded,
+    /// unless only learners can be reached.
     #[doc(hidden)]
     #[must_use]
     pub fn ordered_from_now(&self) -> Self {

@@ -6,7 +6,7 @@
 use crate::{Client, Endpoint, Error, client::Inner, options::CallOptions};
 use oxetcd_api::etcdserverpb::MemberListRequest;
 use std::{
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -47,7 +47,8 @@ impl Client {
         let urls = serving.flat_map(|member| member.client_ur_ls).collect();
         let config = &self.inner.config;
         let endpoints = Endpoint::keep_encryption(&config.endpoints, urls, config.tls.is_some());
-        if endpoints.is_empty() {
+        let was_empty = self.inner.was_sync_empty.swap(endpoints.is_empty(), Ordering::Relaxed);
+        if endpoints.is_empty() && !was_empty {
             tracing::warn!("kept the endpoints: no member advertises a client URL, or none with TLS");
         }
         tracing::debug!(?endpoints, "set etcd endpoints by autoSync");

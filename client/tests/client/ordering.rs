@@ -89,3 +89,15 @@ async fn an_order_from_now_starts_with_a_linearizable_read() {
     assert_eq!(client.ordered_from_now().txn(txn).await.unwrap().header.unwrap().revision, 9);
     assert_eq!(fake.script().ranges, [RangeRequest { count_only: true, ..RangeRequest::key("key") }]);
 }
+
+#[tokio::test]
+async fn an_order_from_now_reads_from_a_learner() {
+    let fake = Fake::default();
+    let server = fake.start();
+    let client = ordered(&[&server.endpoint]).await.ordered_from_now();
+    let refusal = tonic::Status::failed_precondition("etcdserver: rpc not supported for learner");
+    fake.script().errors.push_back(refusal);
+    client.range(RangeRequest { serializable: true, ..RangeRequest::key("key") }).await.unwrap();
+    let serializable: Vec<_> = fake.script().ranges.drain(..).map(|range| range.serializable).collect();
+    assert_eq!(serializable, [false, true]);
+}
