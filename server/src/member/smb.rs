@@ -41,3 +41,20 @@ fn is_of_files(error: &FatalError) -> bool {
         _ => false,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_error_of_the_files_on_a_share_names_smb() {
+        let of_files = || Error::Node(FatalError::System(std::io::Error::other("busy")));
+        let share = || Some(PathBuf::from("/share"));
+        let text = explain(of_files(), share()).to_string();
+        assert!(text.contains("busy") && text.contains("/share is on an SMB share"), "{text}");
+        let of_memory = Error::LockMemory(std::io::Error::other("refused"));
+        for error in [explain(of_files(), None), explain(of_memory, share())] {
+            assert!(!error.to_string().contains("SMB"), "{error}");
+        }
+    }
+}

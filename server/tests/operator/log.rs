@@ -2,7 +2,7 @@
 
 use crate::support::{Server, files, http, http_get, http_with};
 use etcd_client::Client;
-use oxetcd_testkit::poll;
+use oxetcd_testkit::{Member, poll, server_program, start_cluster};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use std::{fs::OpenOptions, time::Duration};
 
@@ -149,5 +149,33 @@ fn elections_are_logged_in_etcd_s_words_and_failed_v2_conditions_not_at_all() ->
     let log = process.log();
     assert!(!log.contains("failed to apply request"), "{log}");
     assert_eq!(log.matches(" elected leader ").count(), 1, "{log}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier"]
+fn a_lost_leader_is_logged_in_etcd_s_words() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let mut members = ["a", "b"].map(|name| Member::new(server_program(), name, dir.path()));
+    start_cluster(&mut members)?;
+    let count = || members[0].log().matches(" lost leader ").count();
+    let before = count();
+    members[1].stop();
+    let logged = members[0].process().wait_until(|| (count() > before).then_some(()));
+    assert!(logged.is_ok(), "{}", members[0].log());
+    Ok(())
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn memory_mlock_warns_or_says_why_it_is_refused() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    match Server::try_start(dir.path(), &["--memory-mlock"]) {
+        Ok(server) => {
+            server.wait_for_log("it does not lock the database file");
+        }
+        // This user may not lock that much.
+        Err(exited) => assert!(format!("{exited:?}").contains("memory cannot be locked"), "{exited:?}"),
+    }
     Ok(())
 }
