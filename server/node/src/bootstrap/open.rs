@@ -138,10 +138,7 @@ pub(crate) fn boot(
     cache_limit_bytes: usize,
     has_quorum: HasQuorum<'_>,
 ) -> Result<Booted, FatalError> {
-    let member_dir = options.data_dir.join("member");
-    let snap_dir = member_dir.join("snap");
-    let wal_dir = options.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
-    [&options.data_dir, &member_dir, &snap_dir].into_iter().try_for_each(|dir| make_dir(dir))?;
+    let (snap_dir, wal_dir) = prepare_dirs(options)?;
     let (disk, snap_disk) = disks(&options.metrics);
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let has_wal = exists(&*disk, &wal_dir, &options.data_dir)?;
@@ -154,9 +151,8 @@ pub(crate) fn boot(
     let mut log;
     let mut rollback = Rollback::new(&home);
     let generations = home.generations()?;
-    let is_import =
-        generations.is_empty() && !home.is_in_place() && install::etcd_db_path(&snap_dir).exists();
     let path = generations.last().cloned().unwrap_or_else(|| install::etcd_db_path(&snap_dir));
+    let is_import = generations.is_empty() && !home.is_in_place() && path.exists();
     let state = install::open(&home, reopened.as_ref().map(|log| &log.restored))
         .map_err(|error| with_advice(error, &path, is_import))?;
     rollback.arm(generations);
@@ -187,15 +183,10 @@ pub(crate) fn boot(
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;
     rollback.commit(state.dir.as_deref());
-    // A volatile engine needs the snapshot's database again at the next start.
-    let oldest_needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
-    if let Err(error) = snapshots.release_databases(oldest_needed) {
-        tracing::warn!(%error, "cannot remove an installed database");
-    }
+    release_databases(&snapshots, &home, snapshot_index, applied);
     // An engine that works on etcd's database in place has nothing to export.
     let timeout = if home.is_in_place() { Duration::ZERO } else { options.stop_export_timeout };
-    let snap_dir = HeldDir::open(&snap_dir)?;
-    let is_engine_volatile = home.is_volatile();
+    let (snap_dir, is_engine_volatile) = (HeldDir::open(&snap_dir)?, home.is_volatile());
     Ok(Booted {
         member_id: log.member_id,
         cluster_id: log.cluster_id,
@@ -216,6 +207,24 @@ pub(crate) fn boot(
         snapshot_index,
         is_snapshot_outdated: established.is_snapshot_outdated,
     })
+}
+
+/// The directories of the snapshots and of the WAL. Creates the former.
+fn prepare_dirs(options: &BootOptions) -> Result<(PathBuf, PathBuf), FatalError> {
+    let member_dir = options.data_dir.join("member");
+    let snap_dir = member_dir.join("snap");
+    let wal_dir = options.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
+    [&options.data_dir, &member_dir, &snap_dir].into_iter().try_for_each(|dir| make_dir(dir))?;
+    Ok((snap_dir, wal_dir))
+}
+
+/// Removes the received databases that are installed. A failure costs only disk space.
+fn release_databases(snapshots: &SnapStore, home: &EngineHome, snapshot_index: u64, applied: u64) {
+    // A volatile engine needs the snapshot's database again at the next start.
+    let oldest_needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
+    if let Err(error) = snapshots.release_databases(oldest_needed) {
+        tracing::warn!(%error, "cannot remove an installed database");
+    }
 }
 
 /// Only the first start of an initial member founds a cluster. Any other member may have lost entries that it acknowledged,

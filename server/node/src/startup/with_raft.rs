@@ -82,9 +82,7 @@ pub(crate) fn run(
             export.remove();
         }
         // A joining member's log does not name its peers yet.
-        for member in &booted.remotes {
-            shared.peers.add(member.id, &member.peer_urls);
-        }
+        booted.remotes.iter().for_each(|member| shared.peers.add(member.id, &member.peer_urls));
         PeerAdmission::new(config, shared.clone(), gate.clone()).spawn(booted.node.commit(), senders);
         let raft = RaftLoop {
             replica: replica(config, booted.node, booted.start, shared),
