@@ -171,9 +171,7 @@ fn a_lost_leader_is_logged_in_etcd_s_words() -> Outcome {
 fn memory_mlock_warns_or_says_why_it_is_refused() -> Outcome {
     let dir = tempfile::tempdir()?;
     match Server::try_start(dir.path(), &["--memory-mlock"]) {
-        Ok(server) => {
-            server.wait_for_log("it does not lock the database file");
-        }
+        Ok(server) => assert!(server.process().log().contains("it does not lock the database file")),
         // This user may not lock that much.
         Err(exited) => assert!(format!("{exited:?}").contains("memory cannot be locked"), "{exited:?}"),
     }
