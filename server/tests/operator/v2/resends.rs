@@ -5,8 +5,9 @@ use std::{net::TcpListener, process::Command};
 
 #[test]
 fn creations_and_deletions_are_sent_once() {
+    // A write follows a health check of each member, so a repeated one would make four connections.
     for (line, expected) in
-        [("mk key value", 1), ("mkdir dir", 1), ("rm key", 1), ("rmdir dir", 1), ("get key", 2)]
+        [("mk key value", 3), ("mkdir dir", 3), ("rm key", 3), ("rmdir dir", 3), ("get key", 2)]
     {
         let members = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         members.iter().for_each(|member| member.set_nonblocking(true).unwrap());
