@@ -84,6 +84,12 @@ impl CachedEngine {
         self.shared.control.lock().names = Some(names);
     }
 
+    /// How long the last successful heartbeat took, which is one commit.
+    #[doc(hidden)]
+    pub fn heartbeat_time(&self) -> Duration {
+        self.shared.control.lock().heartbeat_time
+    }
+
     /// For how long this member has tried in vain to write to the database.
     #[doc(hidden)]
     pub fn outage(&self) -> Duration {

@@ -2,7 +2,7 @@
 
 use crate::{Error, Options, Progress, Reader, RecordStore, Status, local::Local};
 use parking_lot::{Condvar, Mutex, RwLock, RwLockWriteGuard};
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use std::{collections::BTreeMap, sync::Arc, time::{Duration, Instant}};
 
 /// Records moved or dropped per hold of the lock.
 const LOCKED_RECORDS: usize = 256;
@@ -26,6 +26,8 @@ pub(crate) struct Control {
     /// The readers at the last heartbeat, in order, and the number of heartbeats.
     pub(crate) readers: Vec<Reader>,
     pub(crate) heartbeats: u64,
+    /// How long the last successful heartbeat took.
+    pub(crate) heartbeat_time: Duration,
     /// The members' names, by their readers' ids. Set once this member follows the log.
     pub(crate) names: Option<BTreeMap<u64, String>>,
     /// The start of the first heartbeat attempt since the last successful one.

@@ -118,12 +118,14 @@ impl Worker {
         let flag = if control.names.is_some() { Reader::FOLLOWING } else { 0 };
         drop(control);
         let reader = self.shared.reader(self.beat | flag);
+        let began = Instant::now();
         let status = self.shared.store.heartbeat(reader);
         let is_transient = |error: &StoreError| error.severity == Severity::Transient;
         // One lost connection is no outage.
         let is_unreachable = self.is_failing && status.as_ref().is_err_and(is_transient);
         self.shared.update(|control| control.is_unreachable = is_unreachable);
         let status = status?;
+        self.shared.control.lock().heartbeat_time = began.elapsed();
         self.shared.accept(&status)?;
         (self.status, self.beat_at, self.reported_compaction) =
             (Some(status), Instant::now(), reader.compacted);

@@ -1,4 +1,4 @@
-//! A follower: it tracks the leader, and claims the next term when the head has not changed for an election timeout.
+//! A follower: it tracks the leader, and claims the next term when the head has not changed for the write timeout (see `pace`).
 //!
 //! The election timer restarts when the follower *observes* a new term or beat. It does not restart on every message: a
 //! leader that reaches its peers but cannot write must be replaced. The leader's messages carry the beat, so a follower
@@ -130,7 +130,7 @@ impl<R> Replica<R> {
     /// How long to wait for a leader's next beat. A leader derives its exclusive period from its own election timeout, so a
     /// follower with a shorter timeout must not claim sooner.
     fn timeout_for_leader(&self, leader_timeout_ms: u64) -> Duration {
-        self.election_timeout.max(Duration::from_millis(leader_timeout_ms))
+        self.write_timeout().max(Duration::from_millis(leader_timeout_ms))
     }
 
     /// The time between reads of the head. It exceeds the heartbeat interval, so that punctual heartbeats prevent all polls.
@@ -187,7 +187,7 @@ impl<R> Replica<R> {
             None
         } else if is_vacant {
             // The leader has resigned. Its successor gets the time to claim first.
-            Some(self.election_timeout / 2)
+            Some(self.write_timeout() / 2)
         } else {
             Some(self.timeout_for_leader(head.leader.timeout_ms))
         }

@@ -3,7 +3,7 @@
 //! # A term
 //! A new leader first appends an empty entry. Once that append is confirmed, the term is *established* and the leader
 //! *serves*. An idle leader appends empty batches, which raise the head's beat and so keep the followers from claiming.
-//! A leader without a confirmed write for an election timeout is *stalled*. It stops serving, and ends its term even if
+//! A leader without a confirmed write for the write timeout (see `pace`) is *stalled*. It stops serving, and ends its term even if
 //! the append succeeds after all: clients could not renew their leases meanwhile, and a new term renews them all.
 //!
 //! # Linearizable reads
@@ -49,7 +49,7 @@ pub(super) struct Leading {
     pending: Option<PendingAppend>,
     /// Whether an entry of this term is confirmed.
     is_established: bool,
-    /// Whether an election timeout has passed without a confirmed write. It stays set for the rest of the term.
+    /// Whether the write timeout has passed without a confirmed write. It stays set for the rest of the term.
     is_stalled: bool,
     /// When the last write was confirmed.
     confirmed_at: Duration,
@@ -194,7 +194,7 @@ impl<R> Replica<R> {
     pub(super) fn step_down(&mut self) {
         if let Some(leading) = self.leading.take() {
             self.following =
-                Following::after_leading(self.term, leading.beat, self.now + self.election_timeout);
+                Following::after_leading(self.term, leading.beat, self.now + self.write_timeout());
             self.reads.forget_request();
             self.reject_fenced();
         }
@@ -239,8 +239,9 @@ impl<R> Replica<R> {
     pub(super) fn lead(&mut self, is_awaited: &dyn Fn(u64) -> bool) {
         let now = self.now;
         let is_in_doubt = self.is_in_doubt();
+        let write_timeout = self.write_timeout();
         let Some(leading) = &mut self.leading else { return };
-        if now >= leading.confirmed_at + self.election_timeout {
+        if now >= leading.confirmed_at + write_timeout {
             leading.is_stalled = true;
         }
         let last_index = leading.last.index;

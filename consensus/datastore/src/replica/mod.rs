@@ -21,6 +21,7 @@
 //! | `following` | who the leader is, and when to claim a term |
 //! | `delivery` | which rows are durable, and may go to the state machine |
 //! | `proposals`, `reads` | how long requests wait, and where they go |
+//! | `pace` | how long a write may take before the database counts as down |
 //! | `recovery` | whether a server is merely stale, or the database has lost commits |
 //! | `roster`, `attachment` | whose messages count, and when a leader gives way to a better connected member |
 
@@ -29,6 +30,7 @@ mod delivery;
 mod following;
 mod interface;
 mod leading;
+mod pace;
 mod proposals;
 mod reads;
 mod recovery;
@@ -42,6 +44,7 @@ use attachment::Attachment;
 use delivery::Delivery;
 use following::Following;
 use leading::{Leading, Successor};
+use pace::Pace;
 use proposals::Proposals;
 use reads::{Reader, Reads};
 use recovery::Recovering;
@@ -72,6 +75,7 @@ pub struct Replica<R> {
     reads: Reads<R>,
     roster: Roster,
     attachment: Attachment,
+    pace: Pace,
     recovering: Recovering,
     read_lane: LaneState<ReadCall>,
     write_lane: LaneState<WriteCall>,
@@ -165,6 +169,7 @@ impl<R> Replica<R> {
             reads: Reads::new(config.seed),
             roster: Roster::default(),
             attachment: Attachment::default(),
+            pace: Pace::default(),
             recovering: Recovering::default(),
             read_lane: LaneState::FREE,
             write_lane: LaneState::FREE,

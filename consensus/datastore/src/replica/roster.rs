@@ -202,7 +202,7 @@ impl<R> Replica<R> {
 
     /// The time within which a working member renews its registration.
     pub(super) fn renewal_timeout(&self) -> Duration {
-        self.election_timeout.max(RENEWAL_PERIOD)
+        self.write_timeout().max(RENEWAL_PERIOD)
     }
 
     /// The other members that have recently written to the database, with their sessions.

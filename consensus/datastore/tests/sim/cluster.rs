@@ -29,6 +29,8 @@ impl Request {
 enum Event {
     Wake,
     Renew,
+    /// A renewal that took so many milliseconds has committed.
+    Renewed(u64),
     Roster(Vec<Registration>),
     Message(u64, Seal, Message),
     Undelivered(Message),
@@ -54,6 +56,10 @@ pub(crate) struct Cluster {
     pub(crate) pooler: Server,
     /// The share of messages and calls that go wrong, in percent.
     pub(crate) fault_percent: u32,
+    /// How long the database takes for a sync. A commit waits for one or two.
+    pub(crate) sync_ms: u64,
+    /// Until when slow writes hold the head's lock, as even a refused claim does.
+    locked_until_ms: u64,
     pub(crate) sabotage: Option<Sabotage>,
     /// Members start from this index.
     pub(crate) flushed: u64,
@@ -75,6 +81,8 @@ impl Cluster {
             copy: None,
             pooler: Server::Primary,
             fault_percent: 0,
+            sync_ms: 0,
+            locked_until_ms: 0,
             sabotage: None,
             flushed: 0,
             calls: Vec::new(),
@@ -129,6 +137,10 @@ impl Cluster {
 
     fn delay_ms(&mut self) -> u64 {
         if self.is_faulty() && self.rng.bool() { self.rng.u64(..1500) } else { self.rng.u64(1..8) }
+    }
+
+    fn commit_ms(&mut self) -> u64 {
+        if self.sync_ms == 0 { 0 } else { self.rng.u64(self.sync_ms..=2 * self.sync_ms) }
     }
 
     /// Proposes at a member, and returns the proposal's id.
@@ -192,6 +204,7 @@ impl Cluster {
             Event::Verified(halted) => member.replica.verified(now, halted),
             Event::Roster(roster) => member.replica.set_roster(now, &roster),
             Event::Renew => self.renew(at),
+            Event::Renewed(took_ms) => self.renewed(at, took_ms),
             Event::Wake | Event::Execute { .. } => {}
         }
         self.poll(at)
@@ -238,10 +251,18 @@ impl Cluster {
     }
 
     fn renew(&mut self, at: usize) {
-        self.schedule(RENEWAL_MS, at, Event::Renew);
+        let took_ms = self.commit_ms();
         self.members[at].unrenewed_since_ms.get_or_insert(self.now_ms);
+        if took_ms == 0 { self.renewed(at, 0) } else { self.schedule(took_ms, at, Event::Renewed(took_ms)) }
+    }
+
+    fn renewed(&mut self, at: usize, took_ms: u64) {
+        self.schedule(RENEWAL_MS, at, Event::Renew);
         if self.route(at) == Server::Primary && !self.is_faulty() && !self.members[at].is_cut_from_records {
             self.members[at].unrenewed_since_ms = None;
+            if self.sabotage != Some(Sabotage::PaceIsIgnored) {
+                self.members[at].replica.renewed(Duration::from_millis(took_ms));
+            }
             let Member { id, registration, .. } = &mut self.members[at];
             registration.beat += 1;
             // Without seals the leader would consider all members stranded.
@@ -284,7 +305,11 @@ impl Cluster {
 
     fn call(&mut self, at: usize, request: Request) {
         self.calls.push((at, request.lane()));
-        let (delay_ms, is_awaited) = (self.delay_ms(), !self.is_faulty());
+        let (mut delay_ms, is_awaited) = (self.delay_ms(), !self.is_faulty());
+        if self.sync_ms > 0 && request.lane() == Lane::Write && at < self.size {
+            self.locked_until_ms = self.locked_until_ms.max(self.now_ms + delay_ms) + self.commit_ms();
+            delay_ms = self.locked_until_ms - self.now_ms;
+        }
         if !is_awaited {
             self.schedule(1, at, Event::Response(Response::Failed(request.lane())));
         }

@@ -16,6 +16,8 @@ pub(crate) enum Sabotage {
     NobodyIsStranded,
     /// No member notices that it has lost the records.
     NobodyIsDetached,
+    /// No member measures how long commits take.
+    PaceIsIgnored,
 }
 
 #[derive(Clone, Default)]

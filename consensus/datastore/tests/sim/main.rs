@@ -25,7 +25,7 @@ fn inject_fault(cluster: &mut Cluster) {
     let at = cluster.leader().filter(|_| cluster.rng.bool()).unwrap_or(any);
     let (member, database) = (&mut cluster.members[at], &mut cluster.database);
     let stale = [Server::Replaced, Server::Replaying, Server::Frozen][cluster.rng.usize(..3)];
-    match cluster.rng.u8(..16) {
+    match cluster.rng.u8(..17) {
         0 => cluster.restart(at),
         1 => member.paused_until_ms = cluster.now_ms + cluster.rng.u64(..3 * TIMEOUT_MS),
         2 => member.cut_from_peers(!member.is_mute),
@@ -56,6 +56,7 @@ fn inject_fault(cluster: &mut Cluster) {
             cluster.database.trim(delivered.fold(cluster.flushed, u64::min));
         }
         13 => member.is_cut_from_records ^= true,
+        14 => cluster.sync_ms = if cluster.sync_ms == 0 { cluster.rng.u64(..TIMEOUT_MS) } else { 0 },
         _ => heal(cluster),
     }
 }
@@ -106,6 +107,7 @@ fn serve(cluster: &mut Cluster, among: &[usize], count: usize, timeouts: u64) ->
 /// The database works again, but some members still lack the records. None of them may lead if another member can.
 fn outlast_detachment(cluster: &mut Cluster) -> Verdict {
     (cluster.database.is_down, cluster.pooler, cluster.fault_percent) = (false, Server::Primary, 0);
+    cluster.sync_ms = 0;
     let members = &cluster.members[..cluster.size];
     let can_lead = |member: &Member| {
         member.server == Server::Primary && !member.is_cut_from_database && !member.is_cut_from_records
@@ -139,6 +141,24 @@ fn outlast_partition(cluster: &mut Cluster) -> Verdict {
     };
     let serves = among.is_empty() || serve(cluster, &among, count, PARTITION_TIMEOUTS)?;
     if serves { Ok(()) } else { Err(format!("no progress of {count} of the members {among:?}")) }
+}
+
+/// Every sync takes up to one and a half election timeouts. Once the members have noticed, one of them must keep its term, and
+/// all must serve.
+fn outlast_slow_syncs(cluster: &mut Cluster) -> Verdict {
+    cluster.sync_ms = cluster.rng.u64(TIMEOUT_MS / 4..=TIMEOUT_MS * 3 / 2);
+    advance(cluster, 40 * cluster.sync_ms)?;
+    let term = cluster.database.primary.head.term;
+    for at in 0..cluster.size {
+        let (id, reads) = (cluster.propose(at, None), cluster.members[at].reads);
+        cluster.read(at);
+        advance(cluster, 7 * TIMEOUT_MS)?;
+        let has_served = cluster.history.committed.contains(&id) && cluster.members[at].reads > reads;
+        if !has_served || cluster.database.primary.head.term != term {
+            return Err(format!("no steady service with syncs of {} ms", cluster.sync_ms));
+        }
+    }
+    Ok(())
 }
 
 /// Puts `backup` in the database's place, as an asynchronous failover does.
@@ -177,6 +197,8 @@ fn run(seed: u64, sabotage: Option<Sabotage>) -> Result<(u64, u64), String> {
     let work = (cluster.history.committed.len() as u64, cluster.database.primary.head.term);
     if seed.is_multiple_of(5) {
         lose_writes(&mut cluster, &backup)?;
+    } else if seed % 25 == 1 {
+        outlast_slow_syncs(&mut cluster)?;
     }
     Ok(work)
 }
@@ -228,4 +250,9 @@ fn a_cut_off_leader_that_keeps_its_term_is_caught() {
 #[test]
 fn detects_leader_that_cannot_reach_record_store() {
     assert_caught(Sabotage::NobodyIsDetached, "no member that reaches the records leads");
+}
+
+#[test]
+fn taking_a_slow_database_for_an_outage_is_caught() {
+    assert_caught(Sabotage::PaceIsIgnored, "no steady service");
 }

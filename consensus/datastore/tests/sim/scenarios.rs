@@ -77,6 +77,20 @@ fn an_outage_ends_the_term_and_its_fenced_proposals() -> Verdict {
 }
 
 #[test]
+fn failover_is_quick_again_after_slow_syncs() -> Verdict {
+    let (mut cluster, _) = settled()?;
+    cluster.sync_ms = TIMEOUT_MS;
+    cluster.run_for(30 * TIMEOUT_MS)?;
+    cluster.sync_ms = 0;
+    cluster.run_for(4 * TIMEOUT_MS)?;
+    let leader = cluster.leader().ok_or("no leader")?;
+    cluster.members[leader].paused_until_ms = u64::MAX / 2;
+    cluster.run_for(TIMEOUT_MS * 3 / 2)?;
+    assert_eq!(cluster.leader(), Some(1 - leader));
+    Ok(())
+}
+
+#[test]
 fn database_rollback_stops_members_that_are_ahead_of_it() -> Verdict {
     let (mut cluster, leader) = settled()?;
     let backup = cluster.database.primary.clone();

@@ -224,12 +224,13 @@ impl Worker {
     /// Reports when the database becomes unavailable or available. Requests wait through a short outage, as
     /// they do through an election. After that they fail at once.
     fn update_availability(&mut self, now: Instant) {
-        let LogLoop { calls, sink, election_timeout, .. } = &mut self.parts;
+        let LogLoop { calls, sink, replica, .. } = &mut self.parts;
         if self.leader != 0 {
             self.led_at = now;
             calls.forget_failures();
         }
-        let is_available = now < self.led_at + *election_timeout || !calls.is_failing(*election_timeout);
+        let limit = replica.write_timeout();
+        let is_available = now < self.led_at + limit || !calls.is_failing(limit);
         if std::mem::replace(&mut self.is_available, is_available) != is_available {
             sink.report(Event::Available(is_available));
         }

@@ -10,7 +10,8 @@ use std::{
 
 /// How often the engine is polled.
 const INTERVAL: Duration = Duration::from_millis(50);
-/// A member is not ready once it has failed to write to the database for this many election timeouts.
+/// A member is not ready once it has failed to write to the database for this many election timeouts, and for
+/// the write timeout.
 const OUTAGE_TIMEOUTS: u32 = 3;
 /// The delay before the first warning about a refused peer. A peer that has just started is refused until its
 /// registration is read, which is normal.
@@ -48,7 +49,8 @@ impl Roster {
         self.next_refresh = now + INTERVAL;
         let outage = log.engine.outage();
         log.replica.set_outage(outage);
-        let is_attached = outage < log.election_timeout * OUTAGE_TIMEOUTS && !log.engine.is_refused();
+        let limit = (log.election_timeout * OUTAGE_TIMEOUTS).max(log.replica.write_timeout());
+        let is_attached = outage < limit && !log.engine.is_refused();
         if std::mem::replace(&mut self.is_attached, is_attached) != is_attached {
             log.sink.report(Event::Attached(is_attached));
         }
@@ -56,6 +58,7 @@ impl Roster {
         if std::mem::replace(&mut self.heartbeats, heartbeats) == heartbeats {
             return;
         }
+        log.replica.renewed(log.engine.heartbeat_time());
         let registrations: Vec<_> = roster.iter().map(|(_, registration)| *registration).collect();
         log.replica.set_roster(clock, &registrations);
         let name = |member: &Member| (reader_id(&member.peer_urls), member.name.clone());
