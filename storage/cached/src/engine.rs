@@ -3,6 +3,7 @@
 use crate::{
     Error, Options, Reader, RecordStore,
     audit::Audit,
+    census::Census,
     format::Data,
     local::NAME,
     open,
@@ -224,17 +225,24 @@ impl Remote for CachedEngine {
             let newest_main = self.shared.local.read().newest_main;
             let mut audit = self.audit.lock().take().filter(|audit| audit.revision == newest_main);
             let (mut found_bytes, mut usage) = (0, self.shared.local.read().usage.part());
+            let mut census = Census::default();
             self.view().scan_metadata(&mut |key, record, len| {
                 found_bytes += len as u64;
-                if let Some((revision, false)) = Revision::from_bytes(key) {
-                    usage.add(revision.main, len);
+                if let Some((revision, is_tombstone)) = Revision::from_bytes(key) {
+                    census.add(revision);
+                    if !is_tombstone {
+                        usage.add(revision.main, len);
+                    }
                 }
                 let flow = visit(key, record, len);
                 audit.take_if(|_| flow.is_break());
                 flow
             })?;
             let Some(audit) = audit else { return Ok(()) };
-            self.shared.local.write().usage.merge(&usage);
+            let mut local = self.shared.local.write();
+            local.usage.merge(&usage);
+            local.census = Some(census);
+            drop(local);
             Ok(audit.check(&self.shared, found_bytes)?)
         })
     }

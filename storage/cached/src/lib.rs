@@ -16,6 +16,7 @@
 
 mod audit;
 mod cache;
+mod census;
 #[cfg(feature = "contract")]
 pub mod contract;
 mod database;

@@ -3,6 +3,7 @@
 use crate::{
     Flush, Progress,
     cache::Cache,
+    census::Census,
     format::{self, APPLIED_INDEX, Data, FINISHED_COMPACTION},
     removed::Removed,
     usage::Usage,
@@ -48,6 +49,8 @@ pub(crate) struct Local {
     pub(crate) cache: Cache,
     pub(crate) removed: Removed,
     pub(crate) usage: Usage,
+    /// The records as of the last commit. Known once the start has scanned them.
+    pub(crate) census: Option<Census>,
     /// The number of commits.
     pub(crate) commits: u64,
     /// The applied index of the last commit.
@@ -75,6 +78,7 @@ impl Local {
             cache: Cache::new(cache_bytes - recent_capacity_bytes),
             removed: Removed::default(),
             usage: Usage::default(),
+            census: None,
             commits: 0,
             index: flushed.index,
             newest_main: flushed.revision,
@@ -120,7 +124,7 @@ impl Local {
         for (revision, data) in records {
             match data {
                 Some(data) => self.push(revision, data),
-                None => self.removed.add(revision, self.commits),
+                None => self.remove(revision),
             }
         }
         if compacted > self.compacted {
@@ -143,7 +147,18 @@ impl Local {
         }
     }
 
+    fn remove(&mut self, revision: Revision) {
+        if self.removed.add(revision, self.commits)
+            && let Some(census) = &mut self.census
+        {
+            census.remove(revision);
+        }
+    }
+
     fn push(&mut self, revision: Revision, data: Data) {
+        if let Some(census) = &mut self.census {
+            census.add(revision);
+        }
         if !data.tombstone {
             self.usage.add(revision.main, data.bytes.len());
         }

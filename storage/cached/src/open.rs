@@ -80,6 +80,6 @@ fn local(Stored { progress, state, last_deleted }: Stored, options: &Options) ->
     tables.commit(&batch, Durability::Buffered).map_err(|error| StoreError::new(Severity::Fatal, error))?;
     let mut local = Local::new(tables, progress, options.cache_bytes);
     local.usage = Usage::resuming(compaction);
-    last_deleted.into_iter().for_each(|revision| local.removed.add(revision, 0));
+    last_deleted.into_iter().for_each(|revision| _ = local.removed.add(revision, 0));
     Ok(local)
 }

@@ -30,11 +30,14 @@ pub(crate) struct Removed {
 }
 
 impl Removed {
-    pub(crate) fn add(&mut self, revision: Revision, commit: u64) {
+    /// Returns whether the record was not removed before.
+    pub(crate) fn add(&mut self, revision: Revision, commit: u64) -> bool {
+        let before = self.commits.len();
         self.commits.entry(revision).or_insert_with(|| {
             self.open.push(revision);
             commit
         });
+        self.commits.len() > before
     }
 
     /// Whether the commit with this number, or an earlier one, removed the record.

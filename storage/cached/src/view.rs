@@ -2,6 +2,7 @@
 
 use crate::{
     Listed,
+    census::Census,
     format::{self, Data},
     local::Local,
     read::{Purpose, Slot},
@@ -27,6 +28,7 @@ pub(crate) struct View {
     commit: u64,
     newest_main: i64,
     compacted: i64,
+    census: Option<Census>,
 }
 
 /// The position of a scan.
@@ -41,8 +43,8 @@ struct Cursor {
 impl View {
     pub(crate) fn new(shared: &Arc<Shared>, local: &Local) -> Self {
         *shared.holds.lock().entry(local.compacted).or_default() += 1;
-        let Local { commits: commit, newest_main, compacted, .. } = *local;
-        View { shared: shared.clone(), commit, newest_main, compacted }
+        let Local { commits: commit, newest_main, compacted, census, .. } = *local;
+        View { shared: shared.clone(), commit, newest_main, compacted, census }
     }
 
     /// As [`Engine::scan`](oxetcd_storage::Engine::scan).
@@ -64,6 +66,7 @@ impl View {
         self.run(Revision::default(), i64::MAX, false, visit)
     }
 
+    /// Visits the records from `next` to `last_main`. A scan of all records fails at its end if any were lost.
     fn run(
         &self,
         next: Revision,
@@ -76,12 +79,17 @@ impl View {
             if last_main == i64::MAX { PAGE_RECORDS as i64 } else { (last_main - next.main).max(0) + 1 };
         let last_main = last_main.min(self.newest_main);
         let mut cursor = Cursor { next, last_main, window, with_values };
+        let is_whole = next == Revision::default() && last_main == self.newest_main;
+        let (mut expected, mut found) = (self.census.filter(|_| is_whole), Census::default());
         let mut visit = |revision: Revision, data: &Data, len| {
+            found.add(revision);
             let key = revision.to_tombstone_bytes();
-            visit(&key[..key.len() - usize::from(!data.tombstone)], &data.bytes, len)
+            let flow = visit(&key[..key.len() - usize::from(!data.tombstone)], &data.bytes, len);
+            expected.take_if(|_| flow.is_break());
+            flow
         };
         while cursor.next.main <= last_main && self.page(&mut cursor, &mut visit)?.is_continue() {}
-        Ok(())
+        expected.map_or(Ok(()), |expected| expected.check(found))
     }
 
     fn page(&self, cursor: &mut Cursor, visit: &mut VisitRecord<'_>) -> Result<ControlFlow<()>> {

@@ -1,6 +1,7 @@
 //! Real state machines on cached engines, over a database in memory.
 
 mod faults;
+mod losses;
 mod member;
 mod model;
 mod rollbacks;
