@@ -10,6 +10,8 @@ pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>>
 ///
 /// A write succeeds only once it is durable, on synchronous standbys too. After an error it may or may not have
 /// taken effect, and may still do so later. Reads may see writes that are not durable yet.
+///
+/// A call that carries entries may take long on a slow link. The implementation fails it when it makes no progress.
 pub trait LogStore: Send + Sync {
     /// Reads the head.
     fn head(&self) -> StoreFuture<'_, Head>;

@@ -26,7 +26,7 @@ pub struct PeerConfig {
     /// A stream is closed after this long without data. Peers send a keep-alive every 1.7 s.
     pub read_timeout: Duration,
     /// A stream is closed after this long without write progress; twelve times as long while the peer is
-    /// still sending.
+    /// still sending. It is also the timeout of a post, which a large message extends while the peer is sending.
     pub write_timeout: Duration,
     /// Makes connections.
     pub connector: Arc<dyn Connect>,

@@ -16,12 +16,15 @@ use http::{Method, StatusCode};
 use oxetcd_consensus::raftpb::Message;
 use prost::Message as _;
 use std::{sync::Arc, time::Duration};
-use tokio::sync::{Mutex, mpsc};
+use tokio::{
+    sync::{Mutex, mpsc},
+    time::{Instant, sleep},
+};
 
 const WORKERS: usize = 4;
 const QUEUE_CAPACITY: usize = 64;
-/// Request timeout.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// The slowest link that a large message is given time for.
+const MIN_BYTES_PER_SECOND: u64 = 8 << 10;
 
 /// The queue that the workers share.
 pub(crate) fn queue() -> (mpsc::Sender<Message>, mpsc::Receiver<Message>) {
@@ -63,8 +66,12 @@ async fn work(peer: &Peer, connection: &mut Option<Connection>, message: Message
     let body = Bytes::from(message.encode_to_vec());
     let length = body.len() as u64;
     let mut maybe_sent = false;
-    let posted = tokio::time::timeout(TIMEOUT, post(peer, connection, body, &mut maybe_sent)).await;
-    match posted.unwrap_or(Err(PeerError::Timeout)) {
+    let posted = tokio::select! {
+        biased;
+        posted = post(peer, connection, body, &mut maybe_sent) => posted,
+        () = stalled(peer, length) => Err(PeerError::Timeout),
+    };
+    match posted {
         Ok(()) => {
             peer.status.succeeded();
             peer.observer.sent(length);
@@ -81,6 +88,18 @@ async fn work(peer: &Peer, connection: &mut Option<Connection>, message: Message
                 peer.undelivered([message]);
             }
         }
+    }
+}
+
+/// Returns when a post of `length` bytes should be given up.
+///
+/// The kernel and proxies accept megabytes at once, so the socket does not show a post's progress. The peer's streams do show
+/// that the link works. While they last, a large message gets the time that it needs on a slow link.
+async fn stalled(peer: &Peer, length: u64) {
+    let deadline = Instant::now() + Duration::from_secs(length / MIN_BYTES_PER_SECOND);
+    sleep(peer.common.write_timeout).await;
+    while peer.status.is_read() && Instant::now() < deadline {
+        sleep(peer.common.write_timeout).await;
     }
 }
 

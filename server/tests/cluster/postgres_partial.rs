@@ -7,7 +7,7 @@
 
 use crate::cluster::{
     harness::{ask, cluster::Cluster, verdict::ask_until},
-    postgres::{own_database, unknown},
+    postgres::{own_database, unknown, value},
     postgres_failover::readiness_becomes,
 };
 use etcd_client::{Client, DeleteOptions};
@@ -81,6 +81,29 @@ async fn a_leader_that_cannot_apply_renews_no_revoked_lease() {
     assert!(early.is_err(), "it must wait: {early:?}");
     sql(&database, &endpoint, "GRANT SELECT ON {s}.records TO etcd");
     assert!(renewal.await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_large_append_may_outlast_the_request_timeout() {
+    let Some(database) = own_database() else { return };
+    let endpoint = database.url();
+    let (mut cluster, _route) = Cluster::start_on(&endpoint, 1, &[]).await;
+    // As behind a proxy on a slow link, the member hears nothing while its statement travels. The notice then keeps a
+    // busy machine from adding up to the connection's own timeout.
+    let slow = "CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS \
+            'BEGIN PERFORM pg_sleep(4); RAISE WARNING ''slow''; PERFORM pg_sleep(3.5); RETURN NEW; END'; \
+        CREATE TRIGGER slow BEFORE INSERT ON {s}.log FOR EACH ROW WHEN (octet_length(NEW.data) > 100000) EXECUTE FUNCTION slow()";
+    sql(&database, &endpoint, slow);
+    let (url, large) = (cluster.member(0).url(), "v".repeat(200_000));
+    // A put may also fail before it reaches the database.
+    ask_until(|| async {
+        assert!(ask::put(&url, "large", &large).await.is_err());
+        database.log().contains("WARNING:  slow").then_some(()).ok_or(unknown("not tried"))
+    })
+    .await;
+    ask_until(|| ask::put(&url, "small", "value")).await;
+    assert_eq!(value(&url, "large").await, Some(large));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

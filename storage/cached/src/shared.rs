@@ -2,7 +2,11 @@
 
 use crate::{Error, Options, Progress, Reader, RecordStore, Status, local::Local};
 use parking_lot::{Condvar, Mutex, RwLock, RwLockWriteGuard};
-use std::{collections::BTreeMap, sync::Arc, time::{Duration, Instant}};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// Records moved or dropped per hold of the lock.
 const LOCKED_RECORDS: usize = 256;

@@ -129,9 +129,10 @@ impl Connection {
         self.driver.run(self.client.query_typed(sql, parameters), limit).await
     }
 
-    /// [`Connection::query`], but the first call with `key` prepares the statement. Use it through [`Prepared`](crate::prepared::Prepared).
+    /// [`Connection::query_within`], but the first call with `key` prepares the statement. Use it through [`Prepared`](crate::prepared::Prepared).
     pub(crate) async fn query_prepared(
         &mut self,
+        limit: Duration,
         key: i64,
         sql: &str,
         parameters: Parameters<'_>,
@@ -143,7 +144,7 @@ impl Connection {
                 new.insert(self.driver.run(self.client.prepare_typed(sql, &types), SILENCE_TIMEOUT).await?)
             }
         };
-        self.driver.run(self.client.query(&*statement, &values), SILENCE_TIMEOUT).await
+        self.driver.run(self.client.query(&*statement, &values), limit).await
     }
 
     /// Runs two statements in order, in one round trip.

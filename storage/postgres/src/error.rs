@@ -23,6 +23,8 @@ pub(crate) enum Error {
     Stale { found: u64, known: u64 },
     #[error("the database did not respond for {0:?}")]
     Timeout(Duration),
+    #[error("another server has become the primary")]
+    Replaced,
     #[error("the database did not confirm a commit, so its outcome is unknown: {0}")]
     Unconfirmed(String),
     #[error("the connections to the database are closed")]
@@ -121,6 +123,7 @@ impl Error {
             Error::Stale { .. }
             | Error::Lookup(_)
             | Error::Disconnected
+            | Error::Replaced
             | Error::Timeout(_)
             | Error::Unconfirmed(_) => Severity::Transient,
             Error::Settings(_)

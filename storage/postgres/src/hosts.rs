@@ -9,11 +9,12 @@ use crate::{
     error::{Error, Result},
     schema::{Schema, WRITE_SETTINGS},
     settings::Settings,
+    uplink::Uplink,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use std::{net::IpAddr, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_postgres::error::SqlState;
 
 /// How long the known primary has to answer before the other addresses are tried too.
@@ -24,11 +25,14 @@ const GRACE: Duration = Duration::from_millis(200);
 const MAX_DOUBLINGS: u32 = 4;
 /// How long servers on other timelines get to answer, and then to commit, before a member adopts a new timeline.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a slow upload checks that its server is still the primary.
+const UPLOAD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The state of the hosts. All pools of a process share it, so that they fail over together.
 pub(crate) struct Hosts {
     settings: Settings,
     state: Mutex<State>,
+    uplink: Uplink,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -54,7 +58,7 @@ struct Server {
 
 impl Hosts {
     pub(crate) fn new(settings: &Settings) -> Arc<Hosts> {
-        Arc::new(Hosts { settings: settings.clone(), state: Mutex::default() })
+        Arc::new(Hosts { settings: settings.clone(), state: Mutex::default(), uplink: Uplink::default() })
     }
 
     /// The generation whose connections may be reused, and whether a search is due instead.
@@ -80,6 +84,26 @@ impl Hosts {
     /// The primary has confirmed a write.
     pub(crate) fn committed(&self) {
         self.state.lock().searches = 0;
+    }
+
+    /// [`Uplink::send`], which may take minutes. So it also ends if another call has found a new primary meanwhile.
+    pub(crate) async fn upload<T, F: Future<Output = Result<T>>>(
+        &self,
+        bytes: usize,
+        call: impl FnOnce(Duration) -> F,
+    ) -> Result<T> {
+        let primary = || self.state.lock().primary;
+        let replaced = async {
+            let before = primary();
+            while primary() == before {
+                sleep(UPLOAD_CHECK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = self.uplink.send(bytes, call) => result,
+            () = replaced => Err(Error::Replaced),
+        }
     }
 
     /// Returns a connection to the primary, and its generation.

@@ -24,6 +24,7 @@ mod schema;
 mod settings;
 mod setup;
 mod tls;
+mod uplink;
 
 pub use database::{Database, Inspection};
 pub use settings::{Settings, SettingsError};

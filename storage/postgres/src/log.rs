@@ -4,7 +4,7 @@
 //! cluster's.
 
 use crate::{
-    connection::Parameters,
+    connection::{Parameters, SILENCE_TIMEOUT},
     error::{Error, Result},
     hosts::Hosts,
     pool::Pool,
@@ -14,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_datastore::{Batch, Claim, Evidence, Head, Leader, LogStore, Position, StoreFuture};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tokio_postgres::{Row, types::Type};
 
 /// With a default isolation above `READ COMMITTED`, concurrent updates of the head fail instead of waiting.
@@ -115,10 +115,20 @@ impl Log {
 
     /// Runs a statement, and returns at least one row.
     async fn run(&self, statement: &Prepared, parameters: Parameters<'_>) -> Result<Vec<Row>> {
+        self.run_within(SILENCE_TIMEOUT, statement, parameters).await
+    }
+
+    /// [`Log::run`], during which the server may be silent for `limit`.
+    async fn run_within(
+        &self,
+        limit: Duration,
+        statement: &Prepared,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>> {
         let mut connection = self.pool.get().await?;
         let mut attempts = 1;
         let rows = loop {
-            match statement.query(&mut connection, parameters).await {
+            match statement.query(&mut connection, limit, parameters).await {
                 Ok(rows) => break rows,
                 Err(error) if error.is_conflict() && attempts < MAX_ATTEMPTS => attempts += 1,
                 Err(error) => {
@@ -218,7 +228,10 @@ impl LogStore for Log {
             ];
             let rows = match previous == last {
                 true => self.run(&self.heartbeat, &parameters[..numbers.len()]).await?,
-                false => self.run(&self.append, parameters).await?,
+                false => {
+                    let append = |limit| self.run_within(limit, &self.append, parameters);
+                    self.pool.hosts.upload(data.len(), append).await?
+                }
             };
             Ok(self.schema.get::<Option<i64>>(&rows[0], 2)?.map(i64::cast_unsigned))
         })

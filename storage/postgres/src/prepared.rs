@@ -7,7 +7,10 @@ use crate::{
     connection::{Connection, Parameters},
     error::Result,
 };
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 use tokio_postgres::{Row, types::Type};
 
 pub(crate) struct Prepared {
@@ -26,21 +29,22 @@ impl Prepared {
         Prepared { sql, token, is_pooled: AtomicBool::new(false) }
     }
 
-    /// Runs the statement.
+    /// Runs the statement, during which the server may be silent for `limit`.
     pub(crate) async fn query(
         &self,
         connection: &mut Connection,
+        limit: Duration,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>> {
         let parameters = [parameters, &[(&self.token, Type::INT8)]].concat();
         if !self.is_pooled.load(Ordering::Relaxed) {
-            match connection.query_prepared(self.token, &self.sql, &parameters).await {
+            match connection.query_prepared(limit, self.token, &self.sql, &parameters).await {
                 Ok(rows) if rows.is_empty() => {}
                 Err(error) if error.suggests_other_statement() => {}
                 result => return result,
             }
         }
-        let rows = connection.query(&self.sql, &parameters).await?;
+        let rows = connection.query_within(limit, &self.sql, &parameters).await?;
         self.is_pooled.fetch_or(!rows.is_empty(), Ordering::Relaxed);
         Ok(rows)
     }
@@ -63,15 +67,15 @@ mod tests {
         };
         let (first, misled, forgotten) = (insert("first"), insert("misled"), insert("forgotten"));
         for statement in [&first, &first, &forgotten] {
-            statement.query(&mut connection, &[]).await?;
+            statement.query(&mut connection, SILENCE_TIMEOUT, &[]).await?;
         }
         assert_eq!(connection.query("SELECT FROM pg_prepared_statements", &[]).await?.len(), 2);
 
         // Simulates a pooler that switches the session.
-        connection.query_prepared(misled.token, &first.sql, &[(&0i64, Type::INT8)]).await?;
-        assert_eq!(misled.query(&mut connection, &[]).await?.len(), 1);
+        connection.query_prepared(SILENCE_TIMEOUT, misled.token, &first.sql, &[(&0i64, Type::INT8)]).await?;
+        assert_eq!(misled.query(&mut connection, SILENCE_TIMEOUT, &[]).await?.len(), 1);
         connection.execute("DEALLOCATE ALL", SILENCE_TIMEOUT).await?;
-        assert_eq!(forgotten.query(&mut connection, &[]).await?.len(), 1);
+        assert_eq!(forgotten.query(&mut connection, SILENCE_TIMEOUT, &[]).await?.len(), 1);
         assert_eq!(
             postgres.sql("SELECT string_agg(name, ' ') FROM runs"),
             "first first forgotten misled forgotten"

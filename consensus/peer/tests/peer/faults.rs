@@ -179,6 +179,29 @@ async fn dials_to_a_down_peer_total_at_most_ten_per_second() {
 }
 
 #[tokio::test]
+async fn a_large_post_is_not_given_up_on_a_slow_link() {
+    let mut a = Member::start_with(0xa, |config| config.write_timeout = Duration::from_millis(100)).await;
+    let mut b = Member::start(0xb).await;
+    let wire = Wire::to(b.address).await;
+    a.peers.add(b.id, &wire.urls());
+    // `b` cannot dial streams to `a`, so `a` must send by POST.
+    b.peers.add(a.id, &["http://127.0.0.1:1".to_owned()]);
+    // A message from `b` shows that `a` reads a stream.
+    while tokio::time::timeout(Duration::from_millis(20), a.message()).await.is_err() {
+        b.peers.send(vec![message(MessageType::MsgHeartbeat, b.id, a.id, 3)]);
+    }
+    let large = append(a.id, b.id, 1, &["x".repeat(1_000_000).leak()]);
+    wire.slow_down(2_000_000);
+    a.host.silent.store(false, Ordering::Relaxed);
+    a.peers.send(vec![large.clone()]);
+    assert!(b.message().await == large);
+    // A post that was given up may still arrive from the buffers.
+    while let Ok(told) = a.told.try_recv() {
+        assert!(!matches!(told, Told::Unreachable(_)), "the post was given up");
+    }
+}
+
+#[tokio::test]
 async fn slow_link_with_backlog_stays_open() {
     const APPENDS: u64 = 60;
     let patience = Duration::from_secs(1);

@@ -37,8 +37,8 @@ pub(crate) struct Wire {
 struct Shared {
     /// Faults planned for the next connections. Later connections work normally.
     fates: Mutex<VecDeque<Fate>>,
-    /// Rate limit towards the dialer, in bytes per second; 0 is unlimited.
-    back_per_second: AtomicU64,
+    /// Rate limit of each direction, in bytes per second; 0 is unlimited.
+    per_second: AtomicU64,
     connections: AtomicUsize,
     is_firewalled: AtomicBool,
 }
@@ -65,9 +65,9 @@ impl Wire {
         *self.shared.fates.lock() = fates.into_iter().collect();
     }
 
-    /// Limits the rate towards the dialer, in bytes per second.
-    pub(crate) fn slow_down(&self, back_per_second: u64) {
-        self.shared.back_per_second.store(back_per_second, Ordering::Relaxed);
+    /// Limits the rate of each direction, in bytes per second.
+    pub(crate) fn slow_down(&self, per_second: u64) {
+        self.shared.per_second.store(per_second, Ordering::Relaxed);
     }
 
     /// From now on nothing passes, not even the end of a connection. The dialed side can still write.
@@ -98,13 +98,13 @@ impl Shared {
         };
         // Whichever direction ends takes the other with it.
         tokio::select! {
-            () = self.pass(requests, asked, swallowed, false) => {}
-            () = self.pass(responses, answered, u64::MAX, true) => {}
+            () = self.pass(requests, asked, swallowed) => {}
+            () = self.pass(responses, answered, u64::MAX) => {}
         }
     }
 
     /// Reads up to `most` bytes, and forwards only the first `heard` of them.
-    async fn pass(&self, Pipe { mut from, mut to }: Pipe, mut most: u64, mut heard: u64, back: bool) {
+    async fn pass(&self, Pipe { mut from, mut to }: Pipe, mut most: u64, mut heard: u64) {
         let mut buffer = vec![0; 16 << 10];
         while most > 0 {
             let room = buffer.len().min(usize::try_from(most).unwrap_or(usize::MAX));
@@ -119,8 +119,8 @@ impl Shared {
             if to.write_all(&buffer[..passed]).await.is_err() {
                 return;
             }
-            let per_second = self.back_per_second.load(Ordering::Relaxed);
-            if back && per_second > 0 {
+            let per_second = self.per_second.load(Ordering::Relaxed);
+            if per_second > 0 {
                 tokio::time::sleep(Duration::from_secs_f64(length as f64 / per_second as f64)).await;
             }
         }

@@ -49,7 +49,17 @@ impl<'a> Transaction<'a> {
 
     /// Runs a statement, in which `{s}` is the schema.
     pub(super) async fn query(&mut self, template: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
-        let result = self.connection.query_within(self.silence, &self.schema.sql(template), parameters).await;
+        self.query_within(self.silence, template, parameters).await
+    }
+
+    /// [`Transaction::query`], during which the server may be silent for `limit`.
+    pub(super) async fn query_within(
+        &mut self,
+        limit: Duration,
+        template: &str,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>> {
+        let result = self.connection.query_within(limit, &self.schema.sql(template), parameters).await;
         if let Err(error) = &result
             && !error.suggests_failover()
             && self.connection.execute("ROLLBACK", SILENCE_TIMEOUT).await.is_ok()

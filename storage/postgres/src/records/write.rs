@@ -79,7 +79,12 @@ impl Records {
             (&meta, Type::BYTEA_ARRAY),
             (&data, Type::BYTEA_ARRAY),
         ];
-        let rows = transaction.query(INSERT, columns).await?;
+        let sent_bytes = records.iter().map(|record| record.meta.len() + record.data.len()).sum();
+        let rows = self
+            .pool
+            .hosts
+            .upload(sent_bytes, |limit| transaction.query_within(limit, INSERT, columns))
+            .await?;
         let bytes: i64 = self.schema.get(self.schema.only(&rows)?, 0)?;
         let sql = "UPDATE {s}.progress SET record_bytes = record_bytes + $1";
         transaction.query(sql, &[(&bytes, Type::INT8)]).await?;
@@ -102,7 +107,11 @@ impl Records {
                 changes.iter().map(|change| (&change.key[..], change.value.as_deref())).unzip();
             let columns: Parameters<'_> =
                 &[(&buckets, Type::TEXT_ARRAY), (&keys, Type::BYTEA_ARRAY), (&values, Type::BYTEA_ARRAY)];
-            transaction.query(CHANGE_STATE, columns).await?;
+            let sent_bytes = changes.iter().map(change_bytes).sum();
+            self.pool
+                .hosts
+                .upload(sent_bytes, |limit| transaction.query_within(limit, CHANGE_STATE, columns))
+                .await?;
         }
         let index = flush.index.cast_signed();
         transaction.query(SET_FLUSHED, &[(&index, Type::INT8), (&flush.revision, Type::INT8)]).await?;
@@ -169,12 +178,16 @@ impl Records {
     }
 }
 
+fn change_bytes(change: &Op) -> usize {
+    change.key.len() + change.value.as_ref().map_or(0, |value| value.len())
+}
+
 /// How many of the first `changes` go into one statement; at least one.
 fn fitting(changes: &[Op]) -> usize {
     let mut bytes = 0;
     let overflows = |change: &Op| {
         // The constant stands for the cost of a row, which bounds the time of a statement.
-        bytes += change.key.len() + change.value.as_ref().map_or(0, |value| value.len()) + 512;
+        bytes += change_bytes(change) + 512;
         bytes > STATEMENT_BYTES
     };
     changes.iter().position(overflows).map_or(changes.len(), |at| at.max(1))

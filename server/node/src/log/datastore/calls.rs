@@ -12,6 +12,8 @@ use std::{
 
 /// The least time between two warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
+/// An append of this size may be slow because of its link.
+const LARGE_APPEND_BYTES: usize = 16 << 10;
 
 /// The calls in progress.
 pub(crate) struct Calls {
@@ -39,7 +41,8 @@ struct LaneState {
 }
 
 impl Calls {
-    /// A call is abandoned after `timeout`.
+    /// A small call is abandoned after `timeout`. A large one is left to the store, which sees whether it makes progress: its
+    /// repetition would take just as long.
     pub(crate) fn new(store: Arc<dyn LogStore>, metrics: Arc<Metrics>, timeout: Duration) -> Self {
         Calls {
             store,
@@ -56,8 +59,13 @@ impl Calls {
         if let Call::Append(batch) = &call {
             self.unconfirmed_bytes = self.unconfirmed_bytes.max(batch.data.len());
         }
+        let is_large = match &call {
+            Call::Read { .. } => true,
+            Call::Append(batch) => batch.data.len() >= LARGE_APPEND_BYTES,
+            Call::Head | Call::Claim(_) | Call::Resign { .. } => false,
+        };
         let store = self.store.clone();
-        self.spawn(call.lane(), async move {
+        self.spawn(call.lane(), if is_large { Duration::MAX } else { self.timeout }, async move {
             let response = match call {
                 Call::Head => store.head().await.map(Response::Head),
                 Call::Read { after, through } => store.read(after, through).await.map(Response::Read),
@@ -76,7 +84,7 @@ impl Calls {
             Recovery::Verify(evidence, reason) => {
                 let doubt = "a server of the database lacks confirmed commits, or is halted";
                 self.warn(&doubt, "checking whether the server is stale, or data were lost");
-                self.spawn(Lane::Read, async move {
+                self.spawn(Lane::Read, self.timeout, async move {
                     store.halt_if_behind(evidence, reason).await.map(Outcome::Verified)
                 });
             }
@@ -93,9 +101,9 @@ impl Calls {
     fn spawn(
         &mut self,
         lane: Lane,
+        timeout: Duration,
         execute: impl Future<Output = Result<Outcome, StoreError>> + Send + 'static,
     ) {
-        let timeout = self.timeout;
         let late = move |_| Err(StoreError::new(Severity::Transient, DatastoreError::Timeout(timeout)));
         self.lanes[lane as usize].began = Some(Instant::now());
         self.running.push(
