@@ -36,6 +36,11 @@ const CANCEL_PAUSES: [Duration; 3] =
 /// sessions itself, and applies the settings with `SET`.
 const IS_DIRECT: &str = "SELECT bool_and(source = 'client') FROM pg_settings WHERE name IN ('application_name', 'client_encoding')";
 
+/// Changes settings for the whole session, except those that the URL's `options` have chosen.
+const SET_FOR_SESSION: &str = "\
+    SELECT set_config(name, value::text, false) FROM unnest($1, $2) wanted (name, value) JOIN pg_settings USING (name) \
+    WHERE source <> 'client'";
+
 /// The parameters of a statement. With their types given, it needs no name and only one round trip.
 pub(crate) type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
 
@@ -112,6 +117,20 @@ impl Connection {
             Err(_) => {}
         }
         Ok(())
+    }
+
+    /// Has the server give up a silent connection as soon as this side does. By default it keeps the session for two hours, so
+    /// a few outages of the network would use up the role's connections. A pooler's sessions are not ours to change.
+    pub(crate) async fn request_keepalives(&mut self, settings: &Settings) -> Result<()> {
+        if !self.is_direct || self.target.host.is_unix() {
+            return Ok(());
+        }
+        let (names, values): (Vec<_>, Vec<_>) = settings.server_keepalives().into_iter().unzip();
+        match self.query(SET_FOR_SESSION, &[(&names, Type::TEXT_ARRAY), (&values, Type::INT8_ARRAY)]).await {
+            Err(error) if error.suggests_failover() => Err(error),
+            // A hosted database may withhold the settings.
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Runs one statement, in one round trip.

@@ -80,6 +80,14 @@ impl Error {
         self.of_server().is_some_and(|error| matches!(error.code().code(), "57014" | "25P04"))
     }
 
+    /// Whether a server has refused a connection because it, the database or the role has too many.
+    pub(crate) fn is_connection_limit(&self) -> bool {
+        match self {
+            Error::Connect(failures) => failures.iter().any(|(_, error)| error.is_connection_limit()),
+            error => error.is(&SqlState::TOO_MANY_CONNECTIONS),
+        }
+    }
+
     /// Whether the server may have stopped, or may no longer be the primary.
     pub(crate) fn suggests_failover(&self) -> bool {
         self.of_server().is_none()

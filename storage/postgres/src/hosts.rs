@@ -9,6 +9,7 @@ use crate::{
     error::{Error, Result},
     schema::{Schema, WRITE_SETTINGS},
     settings::Settings,
+    stock::Stocks,
     uplink::Uplink,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -33,6 +34,7 @@ pub(crate) struct Hosts {
     settings: Settings,
     state: Mutex<State>,
     uplink: Uplink,
+    pub(crate) stocks: Stocks,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -58,7 +60,12 @@ struct Server {
 
 impl Hosts {
     pub(crate) fn new(settings: &Settings) -> Arc<Hosts> {
-        Arc::new(Hosts { settings: settings.clone(), state: Mutex::default(), uplink: Uplink::default() })
+        Arc::new(Hosts {
+            settings: settings.clone(),
+            state: Mutex::default(),
+            uplink: Uplink::default(),
+            stocks: Stocks::default(),
+        })
     }
 
     /// The generation whose connections may be reused, and whether a search is due instead.
@@ -226,6 +233,7 @@ impl Hosts {
         let mut connection =
             Connection::open(&self.settings, &self.settings.hosts[address.0], address.1).await?;
         connection.detect_pooler().await?;
+        connection.request_keepalives(&self.settings).await?;
         let timeline = timeline(&mut connection).await?;
         Ok((connection, Server { address, timeline }))
     }

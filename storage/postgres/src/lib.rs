@@ -3,7 +3,7 @@
 //! [`Settings`] parses a libpq URL. [`Database`] opens a cluster's schema (`tables.sql`) and provides the two traits
 //! that a member needs: `LogStore` and `RecordStore`.
 //!
-//! * No setting outlives its transaction, and the one prepared statement has a fallback, so a pooler in transaction mode
+//! * Behind a pooler no setting outlives its transaction, and the one prepared statement has a fallback, so transaction mode
 //!   works.
 //! * Every call checks that the schema still holds the cluster that was opened.
 //! * A read of records fails on a server that is behind what this process has seen committed.
@@ -23,6 +23,7 @@ mod records;
 mod schema;
 mod settings;
 mod setup;
+mod stock;
 mod tls;
 mod uplink;
 

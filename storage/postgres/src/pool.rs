@@ -4,8 +4,8 @@ use crate::{
     connection::{Connection, Health},
     error::{Error, Result},
     hosts::Hosts,
+    stock::{Open, Stock},
 };
-use parking_lot::Mutex;
 use std::{
     ops::{Deref, DerefMut},
     sync::Arc,
@@ -24,7 +24,7 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Its connections belong to the runtime that opened them.
 pub(crate) struct Pool {
     pub(crate) hosts: Arc<Hosts>,
-    idle: Mutex<Vec<(Connection, u64)>>,
+    stock: Arc<Stock>,
     /// One permit per connection in use. A new connection replaces an idle one, if there is any.
     permits: Arc<Semaphore>,
 }
@@ -33,51 +33,65 @@ pub(crate) struct Pool {
 /// transaction.
 pub(crate) struct Pooled<'a> {
     pool: &'a Pool,
-    held: Option<(Connection, OwnedSemaphorePermit)>,
-    generation: u64,
+    held: Option<(Open, OwnedSemaphorePermit)>,
 }
 
 impl Pool {
     pub(crate) fn new(hosts: Arc<Hosts>, capacity: usize) -> Pool {
-        Pool { hosts, idle: Mutex::default(), permits: Arc::new(Semaphore::new(capacity)) }
+        Pool { stock: hosts.stocks.add(), hosts, permits: Arc::new(Semaphore::new(capacity)) }
     }
 
     pub(crate) async fn get(&self) -> Result<Pooled<'_>> {
         let permit = self.permits.clone().acquire_owned().await.map_err(|_| Error::Closed)?;
-        let (_, is_suspect) = self.hosts.current();
-        let idle = if is_suspect { None } else { self.reuse() };
-        let (connection, generation) = match idle {
-            Some(idle) => idle,
-            // A new connection replaces an idle one only once it is open: the server may admit no more.
-            None => match Box::pin(self.hosts.connect()).await {
-                Ok(new) => {
-                    drop(is_suspect.then(|| self.reuse()));
-                    new
-                }
-                Err(error) => self.reuse().ok_or(error)?,
-            },
+        let (generation, is_suspect) = self.hosts.current();
+        let reused = if is_suspect {
+            None
+        } else if self.hosts.stocks.is_crowded() {
+            self.stock.wait(|| self.generation()).await
+        } else {
+            self.stock.take(generation)
         };
-        Ok(Pooled { pool: self, held: Some((connection, permit)), generation })
+        let open = match reused {
+            Some(open) => open,
+            None => Box::pin(self.connect(is_suspect)).await?,
+        };
+        Ok(Pooled { pool: self, held: Some((open, permit)) })
     }
 
-    fn reuse(&self) -> Option<(Connection, u64)> {
-        let (current, _) = self.hosts.current();
-        let mut idle = self.idle.lock();
-        idle.retain(|(_, generation)| *generation == current);
-        while let Some((mut connection, generation)) = idle.pop() {
-            if connection.is_open() {
-                return Some((connection, generation));
+    /// Opens a connection, or else makes do with one that is open.
+    async fn connect(&self, replaces_idle: bool) -> Result<Open> {
+        let slot = self.stock.slot();
+        let error = match self.hosts.connect().await {
+            Ok((connection, generation)) => {
+                // A new connection replaces an idle one only once it is open: the server may admit no more.
+                drop(replaces_idle.then(|| self.stock.take(self.generation())));
+                return Ok(Open { connection, generation, _slot: slot });
             }
+            Err(error) => error,
+        };
+        drop(slot);
+        if !error.is_connection_limit() {
+            return self.stock.take(self.generation()).ok_or(error);
         }
-        None
+        self.hosts.stocks.refused();
+        let open = self.stock.wait(|| self.generation()).await;
+        if open.is_none() {
+            // The caller's next attempt gets their place.
+            self.hosts.stocks.close_spare(self.generation());
+        }
+        open.ok_or(error)
+    }
+
+    fn generation(&self) -> u64 {
+        self.hosts.current().0
     }
 }
 
 impl Pooled<'_> {
     /// Returns the connection, which must not be in a transaction, to its pool.
     pub(crate) fn release(mut self) {
-        if let Some((connection, _permit)) = self.held.take() {
-            self.pool.idle.lock().push((connection, self.generation));
+        if let Some((open, _permit)) = self.held.take() {
+            self.pool.stock.put(open);
         }
     }
 
@@ -90,9 +104,9 @@ impl Pooled<'_> {
 
 impl Drop for Pooled<'_> {
     fn drop(&mut self) {
-        let Some((connection, permit)) = self.held.take() else { return };
+        let Some((Open { connection, generation, .. }, permit)) = self.held.take() else { return };
         let health = connection.health();
-        self.pool.hosts.failed(self.generation, health != Health::Idle);
+        self.pool.hosts.failed(generation, health != Health::Idle);
         // The server does not notice a closed socket while a query waits for a lock or a standby.
         if let (Health::Busy, Ok(runtime)) = (health, Handle::try_current()) {
             runtime.spawn(async move {
@@ -110,12 +124,12 @@ impl Deref for Pooled<'_> {
     type Target = Connection;
 
     fn deref(&self) -> &Connection {
-        &self.held.as_ref().expect("only `release` takes it").0
+        &self.held.as_ref().expect("only `release` takes it").0.connection
     }
 }
 
 impl DerefMut for Pooled<'_> {
     fn deref_mut(&mut self) -> &mut Connection {
-        &mut self.held.as_mut().expect("only `release` takes it").0
+        &mut self.held.as_mut().expect("only `release` takes it").0.connection
     }
 }

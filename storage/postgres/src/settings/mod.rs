@@ -99,6 +99,25 @@ impl Settings {
         })
     }
 
+    /// The server's settings that correspond to this side's keepalives, in their own units.
+    pub(crate) fn server_keepalives(&self) -> Vec<(&'static str, i64)> {
+        let config = &self.common;
+        if !config.get_keepalives() {
+            return Vec::new();
+        }
+        let seconds = |time: Duration| time.as_secs().cast_signed();
+        let all = [
+            ("tcp_keepalives_idle", Some(seconds(config.get_keepalives_idle()))),
+            ("tcp_keepalives_interval", config.get_keepalives_interval().map(seconds)),
+            ("tcp_keepalives_count", config.get_keepalives_retries().map(i64::from)),
+            (
+                "tcp_user_timeout",
+                config.get_tcp_user_timeout().and_then(|time| time.as_millis().try_into().ok()),
+            ),
+        ];
+        all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+    }
+
     /// The driver's settings for one host at `address`, with the current password.
     pub(crate) fn config_for(&self, host: &Host, address: Option<IpAddr>) -> Result<Config, SettingsError> {
         let mut config = self.common.clone();

@@ -4,8 +4,8 @@ use crate::{FIRST_TERM, batch, lead, open, record};
 use oxetcd_api::Revision;
 use oxetcd_storage::{Op, Table};
 use oxetcd_storage_cached::{Flush, Reader};
-use oxetcd_testkit::{Pooler, Postgres};
-use std::sync::Arc;
+use oxetcd_testkit::{Pooler, Postgres, poll};
+use std::{sync::Arc, thread, time::Duration};
 
 const WAITING: &str = "FROM pg_stat_activity WHERE usename = 'etcd' AND wait_event_type = 'Lock'";
 
@@ -49,6 +49,56 @@ async fn reconnect_keeps_connection_when_server_is_at_its_limit() {
         log.reconnect();
         assert_eq!(log.head().await.unwrap().term, 1);
     }
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn the_server_probes_its_side_of_a_connection() {
+    let Some(postgres) = Postgres::start() else { return };
+    let url = postgres.url();
+    let log = open(&format!("{url}&keepalives_idle=7&options=-c%20tcp_keepalives_count%3D3")).await.log();
+    let head = format!("{}.head", Postgres::schema_of(&url));
+    postgres.sql(&format!(
+        "CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN \
+             NEW.leader_urls := ARRAY(SELECT setting FROM pg_settings WHERE starts_with(name, 'tcp_') ORDER BY name); \
+             RETURN NEW; END $$; \
+         CREATE TRIGGER note BEFORE UPDATE ON {head} FOR EACH ROW EXECUTE FUNCTION note()"
+    ));
+    lead(&*log).await;
+    assert_eq!(log.head().await.unwrap().leader.peer_urls, ["3", "7", "2", "15000"]);
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn calls_share_the_connections_that_the_server_admits() {
+    const SESSIONS: &str = "FROM pg_stat_activity WHERE usename = 'etcd'";
+    let Some(postgres) = Postgres::start() else { return };
+    let database = open(&postgres.url()).await;
+    let (log, records) = (database.log(), database.records());
+    let read_at_once = || {
+        thread::scope(|scope| {
+            for _ in 0..6 {
+                scope.spawn(|| (0..10).for_each(|_| _ = records.session(1).unwrap()));
+            }
+        });
+    };
+    // The records take all connections that there are.
+    let has_several = || {
+        read_at_once();
+        postgres.sql(&format!("SELECT count(*) > 2 {SESSIONS}")) == "t"
+    };
+    assert!(poll::until(Duration::from_secs(60), Duration::ZERO, has_several));
+    postgres.sql("ALTER ROLE etcd CONNECTION LIMIT 2");
+
+    let refusal = log.head().await.unwrap_err();
+    assert!(refusal.to_string().contains("too many connections"), "{refusal}");
+    postgres.wait_for(&format!("SELECT count(*) = 1 {SESSIONS}"));
+    // A session leaves that list just before it stops counting.
+    let admitted = async { while log.head().await.is_err() {} };
+    tokio::time::timeout(Duration::from_secs(60), admitted).await.expect("a place is free");
+    read_at_once();
+    let (one, other) = tokio::join!(log.head(), log.head());
+    assert_eq!(one.unwrap(), other.unwrap());
 }
 
 #[tokio::test]
