@@ -196,6 +196,21 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
     cluster.member(0).flags.push("--force-new-cluster".into());
     cluster.restart(0).await;
     assert_eq!(value(&url, "key").await.as_deref(), Some("old"));
+
+    // The flag is forgotten. It lifts neither a halt of this member, nor one of a member that has not seen it.
+    let sql =
+        |sql: &str| block_in_place(|| database.sql(&sql.replace("{s}", Postgres::schema_of(&endpoint))));
+    for halt in ["UPDATE {s}.head SET term = 0", "UPDATE {s}.head SET halted = 'by another member'"] {
+        sql(halt);
+        assert!(!cluster.member(0).end().await.success());
+        cluster.member(0).launch();
+        assert!(cluster.member(0).ready_or_ended().await.is_err(), "a leftover flag must not hide the loss");
+        let (passes, report) = check(&endpoint, &["--force-new-cluster"]);
+        assert!(!passes && report.contains("UPDATE head SET halted = NULL"), "{report}");
+        sql("UPDATE {s}.head SET halted = NULL, term = term + 100");
+        cluster.restart(0).await;
+        ask_until(|| ask::put(&url, "key", "newest")).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -61,6 +61,12 @@ impl CachedEngine {
         self.shared.control.lock().readers.iter().map(|reader| reader.id).collect()
     }
 
+    /// Whether any member, this one included, had [`Options::is_forced`] when it was last seen.
+    #[doc(hidden)]
+    pub fn has_forced_reader(&self) -> bool {
+        !self.shared.control.lock().forced.is_empty()
+    }
+
     /// The session under which this start is registered.
     #[doc(hidden)]
     pub fn session(&self) -> u64 {

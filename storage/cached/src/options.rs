@@ -16,6 +16,9 @@ pub struct Options {
     pub reader_timeout: Duration,
     /// The longest time between two heartbeats, and between two flushes. Default: half a second.
     pub interval: Duration,
+    /// Whether the member has `--force-new-cluster`, which its registration tells the others. Default: `false`.
+    #[doc(hidden)]
+    pub is_forced: bool,
     /// Called once, on any thread, when the member must stop. It must not block.
     pub on_fatal: Box<dyn Fn(Error) + Send + Sync>,
 }
@@ -29,6 +32,7 @@ impl Options {
             backlog_bytes: 64 << 20,
             reader_timeout: Duration::from_secs(60),
             interval: Duration::from_millis(500),
+            is_forced: false,
             on_fatal: Box::new(|error| tracing::error!(%error, "the storage engine has failed")),
         }
     }

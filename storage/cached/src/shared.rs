@@ -3,7 +3,7 @@
 use crate::{Error, Options, Progress, Reader, RecordStore, Status, local::Local};
 use parking_lot::{Condvar, Mutex, RwLock, RwLockWriteGuard};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -32,6 +32,8 @@ pub(crate) struct Control {
     pub(crate) heartbeats: u64,
     /// How long the last successful heartbeat took.
     pub(crate) heartbeat_time: Duration,
+    /// The readers that had [`Reader::FORCED`] when they were last seen. One that has stopped may return with it.
+    pub(crate) forced: BTreeSet<u64>,
     /// The members' names, by their readers' ids. Set once this member follows the log.
     pub(crate) names: Option<BTreeMap<u64, String>>,
     /// The start of the first heartbeat attempt since the last successful one.
@@ -70,6 +72,7 @@ impl Shared {
     pub(crate) fn reader(&self, beat: u64) -> Reader {
         let local = self.local.read();
         let compacted = self.holds.lock().first_key_value().map_or(local.compacted, |(oldest, _)| *oldest);
+        let beat = if self.options.is_forced { beat | Reader::FORCED } else { beat };
         Reader { id: self.options.reader, session: self.session, beat, applied: local.index, compacted }
     }
 
@@ -94,6 +97,13 @@ impl Shared {
         let own = readers.iter().find(|reader| reader.id == self.options.reader);
         self.check_session(own.map(|reader| reader.session))?;
         let mut control = self.control.lock();
+        for reader in readers {
+            if reader.beat & Reader::FORCED == 0 {
+                control.forced.remove(&reader.id);
+            } else {
+                control.forced.insert(reader.id);
+            }
+        }
         control.readers.clone_from(readers);
         control.readers.sort_unstable_by_key(|reader| reader.id);
         (control.heartbeats, control.unconfirmed_since) = (control.heartbeats + 1, None);

@@ -138,7 +138,7 @@ pub struct Reader {
     pub id: u64,
     /// Identifies its process.
     pub session: u64,
-    /// Counts its heartbeats. Bit 62 is set once it follows the log.
+    /// Counts its heartbeats. Bit 62 is set once it follows the log, and bit 61 if it has `--force-new-cluster`.
     pub beat: u64,
     /// The member needs no log entry up to this index.
     pub applied: u64,
@@ -147,8 +147,9 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// The flag in [`Reader::beat`]. Earlier releases only compare beats, and never count that far.
+    /// The flags in [`Reader::beat`]. Earlier releases only compare beats, and never count that far.
     pub(crate) const FOLLOWING: u64 = 1 << 62;
+    pub(crate) const FORCED: u64 = 1 << 61;
 
     pub(crate) fn is_following(&self) -> bool {
         self.beat & Reader::FOLLOWING != 0

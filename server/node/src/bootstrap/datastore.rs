@@ -6,7 +6,7 @@
 
 use crate::{
     DatastoreError, FatalError,
-    log::datastore::{Inbox, Mailbox, Membership, reader_id},
+    log::datastore::{Inbox, Mailbox, Membership, RecordingFlag, is_lifted_by_flag, reader_id},
     overload::{MemoryBudget, datastore_cache_bytes},
 };
 use oxetcd_config::Config;
@@ -59,12 +59,16 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
     if let Some(reason) = halt_to_lift(config, halted)? {
         retry(|| log.set_halted(None)).await?;
         tracing::warn!(reason, "the cluster was halted, and goes on; now remove --force-new-cluster");
+    } else if config.member.force_new_cluster {
+        tracing::warn!("ignoring --force-new-cluster, because the cluster is not halted; remove the flag");
     }
     let (mailbox, inbox) = Mailbox::new();
     let urls = peer_urls(config);
     let engine = open_engine(config, &records, &mailbox).await?;
     // Ends the engine's waits if the start fails or is cancelled.
     let guard = scopeguard::guard(&engine, |engine| engine.close());
+    let [log, store] =
+        [log, store].map(|log| Arc::new(RecordingFlag { log, engine: engine.clone() }) as Arc<dyn LogStore>);
     let buffer = Arc::new(Buffer::new(engine.clone()));
     let (machine, compaction) = tokio::task::spawn_blocking(move || Machine::open(buffer, leases)).await??;
     let membership = newest_members(&*log, &machine).await?;
@@ -79,10 +83,12 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
     Ok(Loaded { member_id, cluster_id, machine, compaction, engine, store, mailbox, inbox })
 }
 
-/// Returns the reason of a halt that `--force-new-cluster` lifts. Without that flag, a halted cluster is an error.
+/// Returns the reason of a halt that `--force-new-cluster` lifts. Any other halt is an error.
 fn halt_to_lift(config: &Config, halted: Option<String>) -> Result<Option<String>, DatastoreError> {
     match halted {
-        Some(reason) if !config.member.force_new_cluster => Err(DatastoreError::Halted(reason)),
+        Some(reason) if !(config.member.force_new_cluster && is_lifted_by_flag(&reason)) => {
+            Err(DatastoreError::Halted(reason))
+        }
         halted => Ok(halted),
     }
 }
@@ -98,6 +104,7 @@ async fn open_engine(
         options.cache_bytes = datastore_cache_bytes(config).try_into().unwrap_or(usize::MAX);
         options.backlog_bytes = options.backlog_bytes.min(MemoryBudget::of(config).write_buffer_bytes());
         options.reader_timeout = config.datastore().member_timeout;
+        options.is_forced = config.member.force_new_cluster;
         let failures = mailbox.clone();
         let records = records.clone();
         options.on_fatal = Box::new(move |error| failures.fail(DatastoreError::from(error).into()));

@@ -1,5 +1,6 @@
 //! Errors of a member on an external database.
 
+use crate::log::datastore::is_lifted_by_flag;
 use oxetcd_datastore::{Stop, StoreError};
 use std::{path::PathBuf, time::Duration};
 
@@ -27,9 +28,7 @@ pub enum DatastoreError {
     #[error("the database did not respond within {0:?}")]
     Timeout(Duration),
     /// A member has halted the cluster, for this reason.
-    #[error(
-        "the cluster is halted ({0}); to go on with the data as they are, start one member once with --force-new-cluster"
-    )]
+    #[error("the cluster is halted ({0}); to go on with the data as they are, stop all members, and {how}", how = how_to_lift(.0))]
     Halted(String),
     /// The log contradicts what this member knows.
     #[error(transparent)]
@@ -42,6 +41,15 @@ pub enum DatastoreError {
         /// Why the change was rejected.
         source: crate::Error,
     },
+}
+
+fn how_to_lift(reason: &str) -> &'static str {
+    if is_lifted_by_flag(reason) {
+        "start one once with --force-new-cluster"
+    } else {
+        "run `UPDATE head SET halted = NULL` in the cluster's schema; remove the flag, which is older than this halt and does \
+         not lift it"
+    }
 }
 
 impl From<Stop> for DatastoreError {

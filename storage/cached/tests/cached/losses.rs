@@ -1,4 +1,4 @@
-//! Rows that are lost under a running member.
+//! Data that are lost under a running member.
 
 use crate::member::{Member, compaction, digest, entry, eventually, key, puts};
 use oxetcd_api::{Revision, etcdserverpb::DeleteRangeRequest};
@@ -36,4 +36,19 @@ fn a_backup_fails_if_rows_were_lost() {
     }
     assert_eq!(digest(&*member.checkpoint()), whole);
     assert!(member.fatal.lock().is_empty());
+}
+
+#[test]
+fn a_forced_member_is_remembered_until_it_returns_without_the_flag() {
+    let database = MemoryStore::default();
+    let other = Member::start(&database, 1);
+    assert!(!other.engine.has_forced_reader());
+    let forced = Member::start_with(database.connect(), 2, |options| options.is_forced = true);
+    assert!(forced.engine.has_forced_reader());
+    eventually("the flag to be seen", || other.engine.has_forced_reader());
+    drop(forced);
+    eventually("the member to leave", || other.engine.readers() == [1]);
+    assert!(other.engine.has_forced_reader());
+    let _plain = Member::start(&database, 2);
+    eventually("the flag to be forgotten", || !other.engine.has_forced_reader());
 }

@@ -3,6 +3,7 @@
 //! [`DatastoreLog`] passes each call to the [`LogLoop`], the thread that owns the protocol's replica and its connections.
 
 mod calls;
+mod forced;
 mod halt;
 mod log_loop;
 mod membership;
@@ -10,6 +11,7 @@ mod peer_host;
 mod roster;
 
 pub(crate) use calls::Calls;
+pub(crate) use forced::{RecordingFlag, is_lifted_by_flag};
 pub(crate) use log_loop::LogLoop;
 pub(crate) use membership::{Membership, reader_id};
 pub(crate) use peer_host::DatastoreHost;

@@ -1,0 +1,73 @@
+//! Keeps a forgotten `--force-new-cluster` from lifting a halt.
+//!
+//! The flag accepts a loss that an operator has seen. If it stays in a member's unit, a supervisor's restart would accept the
+//! next loss too. Members have no disk on which to note that the flag was used. So the halt itself records that a member already
+//! had the flag, and the flag does not lift such a halt. The record is a suffix of the reason, which any release can show.
+
+use oxetcd_datastore::{Batch, Claim, Evidence, Head, LogStore, StoreFuture};
+use oxetcd_storage_cached::CachedEngine;
+use std::sync::Arc;
+
+/// Stored in databases, so it must not change.
+const SUFFIX: &str = " [a member already had --force-new-cluster]";
+
+/// Whether `--force-new-cluster` lifts the halt with this reason.
+pub(crate) fn is_lifted_by_flag(reason: &str) -> bool {
+    !reason.ends_with(SUFFIX)
+}
+
+/// A log whose halts record the flag, if this member has it or has seen it on another.
+pub(crate) struct RecordingFlag {
+    pub(crate) log: Arc<dyn LogStore>,
+    pub(crate) engine: Arc<CachedEngine>,
+}
+
+impl LogStore for RecordingFlag {
+    fn halt_if_behind(&self, evidence: Evidence, reason: String) -> StoreFuture<'_, Option<String>> {
+        if !self.engine.has_forced_reader() {
+            return self.log.halt_if_behind(evidence, reason);
+        }
+        Box::pin(async move {
+            let own = format!("{reason}{SUFFIX}");
+            match self.log.halt_if_behind(evidence, own.clone()).await? {
+                // The caller recognizes its own halt by the reason.
+                Some(stored) if stored == own => Ok(Some(reason)),
+                // A member that does not know of the flag was first.
+                Some(stored) if is_lifted_by_flag(&stored) => {
+                    let amended = Some(stored + SUFFIX);
+                    self.log.set_halted(amended.clone()).await?;
+                    Ok(amended)
+                }
+                stored => Ok(stored),
+            }
+        })
+    }
+
+    fn head(&self) -> StoreFuture<'_, Head> {
+        self.log.head()
+    }
+
+    fn claim(&self, claim: Claim) -> StoreFuture<'_, Option<Head>> {
+        self.log.claim(claim)
+    }
+
+    fn append(&self, batch: Batch) -> StoreFuture<'_, Option<u64>> {
+        self.log.append(batch)
+    }
+
+    fn resign(&self, term: u64) -> StoreFuture<'_, ()> {
+        self.log.resign(term)
+    }
+
+    fn read(&self, after: u64, through: u64) -> StoreFuture<'_, Vec<Batch>> {
+        self.log.read(after, through)
+    }
+
+    fn set_halted(&self, reason: Option<String>) -> StoreFuture<'_, ()> {
+        self.log.set_halted(reason)
+    }
+
+    fn reconnect(&self) {
+        self.log.reconnect();
+    }
+}
