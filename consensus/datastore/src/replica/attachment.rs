@@ -54,6 +54,11 @@ impl<R> Replica<R> {
         self.attachment.outage = outage;
     }
 
+    /// How long the current renewal has taken so far, unless this member already counts as detached.
+    pub(super) fn pending_renewal(&self) -> Duration {
+        if self.is_detached() { Duration::ZERO } else { self.attachment.outage }
+    }
+
     pub(super) fn is_detached(&self) -> bool {
         self.attachment.outage >= self.renewal_timeout()
     }

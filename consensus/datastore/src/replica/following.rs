@@ -1,4 +1,5 @@
-//! A follower: it tracks the leader, and claims the next term when the head has not changed for the write timeout (see `pace`).
+//! A follower: it tracks the leader, and claims the next term when the head has not changed for an election timeout, or
+//! longer on a slow database (see `pace`).
 //!
 //! The election timer restarts when the follower *observes* a new term or beat. It does not restart on every message: a
 //! leader that reaches its peers but cannot write must be replaced. The leader's messages carry the beat, so a follower
@@ -45,6 +46,8 @@ struct Observed {
     beat: u64,
     /// When to claim the next term, if the head still has this state.
     claim_at: Duration,
+    /// Whether the wait is for another member's write, which a slow database delays.
+    awaits_write: bool,
 }
 
 impl Following {
@@ -75,9 +78,10 @@ impl Following {
             || offset >= self.acked_offset.saturating_add(Limit::DatastoreWindowBytes.cap(ACK_BYTES))
     }
 
-    /// The state of a leader that has stepped down, and last saw the head at `term` and `beat`.
-    pub(super) fn after_leading(term: u64, beat: u64, claim_at: Duration) -> Self {
-        Following { observed: Some(Observed { term, beat, claim_at }), ..Following::default() }
+    /// The state of a leader that has stepped down, and last saw the head at `term` and `beat`. It claims after `patience`.
+    pub(super) fn after_leading(term: u64, beat: u64, now: Duration, patience: Duration) -> Self {
+        let observed = Observed { term, beat, claim_at: now + patience, awaits_write: !patience.is_zero() };
+        Following { observed: Some(observed), ..Following::default() }
     }
 }
 
@@ -130,7 +134,7 @@ impl<R> Replica<R> {
     /// How long to wait for a leader's next beat. A leader derives its exclusive period from its own election timeout, so a
     /// follower with a shorter timeout must not claim sooner.
     fn timeout_for_leader(&self, leader_timeout_ms: u64) -> Duration {
-        self.write_timeout().max(Duration::from_millis(leader_timeout_ms))
+        self.election_timeout.max(Duration::from_millis(leader_timeout_ms))
     }
 
     /// The time between reads of the head. It exceeds the heartbeat interval, so that punctual heartbeats prevent all polls.
@@ -143,7 +147,7 @@ impl<R> Replica<R> {
         // Up to an eighth more spreads the members' claims. Simultaneous claims are safe, but all except one are wasted.
         let jitter = patience / 8 / 256 * u32::from(mix(self.config.seed ^ term) as u8);
         let claim_at = self.now.saturating_add(patience).saturating_add(jitter + self.yield_handicap());
-        self.following.observed = Some(Observed { term, beat, claim_at });
+        self.following.observed = Some(Observed { term, beat, claim_at, awaits_write: !patience.is_zero() });
     }
 
     /// Handles a read of the head, on a leader or a follower.
@@ -187,7 +191,7 @@ impl<R> Replica<R> {
             None
         } else if is_vacant {
             // The leader has resigned. Its successor gets the time to claim first.
-            Some(self.write_timeout() / 2)
+            Some(self.election_timeout / 2)
         } else {
             Some(self.timeout_for_leader(head.leader.timeout_ms))
         }
@@ -219,8 +223,9 @@ impl<R> Replica<R> {
         if !self.can_lead || self.following.needs_head {
             return None;
         }
-        let Observed { term, beat, claim_at } = self.following.observed?;
-        let is_due = self.now >= claim_at.saturating_add(self.detachment_handicap());
+        let Observed { term, beat, claim_at, awaits_write } = self.following.observed?;
+        let delay = if awaits_write { self.claim_delay() } else { Duration::ZERO };
+        let is_due = self.now >= claim_at.saturating_add(delay + self.detachment_handicap());
         is_due.then(|| Claim { term, beat, leader: self.config.member.clone() })
     }
 }

@@ -194,7 +194,7 @@ impl<R> Replica<R> {
     pub(super) fn step_down(&mut self) {
         if let Some(leading) = self.leading.take() {
             self.following =
-                Following::after_leading(self.term, leading.beat, self.now + self.write_timeout());
+                Following::after_leading(self.term, leading.beat, self.now, self.election_timeout);
             self.reads.forget_request();
             self.reject_fenced();
         }
@@ -217,7 +217,7 @@ impl<R> Replica<R> {
         if is_stalled {
             self.step_down();
             // The append shows that no other member has taken over, so this member claims the next term at once.
-            self.following = Following::after_leading(self.term, beat, self.now);
+            self.following = Following::after_leading(self.term, beat, self.now, Duration::ZERO);
         }
     }
 
@@ -241,7 +241,8 @@ impl<R> Replica<R> {
         let is_in_doubt = self.is_in_doubt();
         let write_timeout = self.write_timeout();
         let Some(leading) = &mut self.leading else { return };
-        if now >= leading.confirmed_at + write_timeout {
+        // The first append may wait behind the rivals' claims. No lease runs before it is confirmed, so it cannot stall.
+        if leading.is_established && now >= leading.confirmed_at + write_timeout {
             leading.is_stalled = true;
         }
         let last_index = leading.last.index;

@@ -114,10 +114,11 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Whether a leader is serving, and neither a doubt nor failing reads keep this member from delivering.
+    /// Whether a leader is serving, and neither a doubt nor failing reads keep this member from delivering. A detached member may
+    /// hear a leader and yet be on a replaced primary, where that leader never sees it.
     fn is_making_progress(&self) -> bool {
         let cannot_catch_up = self.delivery.missing().is_some() && self.read_lane.failures > 0;
-        self.serving_leader().is_some() && !cannot_catch_up && !self.is_in_doubt()
+        self.serving_leader().is_some() && !cannot_catch_up && !self.is_in_doubt() && !self.is_detached()
     }
 
     /// Starts the transaction that settles the doubt, if there is one.

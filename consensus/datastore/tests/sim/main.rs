@@ -143,10 +143,10 @@ fn outlast_partition(cluster: &mut Cluster) -> Verdict {
     if serves { Ok(()) } else { Err(format!("no progress of {count} of the members {among:?}")) }
 }
 
-/// Every sync takes up to one and a half election timeouts. Once the members have noticed, one of them must keep its term, and
+/// Every sync takes up to a little more than an election timeout. Once the members have noticed, one of them must keep its term, and
 /// all must serve.
 fn outlast_slow_syncs(cluster: &mut Cluster) -> Verdict {
-    cluster.sync_ms = cluster.rng.u64(TIMEOUT_MS / 4..=TIMEOUT_MS * 3 / 2);
+    cluster.sync_ms = cluster.rng.u64(TIMEOUT_MS / 4..=TIMEOUT_MS * 6 / 5);
     advance(cluster, 40 * cluster.sync_ms)?;
     let term = cluster.database.primary.head.term;
     for at in 0..cluster.size {

@@ -77,6 +77,19 @@ fn an_outage_ends_the_term_and_its_fenced_proposals() -> Verdict {
 }
 
 #[test]
+fn the_onset_of_slow_syncs_costs_one_term_at_most() -> Verdict {
+    for seed in 0..100 {
+        let mut cluster = Cluster::new(seed, 2);
+        cluster.run_for(3 * TIMEOUT_MS + 7 * seed)?;
+        let (leader, term) = (cluster.leader(), cluster.database.primary.head.term);
+        cluster.sync_ms = TIMEOUT_MS * 7 / 10;
+        cluster.run_for(7 * TIMEOUT_MS)?;
+        assert!(cluster.leader() == leader && cluster.database.primary.head.term <= term + 1, "seed {seed}");
+    }
+    Ok(())
+}
+
+#[test]
 fn failover_is_quick_again_after_slow_syncs() -> Verdict {
     let (mut cluster, _) = settled()?;
     cluster.sync_ms = TIMEOUT_MS;
