@@ -2,9 +2,7 @@
 //!
 //! A listing simply omits a lost row. A backup would then succeed with a key missing, at an older value, or back from deletion.
 
-use crate::local::NAME;
 use oxetcd_api::Revision;
-use oxetcd_storage::{Error, Result};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 /// The size and a checksum of a set of revisions.
@@ -26,12 +24,10 @@ impl Census {
         self.checksum ^= hash(revision);
     }
 
-    /// Fails unless a scan has `found` the same records.
-    ///
-    /// The error does not stop the member: it could not start again, and its cache may hold the last copy of the lost rows.
-    pub(crate) fn check(self, found: Census) -> Result<()> {
+    /// Logs and describes the difference, if a scan has not `found` the same records.
+    pub(crate) fn mismatch(self, found: Census) -> Option<String> {
         if found == self {
-            return Ok(());
+            return None;
         }
         let message = format!(
             "the database's records are not those that were written ({} found, {} expected): rows were changed by hand, or a \
@@ -39,7 +35,7 @@ impl Census {
             found.count, self.count
         );
         tracing::error!("{message}");
-        Err(Error::Engine { engine: NAME, message })
+        Some(message)
     }
 }
 

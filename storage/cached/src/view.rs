@@ -4,7 +4,7 @@ use crate::{
     Listed,
     census::Census,
     format::{self, Data},
-    local::Local,
+    local::{Local, NAME},
     read::{Purpose, Slot},
     shared::Shared,
 };
@@ -89,7 +89,9 @@ impl View {
             flow
         };
         while cursor.next.main <= last_main && self.page(&mut cursor, &mut visit)?.is_continue() {}
-        expected.map_or(Ok(()), |expected| expected.check(found))
+        // `Corrupt` would stop the member. It could not start again, and its cache may hold the last copy of the lost rows.
+        let mismatch = expected.and_then(|expected| expected.mismatch(found));
+        mismatch.map_or(Ok(()), |message| Err(Error::Engine { engine: NAME, message }))
     }
 
     fn page(&self, cursor: &mut Cursor, visit: &mut VisitRecord<'_>) -> Result<ControlFlow<()>> {

@@ -6,7 +6,7 @@
 
 use crate::{
     DatastoreError, FatalError,
-    log::datastore::{Inbox, Mailbox, Membership, RecordingFlag, is_lifted_by_flag, reader_id},
+    log::datastore::{Inbox, Mailbox, Membership, RecordingFlag, reader_id},
     overload::{MemoryBudget, datastore_cache_bytes},
 };
 use oxetcd_config::Config;
@@ -86,7 +86,7 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
 /// Returns the reason of a halt that `--force-new-cluster` lifts. Any other halt is an error.
 fn halt_to_lift(config: &Config, halted: Option<String>) -> Result<Option<String>, DatastoreError> {
     match halted {
-        Some(reason) if !(config.member.force_new_cluster && is_lifted_by_flag(&reason)) => {
+        Some(reason) if !(config.member.force_new_cluster && DatastoreError::is_lifted_by_flag(&reason)) => {
             Err(DatastoreError::Halted(reason))
         }
         halted => Ok(halted),

@@ -1,6 +1,5 @@
 //! Errors of a member on an external database.
 
-use crate::log::datastore::is_lifted_by_flag;
 use oxetcd_datastore::{Stop, StoreError};
 use std::{path::PathBuf, time::Duration};
 
@@ -43,8 +42,18 @@ pub enum DatastoreError {
     },
 }
 
+impl DatastoreError {
+    /// Ends the reason of a halt that is newer than a member's flag. Stored in databases, so it must not change.
+    pub(crate) const FORCED_SUFFIX: &str = " [a member already had --force-new-cluster]";
+
+    /// Whether `--force-new-cluster` lifts the halt with this reason.
+    pub(crate) fn is_lifted_by_flag(reason: &str) -> bool {
+        !reason.ends_with(Self::FORCED_SUFFIX)
+    }
+}
+
 fn how_to_lift(reason: &str) -> &'static str {
-    if is_lifted_by_flag(reason) {
+    if DatastoreError::is_lifted_by_flag(reason) {
         "start one once with --force-new-cluster"
     } else {
         "run `UPDATE head SET halted = NULL` in the cluster's schema; remove the flag, which is older than this halt and does \

@@ -4,17 +4,10 @@
 //! next loss too. Members have no disk on which to note that the flag was used. So the halt itself records that a member already
 //! had the flag, and the flag does not lift such a halt. The record is a suffix of the reason, which any release can show.
 
+use crate::DatastoreError;
 use oxetcd_datastore::{Batch, Claim, Evidence, Head, LogStore, StoreFuture};
 use oxetcd_storage_cached::CachedEngine;
 use std::sync::Arc;
-
-/// Stored in databases, so it must not change.
-const SUFFIX: &str = " [a member already had --force-new-cluster]";
-
-/// Whether `--force-new-cluster` lifts the halt with this reason.
-pub(crate) fn is_lifted_by_flag(reason: &str) -> bool {
-    !reason.ends_with(SUFFIX)
-}
 
 /// A log whose halts record the flag, if this member has it or has seen it on another.
 pub(crate) struct RecordingFlag {
@@ -28,13 +21,13 @@ impl LogStore for RecordingFlag {
             return self.log.halt_if_behind(evidence, reason);
         }
         Box::pin(async move {
-            let own = format!("{reason}{SUFFIX}");
+            let own = reason.clone() + DatastoreError::FORCED_SUFFIX;
             match self.log.halt_if_behind(evidence, own.clone()).await? {
                 // The caller recognizes its own halt by the reason.
                 Some(stored) if stored == own => Ok(Some(reason)),
                 // A member that does not know of the flag was first.
-                Some(stored) if is_lifted_by_flag(&stored) => {
-                    let amended = Some(stored + SUFFIX);
+                Some(stored) if DatastoreError::is_lifted_by_flag(&stored) => {
+                    let amended = Some(stored + DatastoreError::FORCED_SUFFIX);
                     self.log.set_halted(amended.clone()).await?;
                     Ok(amended)
                 }

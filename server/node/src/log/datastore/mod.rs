@@ -11,7 +11,7 @@ mod peer_host;
 mod roster;
 
 pub(crate) use calls::Calls;
-pub(crate) use forced::{RecordingFlag, is_lifted_by_flag};
+pub(crate) use forced::RecordingFlag;
 pub(crate) use log_loop::LogLoop;
 pub(crate) use membership::{Membership, reader_id};
 pub(crate) use peer_host::DatastoreHost;
