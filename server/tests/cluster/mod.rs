@@ -9,6 +9,7 @@ mod archive;
 mod autopilot;
 mod awaited_lines;
 mod barriers;
+mod both_logs;
 mod bumped;
 mod chaos;
 mod code_paths;

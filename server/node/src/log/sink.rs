@@ -12,6 +12,10 @@ pub(crate) trait Sink: Send + Sync {
     /// Queues committed entries for the apply loop. Calls must be in log order. Fails if the apply loop has stopped.
     fn commit(&self, committed: Committed) -> Result<(), FatalError>;
 
+    /// Shows entries, as index and data, that may commit. A log calls this if other members can apply an entry while its own
+    /// [`Sink::commit`] still waits for a disk or for the apply loop.
+    fn announce(&self, entries: &mut dyn Iterator<Item = (u64, &[u8])>);
+
     /// Reports a change of leadership or of this member's standing.
     fn report(&self, event: Event);
 

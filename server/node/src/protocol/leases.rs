@@ -43,7 +43,7 @@ pub trait LeaseHost {
     /// Whether this member logs the remaining TTLs of leases while it leads.
     fn logs_checkpoints(&self) -> bool;
 
-    /// Whether a revocation of the lease is known to be committed, but is not yet applied here.
+    /// Whether a revocation of the lease may be committed, but is not yet applied here.
     fn is_revocation_pending(&self, id: LeaseId) -> bool;
 
     /// Resolves once a quorum has confirmed the leader, which may be another member by then.
@@ -269,7 +269,7 @@ impl Lessor {
 }
 
 /// Waits for a read barrier if the lease book may be stale: the lease is unknown, so its grant may not be
-/// applied yet, or its revocation is committed but not applied.
+/// applied yet, or its revocation is in the log but not applied.
 async fn wait_for_grant(host: &impl LeaseHost, id: LeaseId) -> Result<(), LessorError> {
     if !host.is_revocation_pending(id) && host.machine().leases().lock().contains(id) {
         return Ok(());

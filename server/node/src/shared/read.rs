@@ -45,7 +45,7 @@ impl Shared {
         ReadBarrier::Waiting(receiver)
     }
 
-    /// Whether a revocation of the lease is committed, but not yet applied here.
+    /// Whether a revocation of the lease is in the log, but not yet applied here.
     pub(crate) fn is_revocation_pending(&self, id: oxetcd_api::LeaseId) -> bool {
         self.position.revocations.is_pending(id, self.position.applied.load(Ordering::Acquire))
     }

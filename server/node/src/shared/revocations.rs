@@ -1,9 +1,8 @@
-//! Revocations of leases that are committed, but not yet applied here.
+//! Revocations of leases that are in the log, but not yet applied here.
 //!
-//! On an external database, applying can wait for a record for as long as this member's connection is down, while other
-//! members acknowledge later entries. A renewal does not wait for applying, and would promise a lease that is gone.
+//! Applying can wait for as long as this member's database hangs, while other members acknowledge later entries. A renewal
+//! does not wait for applying, and would promise a lease that is gone.
 
-use crate::log::{Entry, Payload};
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseRevokeRequest};
 use parking_lot::Mutex;
 use prost::{
@@ -21,13 +20,10 @@ pub(crate) struct Revocations(Mutex<HashMap<LeaseId, u64>>);
 
 impl Revocations {
     /// Records the revocations among `entries`, and forgets those up to the index `applied`.
-    pub(crate) fn commit(&self, entries: &[Entry], applied: u64) {
+    pub(crate) fn record(&self, entries: &mut dyn Iterator<Item = (u64, &[u8])>, applied: u64) {
         let mut pending = self.0.lock();
         pending.retain(|_, index| *index > applied);
-        pending.extend(entries.iter().filter_map(|entry| match &entry.payload {
-            Payload::Data(data) => Some((revoked_lease(data)?, entry.index)),
-            Payload::Change(_) => None,
-        }));
+        pending.extend(entries.filter_map(|(index, data)| Some((revoked_lease(data)?, index))));
     }
 
     /// Whether an entry after the index `applied` revokes the lease.

@@ -20,9 +20,10 @@ impl Sink for Shared {
         // until it has applied this index.
         self.position.committed.store(last, Ordering::Relaxed);
         self.position.unapplied_bytes.fetch_add(Entry::total_bytes(entries), Ordering::Relaxed);
-        if self.has_datastore() {
-            self.position.revocations.commit(entries, self.position.applied.load(Ordering::Acquire));
-        }
+        self.announce(&mut entries.iter().filter_map(|entry| match &entry.payload {
+            Payload::Data(data) => Some((entry.index, &data[..])),
+            Payload::Change(_) => None,
+        }));
         for entry in entries {
             if let Payload::Change(decided) = &entry.payload
                 && let Ok(change) = &decided.verdict
@@ -32,6 +33,10 @@ impl Sink for Shared {
             }
         }
         self.apply_queue.send(Some(committed)).map_err(|_| FatalError::ApplyEnded)
+    }
+
+    fn announce(&self, entries: &mut dyn Iterator<Item = (u64, &[u8])>) {
+        self.position.revocations.record(entries, self.applied());
     }
 
     fn report(&self, event: Event) {

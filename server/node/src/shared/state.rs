@@ -32,7 +32,7 @@ pub(crate) struct Position {
     pub(crate) applied: AtomicU64,
     /// The size of the entries that are committed and not yet applied.
     pub(crate) unapplied_bytes: AtomicUsize,
-    /// The lease revocations that are committed and not yet applied; only on an external database.
+    /// The lease revocations that are in the log and not yet applied.
     pub(crate) revocations: super::revocations::Revocations,
     /// Set while this member leads and is the only member: every acknowledged write has then been applied
     /// here, and a linearizable read has nothing to wait for.
@@ -99,6 +99,10 @@ pub struct Shared {
     pub(crate) size: Mutex<Size>,
     /// Set by each commit of the engine, and cleared when the commit loop measures its size.
     pub(crate) is_size_stale: Arc<AtomicBool>,
+    /// The commit loop's current commit.
+    pub(crate) committing: super::Stall,
+    /// The apply loop's wait for room in the write buffer.
+    pub(crate) held_back: super::Stall,
     /// Set by each defragmentation, and cleared when the index cache is rewritten for it.
     pub(crate) has_defragmented: AtomicBool,
     /// Each snapshot that is being read holds a clone, so the reference count says whether there are any.

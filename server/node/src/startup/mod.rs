@@ -23,7 +23,7 @@ use crate::{
     shared::{Candidacy, Clock, Hashing, Pilot, Redirection, RequestIds, RequestLimits, Shared, Shutdown},
     workers::{
         ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Install, LeaseLoop,
-        StoreHistory, Watching, check_self, sample, watch_disk, watch_leader,
+        StoreHistory, Watching, check_self, sample, watch_database, watch_disk, watch_leader,
     },
 };
 use arc_swap::ArcSwap;
@@ -156,6 +156,8 @@ fn share(
         metrics,
         size: Mutex::new(Size::default()),
         is_size_stale: Default::default(),
+        committing: Default::default(),
+        held_back: Default::default(),
         has_defragmented: Default::default(),
         snapshot_readers: Default::default(),
         defragmenting: Mutex::default(),
@@ -218,6 +220,9 @@ fn history(shared: &Arc<Shared>) -> StoreHistory {
 fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
     tokio::spawn(LeaseLoop { shared: shared.clone() }.run());
     tokio::spawn(watch_leader(shared.clone()));
+    // The leader of an external database steps down by a rule of its log.
+    let may_hand_over = config.features.enabled("SlowDiskHandover") && !shared.has_datastore();
+    tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(watch_database(shared.clone(), may_hand_over)));
     // On an external database, members have no disks, and share their fate.
     if !shared.has_datastore() {
         let watching = watch_disk(shared.clone(), config.clone());

@@ -169,7 +169,7 @@ impl ApplyLoop {
         if pending.bytes > if is_remote { limit_bytes.min(REMOTE_PENDING_LIMIT_BYTES) } else { limit_bytes } {
             CodePath::ApplyThrottled.taken();
             self.shared.metrics.queues.apply_held_back.inc();
-            machine.buffer().commit(Durability::Synced)?;
+            self.shared.held_back.during(|| machine.buffer().commit(Durability::Synced))?;
         }
         Ok(())
     }

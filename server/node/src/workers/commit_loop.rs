@@ -67,7 +67,7 @@ impl Worker {
                 // The apply loop has ended: this is the last commit.
                 Err(RecvTimeoutError::Disconnected) => true,
             };
-            if let Err(error) = self.commit() {
+            if let Err(error) = self.shared.committing.during(|| self.commit()) {
                 self.shared.shutdown.fail(error);
                 return;
             }

@@ -6,7 +6,7 @@ use crate::{
     shared::{MemberReport, Shared},
 };
 use futures::future::join_all;
-use oxetcd_autopilot::{Handover, SlowLeader, Successor};
+use oxetcd_autopilot::{SlowLeader, Successor};
 use oxetcd_config::Config;
 use std::{
     sync::Arc,
@@ -46,7 +46,8 @@ pub(crate) async fn watch_disk(shared: Arc<Shared>, config: Config) {
                 "keeping the leadership despite a slow disk, because it was moved within ten minutes; use etcdctl move-leader"
             );
         } else {
-            hand_over(&shared, &config, to, cause).await;
+            let wal_dir = MemberFiles::of(&config).wal_dir;
+            hand_over(&shared, to, &format!("{cause}: check the disk of {}", wal_dir.display())).await;
         }
     }
 }
@@ -60,7 +61,7 @@ fn measure(shared: &Shared) -> Option<u64> {
 }
 
 /// The reports of the connected voters, and their round trips.
-async fn ask_voters(shared: &Shared) -> Vec<(MemberReport, Duration)> {
+pub(super) async fn ask_voters(shared: &Shared) -> Vec<(MemberReport, Duration)> {
     let began = Instant::now();
     let ask = |id| async move { Some((shared.report_of(id).await?, began.elapsed())) };
     let asked: Vec<_> =
@@ -68,15 +69,19 @@ async fn ask_voters(shared: &Shared) -> Vec<(MemberReport, Duration)> {
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// The voters that could take over, whatever their speed.
+/// Whether a voter could lead, whatever its speed.
 ///
-/// Each must have applied what was `committed` a round ago, because a disk that hangs keeps its last estimate. It must also reach
+/// It must have applied what was `committed` a round ago, because a disk that hangs keeps its last estimate. It must also reach
 /// all members that this one does, so that none loses its leader.
+pub(super) fn could_take_over(shared: &Shared, report: &MemberReport, committed: u64) -> bool {
+    let reaches_all = shared.connected().iter().all(|id| *id == report.id || report.connected.contains(id));
+    report.may_lead && report.applied >= committed && reaches_all
+}
+
+/// The voters that could take over, with their speeds.
 fn successors(shared: &Shared, answers: &[(MemberReport, Duration)], committed: u64) -> Vec<Successor> {
-    let connected = shared.connected();
     let successor = |(report, round_trip): &(MemberReport, Duration)| {
-        let reaches_all = connected.iter().all(|id| *id == report.id || report.connected.contains(id));
-        (report.may_lead && report.applied >= committed && reaches_all).then_some(Successor {
+        could_take_over(shared, report, committed).then_some(Successor {
             id: report.id,
             sync_ms: report.sync_ms?,
             round_trip_ms: round_trip.as_millis() as u64,
@@ -86,14 +91,13 @@ fn successors(shared: &Shared, answers: &[(MemberReport, Duration)], committed: 
     answers.iter().filter_map(successor).collect()
 }
 
-async fn hand_over(shared: &Shared, config: &Config, to: u64, cause: Handover) {
-    let reason = format!("{cause}: check the disk of {}", MemberFiles::of(config).wal_dir.display());
+pub(super) async fn hand_over(shared: &Shared, to: u64, reason: &str) {
     tracing::warn!(to = format!("{to:x}"), reason, "handing over the leadership because of a slow disk");
     if let Err(error) = transfer(shared, to, shared.limits.request_timeout).await {
         return tracing::warn!(%error, "leadership transfer failed");
     }
     shared.candidacy.demote();
     if shared.autopilot.is_some() {
-        record_action(&shared.metrics, "slow_disk", to, &reason);
+        record_action(&shared.metrics, "slow_disk", to, reason);
     }
 }

@@ -121,6 +121,9 @@ impl RaftLoop {
     fn carry_out(&mut self, work: Work<ReadsUpTo>, sink: &dyn Sink) -> Result<(), FatalError> {
         #[cfg(feature = "failpoints")]
         let _after = super::failpoints::around(&work, self.replica.node());
+        if let Work::Append { entries, .. } = &work {
+            sink.announce(&mut entries.iter().map(|entry| (entry.index(), entry.data())));
+        }
         let before_bytes = self.wal.written_bytes();
         work.persist::<FatalError>(&mut self.wal, &self.snapshots)?;
         match work {
