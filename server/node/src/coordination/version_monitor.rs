@@ -134,7 +134,7 @@ fn decide(current: Option<Version>, lowest: Option<Version>, raise: bool) -> Opt
 
 async fn lowest(shared: &Shared) -> Option<Version> {
     // No official member can join, and some of the listed ones may be gone.
-    if shared.has_datastore() {
+    if !shared.log.admits_etcd() {
         return meta::version_parts(oxetcd_config::VERSION);
     }
     versions(shared).await?.into_iter().min()

@@ -72,7 +72,7 @@ impl Maintenance<'_> {
     /// Returns free pages to the file system.
     pub async fn defragment(self, context: &Context) -> Result<(), Error> {
         context.require_admin(self.0).await?;
-        if self.0.has_datastore() {
+        if !self.0.has_own_records() {
             return Err(Error::Unsupported(
                 "there is nothing to defragment: the external database's vacuum frees space",
             ));
@@ -136,7 +136,7 @@ impl Maintenance<'_> {
         request: DowngradeRequest,
     ) -> Result<DowngradeResponse, Error> {
         context.require_admin(self.0).await?;
-        if self.0.has_datastore() {
+        if !self.0.log.admits_etcd() {
             return Err(Error::Unsupported(
                 "no older etcd runs on an external database: restore a snapshot instead",
             ));

@@ -28,7 +28,7 @@ pub(super) async fn check(shared: &Shared) -> Result<(), Error> {
         let store = machine.v2().lock();
         (members, store.is_in_use(), store.needs_v2_support())
     };
-    if needs_support || shared.has_datastore() {
+    if needs_support || !shared.log.admits_etcd() {
         return Ok(());
     }
     others.retain(|other| other.id != shared.member_id);

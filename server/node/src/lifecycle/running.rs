@@ -91,13 +91,12 @@ impl RunningNode {
     /// When its data differ from the majority's, or the member fails.
     pub async fn join_cluster(&self) -> Result<(), FatalError> {
         let (shared, config) = (&self.shared, &self.config);
-        if shared.has_datastore() {
+        if !shared.log.has_quorum_rule() {
             enrol(shared, &config.member.name, datastore::peer_urls(config)).await?;
         }
         // After a crash, the last writes and membership changes are only in the log.
         shared.shutdown.token().run_until_cancelled(shared.when_applied(self.committed)).await;
-        // Members on a database share their records, so there is nothing to compare.
-        let has_data = !shared.has_datastore() && shared.machine().store().revision() > 1;
+        let has_data = shared.has_own_records() && shared.machine().store().revision() > 1;
         // A member that was refused gets no leader, and so cannot publish, until a majority has confirmed its data.
         let was_refused = shared.stored_divergence().is_some();
         let check = match has_data && !was_refused && config.features.enabled("InitialCorruptCheck") {
@@ -117,8 +116,10 @@ impl RunningNode {
             tracing::warn!(%error, "the cluster has no version yet");
         }
         tokio::spawn(version_monitor::watch(shared.clone(), raise));
-        if !shared.has_datastore() {
+        if shared.has_own_records() {
             tokio::spawn(restore_bump_marker(shared.clone()));
+        }
+        if shared.log.admits_etcd() {
             tokio::spawn(lenient_peers::watch(shared.clone()));
         }
         tokio::spawn(contact::watch(shared.clone()));
@@ -159,7 +160,7 @@ impl RunningNode {
         let voters =
             self.shared.machine().members().list().iter().filter(|member| !member.is_learner).count();
         let may_be_needed =
-            voters == 1 && !self.has_joined.load(Ordering::Relaxed) && !self.shared.has_datastore();
+            voters == 1 && !self.has_joined.load(Ordering::Relaxed) && self.shared.log.has_quorum_rule();
         if may_be_needed { self.config.raft.election_timeout() * VOTING_TIMEOUTS } else { Duration::ZERO }
     }
 

@@ -56,6 +56,18 @@ pub(crate) struct Stopped;
 ///
 /// Only [`Log::checkpoint`] may block. (`Any` lets the deprecated API reach raft's own status.)
 pub(crate) trait Log: Any + Send + Sync {
+    /// Whether a majority of the listed voters commits entries and elects leaders. Otherwise a leader needs no other member, each
+    /// member adds itself to the list, and the list may name members that are gone.
+    fn has_quorum_rule(&self) -> bool;
+
+    /// Whether official members of etcd may share this log, or run on its files later. It must then get no entry that they
+    /// cannot apply.
+    fn admits_etcd(&self) -> bool;
+
+    /// Whether each member writes its own copy of the log, so that one member's disk can be slow or hang. Such a log reports
+    /// [`Event::Progress`].
+    fn has_own_disk(&self) -> bool;
+
     /// Proposes `data`. `id` names it to [`Sink::is_awaited`] and [`Sink::proposal_failed`]. With a `term`, it must not be
     /// appended unless this member leads in that term.
     fn propose(&self, id: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped>;

@@ -63,7 +63,7 @@ impl Sink for Shared {
             }
             Event::Refused(marker) => self.store_marker(marker),
             Event::Cleared(marker) => self.clear_marker(marker),
-            Event::Removed => self.shutdown.remove(!self.has_datastore()),
+            Event::Removed => self.mark_removed(),
         }
     }
 
@@ -155,7 +155,7 @@ impl Shared {
         match change {
             MemberChange::Add(member) => self.peers.add(member.id, &member.peer_urls),
             MemberChange::Update { id, peer_urls } => self.peers.update(*id, peer_urls),
-            MemberChange::Remove(id) if *id == self.member_id => self.shutdown.remove(!self.has_datastore()),
+            MemberChange::Remove(id) if *id == self.member_id => self.mark_removed(),
             MemberChange::Remove(id) => self.peers.remove(*id),
             MemberChange::Promote(_) => {}
         }

@@ -116,9 +116,14 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Whether the log and the records are in an external database.
-    pub(crate) fn has_datastore(&self) -> bool {
-        self.snap_dir.is_none()
+    /// Whether the engine has its own copy of the records, which could differ from a peer's.
+    pub(crate) fn has_own_records(&self) -> bool {
+        self.machine.load().buffer().engine().remote().is_none()
+    }
+
+    /// Marks this member as removed from the cluster.
+    pub(super) fn mark_removed(&self) {
+        self.shutdown.remove(self.snap_dir.is_some());
     }
 
     /// Fails if the data directory was replaced under the running member.
@@ -130,7 +135,7 @@ impl Shared {
     pub(crate) fn sync_peers(&self) {
         let machine = self.machine.load();
         if machine.members().is_removed(self.member_id) {
-            self.shutdown.remove(!self.has_datastore());
+            self.mark_removed();
         }
         let members = machine.members().list();
         for id in self.peers.ids() {
@@ -169,7 +174,7 @@ impl Shared {
         let machine = self.machine.load();
         // Skips term 1, in which raft's configuration has all initial members before the member list does.
         // Engine errors are ignored here, because other reads report them.
-        if self.has_datastore() || machine.applied().is_ok_and(|applied| applied.term <= 1) {
+        if !self.log.has_quorum_rule() || machine.applied().is_ok_and(|applied| applied.term <= 1) {
             return;
         }
         let Ok(stored) = oxetcd_datadir::members::Membership::stored(machine.buffer()) else { return };

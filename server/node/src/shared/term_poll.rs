@@ -34,7 +34,7 @@ impl Shared {
     async fn poll_voters(&self, term: u64) -> bool {
         // A majority of an outdated list need not overlap with a successor's.
         let last_change = self.position.last_change.load(Ordering::SeqCst);
-        if self.has_datastore() || self.position.applied.load(Ordering::Acquire) < last_change {
+        if !self.log.has_quorum_rule() || self.position.applied.load(Ordering::Acquire) < last_change {
             return false;
         }
         let voters = self.voters();

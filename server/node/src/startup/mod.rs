@@ -132,7 +132,7 @@ fn share(
         cluster_id,
         clock: Clock::start(),
         ids: RequestIds::new(member_id),
-        limits: limits(config),
+        limits: limits(config, &*log),
         log,
         apply_queue,
         waiters: Default::default(),
@@ -220,11 +220,10 @@ fn history(shared: &Arc<Shared>) -> StoreHistory {
 fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
     tokio::spawn(LeaseLoop { shared: shared.clone() }.run());
     tokio::spawn(watch_leader(shared.clone()));
-    // The leader of an external database steps down by a rule of its log.
-    let may_hand_over = config.features.enabled("SlowDiskHandover") && !shared.has_datastore();
+    // Where members share their records, the log makes a leader that cannot store them step down.
+    let may_hand_over = config.features.enabled("SlowDiskHandover") && shared.has_own_records();
     tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(watch_database(shared.clone(), may_hand_over)));
-    // On an external database, members have no disks, and share their fate.
-    if !shared.has_datastore() {
+    if shared.log.has_own_disk() {
         let watching = watch_disk(shared.clone(), config.clone());
         tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(watching));
         if config.features.enabled("RedirectClients") {
@@ -275,12 +274,12 @@ async fn maintain_logins(shared: Arc<Shared>) {
     }
 }
 
-fn limits(config: &Config) -> RequestLimits {
+fn limits(config: &Config, log: &dyn Log) -> RequestLimits {
     RequestLimits {
         max_request_bytes: config.limits.max_request_bytes,
         max_txn_ops: config.limits.max_txn_ops,
         request_timeout: config.raft.request_timeout(),
-        strict_reconfig_check: config.cluster.strict_reconfig_check && config.datastore().endpoint.is_none(),
+        strict_reconfig_check: config.cluster.strict_reconfig_check && log.has_quorum_rule(),
         quota_bytes: config.storage.quota_bytes,
         watch_progress_interval_ms: config.limits.watch_progress_interval.as_millis() as u64,
         warn_apply: config.limits.warning_apply,

@@ -67,6 +67,18 @@ impl MemoryLog {
 }
 
 impl Log for MemoryLog {
+    fn has_quorum_rule(&self) -> bool {
+        true
+    }
+
+    fn admits_etcd(&self) -> bool {
+        true
+    }
+
+    fn has_own_disk(&self) -> bool {
+        true
+    }
+
     fn propose(&self, _: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped> {
         if InternalRaftRequest::decode(data.clone()).is_ok_and(|request| request.lease_revoke.is_some()) {
             self.revocations.lock().push(term);

@@ -85,11 +85,11 @@ pub(crate) async fn start(shared: &Arc<Shared>) -> Result<(), FatalError> {
 /// the apply loop has ended.
 pub(crate) async fn finish(shared: &Shared) {
     if let Some((archiver, tail_file)) = shared.archiver.clone() {
-        let (machine, has_datastore) = (shared.machine.load_full(), shared.has_datastore());
+        let (machine, has_own_records) = (shared.machine.load_full(), shared.has_own_records());
         let finish = move || {
             archiver.finish();
             // A member on a database starts from the state there, not from where it stopped.
-            if !has_datastore {
+            if has_own_records {
                 archiver.save(&tail_file, &machine);
             }
         };
@@ -120,7 +120,7 @@ impl Source for Member {
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>> {
         let shared = self.0.clone();
         // A sole member of raft is never behind, which also holds after its log has stopped.
-        let is_sole = !shared.has_datastore()
+        let is_sole = shared.log.has_quorum_rule()
             && shared.machine().members().list().iter().all(|member| member.id == shared.member_id);
         async move {
             if !is_sole {

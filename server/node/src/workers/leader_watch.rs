@@ -46,6 +46,6 @@ fn connected(shared: &Shared, leader: u64, began: Instant) -> bool {
     let members = shared.machine.load().members().list();
     let reached = members.iter().filter(|member| member.id == shared.member_id || since(member.id)).count();
     reached > members.len() / 2
-        || shared.has_datastore()
+        || !shared.log.has_quorum_rule()
         || shared.position.sole_leader.load(Ordering::Relaxed)
 }

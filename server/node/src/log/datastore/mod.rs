@@ -103,6 +103,18 @@ pub(crate) struct DatastoreLog {
 }
 
 impl Log for DatastoreLog {
+    fn has_quorum_rule(&self) -> bool {
+        false
+    }
+
+    fn admits_etcd(&self) -> bool {
+        false
+    }
+
+    fn has_own_disk(&self) -> bool {
+        false
+    }
+
     fn propose(&self, id: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped> {
         self.mailbox.send(Mail::Propose { id, entry: Entry::Data(data), term })
     }

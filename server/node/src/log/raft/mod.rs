@@ -51,6 +51,18 @@ impl RaftLog {
 }
 
 impl Log for RaftLog {
+    fn has_quorum_rule(&self) -> bool {
+        true
+    }
+
+    fn admits_etcd(&self) -> bool {
+        true
+    }
+
+    fn has_own_disk(&self) -> bool {
+        true
+    }
+
     fn propose(&self, id: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped> {
         self.inbox.send(Input::Propose { id, data, term }).then_some(()).ok_or(Stopped)
     }
