@@ -192,7 +192,8 @@ impl Member {
             }
             let (memory, renewals) = (self.node.memory().clone(), self.runtime.renewals.clone());
             let port = Arc::new(Port { apis: apis.clone(), speaks, memory, renewals });
-            self.servers.spawn(serve(listener, port, limits, self.closing.clone()));
+            let serving = serve(listener, port, limits, self.closing.clone());
+            self.servers.spawn(self.running.essential("client-listener", serving));
         }
         // Scripts wait for both lines: see docs/logs.md.
         tracing::info!(service = "", status = "SERVING", "grpc service status changed");
@@ -205,7 +206,8 @@ impl Member {
             let http = Http::new(config, &self.node, Role::Peer, audit.cloned());
             let handler = Arc::new(PeerHttp { http: Arc::new(http), workers: self.runtime.handle.clone() });
             let serving = serve(listener, handler, net_limits(config), self.leaving.clone());
-            self.peer_servers.spawn_on(serving, &self.runtime.control);
+            self.peer_servers
+                .spawn_on(self.running.essential("peer-listener", serving), &self.runtime.control);
         }
     }
 
@@ -213,7 +215,8 @@ impl Member {
         for listener in listeners {
             tracing::info!(address = listener.address(), traffic = "metrics", "serving HTTP");
             let http = Arc::new(Http::new(config, &self.node, Role::Metrics, None));
-            self.servers.spawn(serve(listener, http, net_limits(config), self.closing.clone()));
+            let serving = serve(listener, http, net_limits(config), self.closing.clone());
+            self.servers.spawn(self.running.essential("metrics-listener", serving));
         }
     }
 

@@ -53,6 +53,7 @@ pub const NAMES: &[&str] = &[
     "beforeWatchPermissionCheck",
     "afterPasswordCheck",
     "beforeAutopilotAction",
+    "unwindTask",
 ];
 
 pub(crate) struct Setting {

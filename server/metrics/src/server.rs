@@ -29,6 +29,9 @@ pub struct ServerMetrics {
     /// 1 from when a corruption check is given up until a later one completes.
     #[doc(hidden)]
     pub corruption_check_abandoned: IntGauge,
+    /// Panics of tasks that are started again.
+    #[doc(hidden)]
+    pub monitor_panics: IntCounter,
     /// Leader changes seen.
     pub leader_changes: IntCounter,
     /// Index of the last committed entry.
@@ -174,6 +177,8 @@ impl ServerMetrics {
                 "oxetcd_corruption_check_abandoned",
                 "1 from when this member gives up a corruption check until a later one completes, else 0.",
             ),
+            monitor_panics: to
+                .counter("oxetcd_monitor_panics_total", "Panics of background tasks that are started again."),
             leader_changes: to.counter("etcd_server_leader_changes_seen_total", "Leader changes seen."),
             proposals_committed: to
                 .gauge("etcd_server_proposals_committed_total", "Index of the last committed entry."),

@@ -201,6 +201,9 @@ pub enum Error {
     /// A bug: the state machine returned a response of the wrong type.
     #[error("etcdserver: the response type does not match the request")]
     UnexpectedResponse,
+    /// A bug: the task that served the request has panicked.
+    #[error("etcdserver: the request was ended by a panic; see the member's log")]
+    Panicked,
 }
 
 /// The class of an [`Error`], by the names and numbers of gRPC's status codes. It is the one that etcd reports.
@@ -266,7 +269,7 @@ impl Error {
             Storage(_) | Snapshot(_) | Spawn(_) | DatastoreUnavailable => ErrorKind::Unavailable,
             UnknownMethod | NotPrimary | TooManyRequests | TimeoutTransfer => ErrorKind::Unknown,
             NotEnoughStartedMembers | LeaderResponse(_) | Password(_) | Token(_) => ErrorKind::Unknown,
-            UnexpectedResponse => ErrorKind::Internal,
+            UnexpectedResponse | Panicked => ErrorKind::Internal,
         }
     }
 }

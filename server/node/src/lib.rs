@@ -30,6 +30,7 @@ pub mod protocol;
 mod shared;
 mod space;
 mod startup;
+mod tasks;
 mod tls;
 mod workers;
 

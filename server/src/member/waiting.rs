@@ -43,7 +43,10 @@ async fn serve_while_waiting(
             servers.spawn(serve(listener, http.clone(), net_limits(node.config()), over.clone()));
         }
     }
-    let waited = node.wait_for_cluster().await;
+    let waited = tokio::select! {
+        waited = node.wait_for_cluster() => waited,
+        Some(Err(panic)) = servers.join_next() => Err(panic.into()),
+    };
     over.cancel();
     servers.join_all().await;
     Ok(waited?)

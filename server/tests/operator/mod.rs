@@ -32,6 +32,7 @@ mod mistakes;
 mod mutations;
 mod overload;
 mod packaged;
+mod panics;
 mod peers;
 mod priority;
 mod probes;

@@ -19,6 +19,11 @@ impl Failpoints {
         assert_eq!(http(&self.address, "PUT", &format!("/{point}"), "pause").status, 204);
     }
 
+    /// Makes the task or thread of this name panic, and no other.
+    pub(crate) fn unwind(&self, task: &str) {
+        assert_eq!(http(&self.address, "PUT", "/unwindTask", &format!("return(\"{task}\")")).status, 204);
+    }
+
     /// Waits until a thread has stopped at `point`.
     pub(crate) async fn reached(&self, point: &str) {
         let is_hit = async || http(&self.address, "GET", &format!("/{point}/count"), "").body != "0";

@@ -14,6 +14,7 @@ mod safety_rules;
 mod sources;
 mod style;
 mod tables;
+mod tasks;
 mod tiers;
 mod unit_tests;
 mod variables;
@@ -43,6 +44,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
         style::check(&sources, &tables::cores(&document)?),
         cycles::check(&folders, &sources),
         boundaries::check(&folders, &sources),
+        tasks::check(&sources),
         deprecated::check(&sources),
         unit_tests::check(crates.iter().flat_map(|one| &one.untested), &sources),
         tiers::check(&sources),

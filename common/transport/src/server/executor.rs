@@ -4,18 +4,24 @@
 //! all such responses. Other requests may compute, and get tasks to use all cores: the urgent ones on a runtime where no others queue.
 
 use super::{batch::Batch, is_compressed};
-use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use futures::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, CatchUnwind},
+    stream::FuturesUnordered,
+};
 use oxetcd_admission::Account;
 use parking_lot::Mutex;
 use std::{
     future::poll_fn,
+    panic::AssertUnwindSafe,
     pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll},
 };
 use tokio::{runtime::Handle, task::coop::unconstrained};
 
-type Running = FuturesUnordered<Call>;
+/// A panic in one of these must not end the connection, and with it the other requests.
+type Running = FuturesUnordered<CatchUnwind<AssertUnwindSafe<Call>>>;
 
 /// A request with its response. It ends early if its account says so: hyper does not poll the body of an unread response, but
 /// dropping it resets the stream.
@@ -98,7 +104,7 @@ impl Executor {
         poll_fn(|context| {
             advance(&mut running, context);
             let outcome = connection.as_mut().poll(context);
-            running.extend(self.0.lock().inline.drain(..));
+            running.extend(self.0.lock().inline.drain(..).map(|call| AssertUnwindSafe(call).catch_unwind()));
             advance(&mut running, context);
             outcome
         })
@@ -108,7 +114,7 @@ impl Executor {
 
 /// Polls the requests that were woken. tokio's budget is left to the connection, which has their responses to write.
 fn advance(running: &mut Running, context: &mut Context<'_>) {
-    while let Poll::Ready(Some(())) = pin!(unconstrained(running.next())).poll(context) {}
+    while let Poll::Ready(Some(_)) = pin!(unconstrained(running.next())).poll(context) {}
 }
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
@@ -126,7 +132,6 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::FutureExt;
     use hyper::rt::Executor as _;
     use tokio::sync::oneshot;
 
@@ -146,5 +151,20 @@ mod tests {
         };
         executor.drive(connection.boxed()).await;
         assert!(matches!(dropped.now_or_never(), Some(Err(_))));
+    }
+
+    #[tokio::test]
+    async fn a_panic_of_an_inline_request_spares_its_connection() {
+        let executor = Executor::new(Batch::default());
+        let connection = async {
+            let (held, dropped) = oneshot::channel::<()>();
+            executor.expect(Placement::Inline, None);
+            executor.execute(async move {
+                let _held = held;
+                panic!("a bug");
+            });
+            assert!(dropped.await.is_err());
+        };
+        executor.drive(connection.boxed()).await;
     }
 }

@@ -135,10 +135,10 @@ impl Passwords {
         let spawned = if self.waiting.load(Ordering::Relaxed) > 0 {
             with_low_priority("password", job)
         } else {
-            std::thread::Builder::new().name("password".into()).spawn(job).map(drop)
+            crate::tasks::job_thread("password", job).map(drop)
         };
         spawned.map_err(Error::Spawn)?;
-        done.await.map_err(|_| Error::Stopped)
+        done.await.map_err(|_| Error::Panicked)
     }
 }
 

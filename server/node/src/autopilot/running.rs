@@ -167,9 +167,7 @@ impl Pilot {
 /// Runs the member's autopilot, if it has one, until it stops.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let Some(pilot) = &shared.autopilot else { return };
-    let (stopped, rounds) =
-        (shared.shutdown.token(), shared.candidacy.stopping.run_until_cancelled(pilot.rounds(&shared)));
-    stopped.run_until_cancelled(rounds).await;
+    shared.candidacy.stopping.run_until_cancelled(pilot.rounds(&shared)).await;
 }
 
 /// Logs a warning when it first holds, and then at intervals.

@@ -42,13 +42,14 @@ pub async fn cancel(shared: &Arc<Shared>) -> String {
         Ok(Ended::Lowered((major, minor))) => {
             // This queries every member's version; the client that cancelled does not wait for it.
             let shared = shared.clone();
-            tokio::spawn(async move {
+            let raise = async move {
                 if let Err(error) =
                     version_monitor::raise_up_to(&shared, (major, minor.saturating_add(1))).await
                 {
                     tracing::warn!(%error, "failed to restore the cluster version after cancelling the downgrade");
                 }
-            });
+            };
+            crate::tasks::job("version-raise", raise, async {});
         }
         Ok(Ended::Unchanged) => {}
         Ok(Ended::Nothing) => {

@@ -15,19 +15,16 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 const ASK_INTERVAL: Duration = Duration::from_secs(30);
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Until shutdown, warns once of each such peer and release that it finds while authentication is on.
+/// Never returns. Warns once of each such peer and release that it finds while authentication is on.
 pub(crate) async fn watch(shared: Arc<Shared>) {
     let mut reported = HashSet::new();
-    let rounds = async {
-        loop {
-            let is_enabled = shared.machine().auth().is_enabled();
-            if is_enabled {
-                report(&shared, &mut reported).await;
-            }
-            tokio::time::sleep(if is_enabled { ASK_INTERVAL } else { IDLE_INTERVAL }).await;
+    loop {
+        let is_enabled = shared.machine().auth().is_enabled();
+        if is_enabled {
+            report(&shared, &mut reported).await;
         }
-    };
-    shared.shutdown.token().run_until_cancelled(rounds).await;
+        tokio::time::sleep(if is_enabled { ASK_INTERVAL } else { IDLE_INTERVAL }).await;
+    }
 }
 
 async fn report(shared: &Shared, reported: &mut HashSet<(u64, String)>) {

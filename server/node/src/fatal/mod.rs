@@ -70,8 +70,8 @@ pub enum FatalError {
     /// The operating system refused a thread or a file.
     #[error(transparent)]
     System(#[from] io::Error),
-    /// The thread of this name panicked.
-    #[error("thread {0} panicked")]
+    /// The task or thread of this name panicked.
+    #[error("task {0} panicked")]
     Panic(String),
     /// A task panicked or was cancelled.
     #[error(transparent)]
@@ -93,13 +93,6 @@ pub enum FatalError {
         /// The index of the entry that was delivered next.
         next: u64,
     },
-}
-
-impl FatalError {
-    /// A panic of the calling thread.
-    pub(crate) fn panic() -> Self {
-        FatalError::Panic(std::thread::current().name().unwrap_or("<unnamed>").to_owned())
-    }
 }
 
 impl From<NodeError> for FatalError {

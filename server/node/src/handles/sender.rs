@@ -3,7 +3,7 @@
 //! Each part waits for its memory. A client that would hold back a compaction gets the rest from a spool file instead.
 
 use super::large_range::RangeRemainder;
-use crate::Error;
+use crate::{Error, tasks};
 use bytes::Bytes;
 use oxetcd_admission::Reservation;
 use oxetcd_transport::server::Charge;
@@ -41,12 +41,15 @@ impl RangeRemainder {
         let _ = sender.try_send(Ok(Vec::new()));
         let held = self.0.charge.as_ref().map(|charge| charge.lock().account().charge(self.working_bytes()));
         let sending = Sending { sender: sender.clone(), ready: VecDeque::new(), held, may_spool: true };
-        tokio::spawn(async move {
+        let failed = sender.clone();
+        let work = async move {
             tokio::select! {
                 () = sender.closed() => {}
                 sent = sending.run(self, suffix) => drop(sender.send(sent.map_err(convert)).await),
             }
-        });
+        };
+        // The end of the channel alone would pass for the end of the response.
+        tasks::job("range", work, async move { drop(failed.send(Err(convert(Error::Panicked))).await) });
         receiver
     }
 }

@@ -61,15 +61,17 @@ pub(super) fn stream(export: OpenView) -> Result<SnapshotStream, Error> {
 
 fn stream_with_timeout(export: OpenView, timeout: Duration) -> Result<SnapshotStream, Error> {
     let (sender, blocks) = mpsc::channel(QUEUE_CHUNKS / BLOCK_CHUNKS);
-    let failure = Arc::new(Mutex::new(None));
+    // Only a thread that reaches its end replaces this.
+    let failure = Arc::new(Mutex::new(Some(Error::Panicked)));
     let (runtime, reported) = (Handle::current(), Arc::clone(&failure));
     background::with_low_priority("snapshot", move || {
         let client = Client { sender, runtime, timeout };
-        if let Err(error) = send(&export, &client) {
-            drop(export);
+        let sent = send(&export, &client);
+        drop(export);
+        *reported.lock() = sent.err().map(|error| {
             tracing::warn!(error = %error, "failed to send the snapshot");
-            *reported.lock() = Some(Error::Snapshot(Box::new(error)));
-        }
+            Error::Snapshot(Box::new(error))
+        });
     })
     .map_err(Error::Spawn)?;
     Ok(SnapshotStream { blocks, block: Vec::new().into_iter(), failure, burst: Burst::default() })

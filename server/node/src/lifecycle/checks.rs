@@ -57,8 +57,12 @@ pub fn probe_archive(config: &Config) -> Result<(), FatalError> {
     };
     unreadable.map_or(Ok(()), |error| Err(SettingError::from(error)))?;
     // The store blocks, which a caller's async runtime would not allow.
-    let probe = std::thread::Builder::new().name("probe".into()).spawn(move || store.probe())?;
-    Ok(probe.join().map_err(|_| FatalError::Panic("probe".into()))?.map_err(SettingError::from)?)
+    Ok(on_own_thread(move || store.probe())?.map_err(SettingError::from)?)
+}
+
+fn on_own_thread<T: Send + 'static>(probe: impl FnOnce() -> T + Send + 'static) -> Result<T, FatalError> {
+    let outcome = crate::tasks::job_thread("probe", probe)?.join().ok().flatten();
+    outcome.ok_or_else(|| FatalError::Panic("probe".into()))
 }
 
 /// Parses `--datastore-endpoint`, if it is set. If `is_online`, also checks the connection, the privileges and the schema.
@@ -72,11 +76,10 @@ pub fn check_datastore(config: &Config, is_online: bool) -> Result<Vec<&'static 
     }
     let config = config.clone();
     // On a thread of its own, because the caller may be inside a runtime.
-    let check = std::thread::Builder::new().name("probe".into()).spawn(move || {
+    on_own_thread(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         Ok(runtime.block_on(crate::bootstrap::datastore::check(&config, is_online))?)
-    })?;
-    check.join().map_err(|_| FatalError::Panic("probe".into()))?
+    })?
 }
 
 /// Checks `--initial-cluster`, unless an existing log, a database or discovery makes it irrelevant.

@@ -1,6 +1,6 @@
 //! Releases a member's threads and files without an async runtime.
 
-use crate::{FatalError, shared::Shared};
+use crate::shared::Shared;
 use parking_lot::Mutex;
 use std::{
     sync::Arc,
@@ -17,15 +17,10 @@ impl Threads {
         Threads(Arc::new(Mutex::new(threads)))
     }
 
-    /// Joins all of them, and reports the first panic.
-    pub(super) fn join(&self) -> Result<(), FatalError> {
+    /// Joins all of them. One that has panicked has failed the member.
+    pub(super) fn join(&self) {
         let threads = std::mem::take(&mut *self.0.lock());
-        let mut outcome = Ok(());
-        for thread in threads {
-            let name = thread.thread().name().unwrap_or_default().to_owned();
-            outcome = outcome.and(thread.join().map_err(|_| FatalError::Panic(name)));
-        }
-        outcome
+        threads.into_iter().for_each(|thread| drop(thread.join()));
     }
 }
 
@@ -46,8 +41,7 @@ impl Closer {
     pub fn close(self, end_tasks: impl FnOnce(), timeout: Duration) -> bool {
         self.request_stop();
         let Closer { shared, threads } = self;
-        // A thread that panicked has logged it.
-        let _ = threads.join();
+        threads.join();
         shared.shutdown.stop();
         shared.peers.stop();
         let mut buffer = shared.machine().buffer().clone();

@@ -115,19 +115,30 @@ impl RunningNode {
         if let Err(error) = version_monitor::update(shared, raise).await {
             tracing::warn!(%error, "the cluster has no version yet");
         }
-        tokio::spawn(version_monitor::watch(shared.clone(), raise));
+        shared.monitor("cluster-version", move |shared| version_monitor::watch(shared, raise));
         if shared.has_own_records() {
-            tokio::spawn(restore_bump_marker(shared.clone()));
+            shared.monitor("bump-marker", restore_bump_marker);
         }
         if shared.log.admits_etcd() {
-            tokio::spawn(lenient_peers::watch(shared.clone()));
+            shared.monitor("lenient-peers", lenient_peers::watch);
         }
-        tokio::spawn(contact::watch(shared.clone()));
-        tokio::spawn(downgrade::watch(shared.clone(), config.cluster.downgrade_check_time));
+        shared.monitor("contact", contact::watch);
+        let interval = config.cluster.downgrade_check_time;
+        shared.monitor("downgrade", move |shared| downgrade::watch(shared, interval));
         if let Some(check) = check {
             check.confirm().await?;
         }
         archiving::start(shared).await
+    }
+
+    /// Makes a panic in `work` stop the member. The caller spawns the result.
+    #[doc(hidden)]
+    pub fn essential<F: Future<Output = ()>>(
+        &self,
+        name: &'static str,
+        work: F,
+    ) -> impl Future<Output = ()> + use<F> {
+        self.shared.tasks.clone().fail_on_panic(name, work)
     }
 
     /// Whether this member was removed from the cluster.
@@ -181,8 +192,7 @@ impl RunningNode {
         finish_downgrade_snapshot(shared).await;
         shared.stop_loops();
         let threads = self.threads.clone();
-        self.panic =
-            spawn_blocking(move || threads.join()).await.unwrap_or_else(|error| Err(error.into())).err();
+        self.panic = spawn_blocking(move || threads.join()).await.err().map(Into::into);
         archiving::finish(shared).await;
         let metrics = shared.metrics.clone();
         // Stopping the tracer may block on the trace collector.

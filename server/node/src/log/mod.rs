@@ -112,6 +112,6 @@ pub(crate) trait Log: Any + Send + Sync {
     /// it covers. With `force` it does so now, so that a restart replays none of them.
     fn checkpoint(&self, sink: &dyn Sink, force: bool) -> Result<(), FatalError>;
 
-    /// Processes the earlier calls, then calls [`Sink::close`]. May be called more than once.
+    /// Processes the earlier calls, then ends the log's thread, which closes the [`Sink`]. May be called more than once.
     fn stop(&self);
 }

@@ -65,7 +65,7 @@ pub(crate) trait Sink: Send + Sync {
     /// Stops the member, because the log cannot continue.
     fn fail(&self, error: FatalError);
 
-    /// Ends the output. The apply loop stops after the entries that are queued.
+    /// Ends the output. The apply loop stops after the entries that are queued. The end of the log's thread does this too.
     fn close(&self);
 }
 

@@ -3,7 +3,7 @@
 //! A scan of the whole store occupies a core for a second, which would block a runtime worker. So each such
 //! job gets a thread of a pool, and few run at a time.
 
-use crate::Error;
+use crate::{Error, tasks};
 use std::{
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     sync::{Arc, LazyLock},
@@ -44,11 +44,16 @@ static JOB_PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(JOBS))
 /// # Errors
 /// If the thread cannot be spawned.
 pub fn with_low_priority(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
-    std::thread::Builder::new().name(name.into()).spawn(move || {
-        lower_priority(NICE_LOW_PRIORITY);
+    tasks::job_thread(name, move || {
+        take_low_priority();
         work();
     })?;
     Ok(())
+}
+
+/// Gives the current thread a low priority.
+pub(crate) fn take_low_priority() {
+    lower_priority(NICE_LOW_PRIORITY);
 }
 
 /// Makes the current thread nicer than the main thread, which has the operator's value, by `increment`. A failure is harmless.

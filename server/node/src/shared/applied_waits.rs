@@ -68,19 +68,10 @@ impl AppliedWaits {
         now.into_values().for_each(answer);
     }
 
-    /// Fails all present and future waiters when the apply loop ends, also by a panic.
-    pub(crate) fn close_on_drop(&self) -> Closing<'_> {
-        Closing(self)
-    }
-}
-
-/// See [`AppliedWaits::close_on_drop`].
-pub(crate) struct Closing<'a>(&'a AppliedWaits);
-
-impl Drop for Closing<'_> {
-    fn drop(&mut self) {
-        self.0.closed.store(true, Ordering::SeqCst);
-        self.0.waiters.lock().clear();
+    /// Fails all present and future waiters, because the apply loop has ended.
+    pub(crate) fn close(&self) {
+        self.closed.store(true, Ordering::SeqCst);
+        self.waiters.lock().clear();
     }
 }
 
@@ -117,7 +108,7 @@ mod tests {
     fn closing_releases_all_waiters() {
         let waits = AppliedWaits::default();
         let receiver = waits.until(1);
-        drop(waits.close_on_drop());
+        waits.close();
         assert_eq!(waits.until(2).try_recv(), Err(oneshot::error::TryRecvError::Closed));
         assert!(receiver.blocking_recv().is_err());
     }

@@ -8,6 +8,7 @@ use crate::{
     overload::Admission,
     peer::PeerClient,
     protocol::leases::Lessor,
+    tasks::Tasks,
 };
 use arc_swap::ArcSwap;
 use crossbeam_channel::Sender;
@@ -77,6 +78,7 @@ pub struct Shared {
     pub peers: Peers,
     /// The shutdown signal.
     pub shutdown: Shutdown,
+    pub(crate) tasks: Tasks,
     /// Set once a snapshot covers the lowering of the cluster version by the current downgrade.
     pub(crate) downgrade_saved: AtomicBool,
     /// The metrics.
@@ -119,6 +121,16 @@ impl Shared {
     /// Whether the engine has its own copy of the records, which could differ from a peer's.
     pub(crate) fn has_own_records(&self) -> bool {
         self.machine.load().buffer().engine().remote().is_none()
+    }
+
+    /// Starts a [monitor](Tasks::monitor), each run of which gets this state.
+    pub(crate) fn monitor<F: Future<Output = ()> + Send + 'static>(
+        self: &Arc<Self>,
+        name: &'static str,
+        mut start: impl FnMut(Arc<Self>) -> F + Send + 'static,
+    ) {
+        let shared = self.clone();
+        self.tasks.monitor(name, move || start(shared.clone()));
     }
 
     /// Marks this member as removed from the cluster.

@@ -37,8 +37,7 @@ pub(crate) fn run(shared: &Shared) -> oxetcd_storage::Result<()> {
 /// leaves their pages in use.
 pub(crate) fn if_still_full(shared: &Shared, data_dir: &Path) {
     let in_use_bytes = shared.size().in_use_bytes;
-    if shared.limits().quota_bytes.is_none_or(|quota_bytes| quota::has_room(in_use_bytes, quota_bytes))
-    {
+    if shared.limits().quota_bytes.is_none_or(|quota_bytes| quota::has_room(in_use_bytes, quota_bytes)) {
         return;
     }
     let needed_bytes = in_use_bytes + SPARE_BYTES;

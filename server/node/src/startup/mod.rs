@@ -21,6 +21,7 @@ use crate::{
     overload::{Admission, MemoryBudget},
     peer::{Dialer, PeerClient},
     shared::{Candidacy, Clock, Hashing, Pilot, Redirection, RequestIds, RequestLimits, Shared, Shutdown},
+    tasks::{self, Tasks},
     workers::{
         ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Install, LeaseLoop,
         StoreHistory, Watching, check_self, sample, watch_database, watch_disk, watch_leader,
@@ -38,9 +39,8 @@ use oxetcd_peer::PeerHost;
 use oxetcd_storage::Size;
 use parking_lot::Mutex;
 use std::{
-    io,
     sync::{Arc, atomic::Ordering},
-    thread::{self, JoinHandle},
+    thread::JoinHandle,
     time::Duration,
 };
 
@@ -118,6 +118,7 @@ fn share(
     let archiver = crate::workers::archiving::open(config, &metrics, &machine)?;
     let memory = MemoryBudget::of(config);
     machine.store().set_part_bytes(memory.part_bytes());
+    let shutdown = Shutdown::default();
     let shared = Arc::new_cyclic(|weak| Shared {
         peers: with_raft::transport(
             config,
@@ -143,7 +144,8 @@ fn share(
         redirection: Redirection::new(config.raft.election_timeout()),
         term_poll: Default::default(),
         peer_client: PeerClient::on_this_runtime(dialer.clone()),
-        shutdown: Shutdown::default(),
+        tasks: Tasks::new(shutdown.clone(), metrics.server.monitor_panics.clone()),
+        shutdown,
         logins,
         archiver,
         autopilot: Pilot::new(config),
@@ -179,17 +181,17 @@ pub(crate) struct Started {
     pub(crate) watching: Watching,
 }
 
-/// Starts the workers. `start_log` starts the log's thread; the other threads end after the log has closed its sink.
-fn start(
+/// Starts the workers. `prepare_log` returns the name and the loop of the log's thread; the other threads end after that one.
+fn start<L: FnOnce() + Send + 'static>(
     config: &Config,
     mut parts: Parts,
-    start_log: impl FnOnce(&Arc<Shared>) -> io::Result<JoinHandle<()>>,
+    prepare_log: impl FnOnce(&Arc<Shared>) -> (&'static str, L),
 ) -> Result<Started, FatalError> {
     let (apply_queue, committed) = crossbeam_channel::unbounded();
     let compaction = parts.compaction.take();
     let index_cache = parts.index_cache.take();
     let (shared, install) = share(config, parts, apply_queue)?;
-    let watching = Watching::start(Arc::new(history(&shared)))?;
+    let watching = Watching::start(&shared.tasks, Arc::new(history(&shared)))?;
     let limits = CommitLimits { interval: config.storage.batch_interval, ops: config.storage.batch_limit };
     let (commits, commit) = CommitLoop::start(shared.clone(), limits)?;
     let (compactions, compact) = CompactLoop::start(&shared, config, index_cache)?;
@@ -202,8 +204,14 @@ fn start(
     sample(&shared, &hub);
     let notified = shared.progress().applied;
     let apply = ApplyLoop { shared: shared.clone(), committed, commits, compactions, install, hub, notified };
-    let apply = thread::Builder::new().name("apply".into()).spawn(move || apply.run())?;
-    let log = start_log(&shared).inspect_err(|_| shared.close())?;
+    let apply = apply.start()?;
+    let (name, run_log) = prepare_log(&shared);
+    // Also after a panic, or without a thread: the member could not stop otherwise.
+    let closing = scopeguard::guard(shared.clone(), |shared| shared.close());
+    let log = shared.tasks.essential_thread(name, move || {
+        let _closing = closing;
+        run_log();
+    })?;
     spawn_tasks(config, &shared);
     Ok(Started { shared, threads: vec![log, apply, commit, compact], watching })
 }
@@ -218,59 +226,52 @@ fn history(shared: &Arc<Shared>) -> StoreHistory {
 
 /// Spawns the background tasks.
 fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
-    tokio::spawn(LeaseLoop { shared: shared.clone() }.run());
-    tokio::spawn(watch_leader(shared.clone()));
+    let tasks = &shared.tasks;
+    tasks.essential("lease-expiry", LeaseLoop { shared: shared.clone() }.run());
+    tasks.essential("timeouts", watch_leader(shared.clone()));
+    tasks.essential("logins", maintain_logins(shared.clone()));
+    let (admission, hub) = (shared.admission.clone(), shared.hub.get().cloned().unwrap_or_default());
+    tasks.essential("memory-admission", async move { admission.close_stalled(hub).await });
+    if let Some(compact) = AutoCompact::new(shared.clone(), config.storage.auto_compaction) {
+        tasks.essential("auto-compaction", compact.run());
+    }
+    spawn_monitors(config, shared);
+}
+
+fn spawn_monitors(config: &Config, shared: &Arc<Shared>) {
     // Where members share their records, the log makes a leader that cannot store them step down.
     let may_hand_over = config.features.enabled("SlowDiskHandover") && shared.has_own_records();
-    tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(watch_database(shared.clone(), may_hand_over)));
+    shared.monitor("hung-database", move |shared| watch_database(shared, may_hand_over));
     if shared.log.has_own_disk() {
-        let watching = watch_disk(shared.clone(), config.clone());
-        tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(watching));
+        let own = config.clone();
+        shared.monitor("slow-disk", move |shared| watch_disk(shared, own.clone()));
         if config.features.enabled("RedirectClients") {
-            tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(check_self(shared.clone())));
+            shared.monitor("redirection", check_self);
         }
     }
-    tokio::spawn(crate::autopilot::run(shared.clone()));
-    let (admission, over) = (shared.admission.clone(), shared.shutdown.token());
-    let hub = shared.hub.get().cloned().unwrap_or_default();
-    tokio::spawn(async move { over.run_until_cancelled(admission.close_stalled(hub)).await });
-    tokio::spawn(maintain_logins(shared.clone()));
-    let check_compacted = config.features.enabled("CompactHashCheck");
-    let check = CorruptionCheck {
-        member: shared.clone(),
-        interval: config.storage.corrupt_check_time,
-        compacted_interval: check_compacted.then_some(config.storage.compact_hash_check_time),
-    };
-    tokio::spawn(check.run(shared.shutdown.token().cancelled_owned()));
-    if let Some(compact) = AutoCompact::new(shared.clone(), config.storage.auto_compaction) {
-        tokio::spawn(compact.run());
-    }
+    shared.monitor("autopilot", crate::autopilot::run);
+    let interval = config.storage.corrupt_check_time;
+    let compacted_interval =
+        config.features.enabled("CompactHashCheck").then_some(config.storage.compact_hash_check_time);
+    shared.monitor("corruption-check", move |member| {
+        CorruptionCheck { member, interval, compacted_interval }.run()
+    });
     if let Some(quota_bytes) = config.storage.quota_bytes {
-        let monitor = crate::space::quota::monitor(shared.clone(), quota_bytes);
-        tokio::spawn(shared.shutdown.token().run_until_cancelled_owned(monitor));
-    }
-    if let Some(quota_bytes) = config.storage.quota_bytes.filter(|_| config.storage.auto_disarm_nospace) {
-        let disarm = AutoDisarm { member: shared.clone(), quota_bytes };
-        tokio::spawn(disarm.run(shared.shutdown.token().cancelled_owned()));
+        shared.monitor("quota", move |shared| crate::space::quota::monitor(shared, quota_bytes));
+        if config.storage.auto_disarm_nospace {
+            shared.monitor("auto-disarm", move |member| AutoDisarm { member, quota_bytes }.run());
+        }
     }
 }
 
-/// Expires tokens and reloads JWT keys until the member stops.
+/// Expires tokens and reloads JWT keys. Never returns.
 async fn maintain_logins(shared: Arc<Shared>) {
     let mut timer = tokio::time::interval(Duration::from_secs(1));
     timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
-    let over = shared.shutdown.token().cancelled_owned();
-    tokio::pin!(over);
     loop {
-        tokio::select! {
-            () = &mut over => return,
-            _ = timer.tick() => {}
-        }
+        timer.tick().await;
         let member = shared.clone();
-        let _ = tokio::task::spawn_blocking(move || {
-            member.logins.tidy(member.clock.now_ms(), &member.metrics.queues);
-        })
-        .await;
+        tasks::blocking(move || member.logins.tidy(member.clock.now_ms(), &member.metrics.queues)).await;
     }
 }
 

@@ -194,8 +194,9 @@ pub(crate) async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Out
         metrics: Metrics::new(config.observe.metrics),
         dialer: Dialer::default(),
     };
+    let (running, stopped) = std::sync::mpsc::channel::<()>();
     let Started { shared, threads, watching: _watching } =
-        start(&config, parts, |_| Ok(std::thread::spawn(|| ())))?;
+        start(&config, parts, |_| ("log", move || _ = stopped.recv()))?;
     let sink: Arc<dyn Sink> = shared.clone();
     log.sink.get_or_init(|| Arc::downgrade(&sink));
     sink.report(Event::Term(TERM));
@@ -207,6 +208,7 @@ pub(crate) async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Out
     tokio::time::timeout(Duration::from_secs(60), test(&node, &log)).await??;
 
     shared.stop_loops();
+    drop(running);
     for thread in threads {
         assert!(thread.join().is_ok());
     }

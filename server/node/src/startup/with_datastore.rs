@@ -14,7 +14,7 @@ use crate::{
 use oxetcd_config::Config;
 use oxetcd_datastore::{self as datastore, Leader, Replica};
 use oxetcd_metrics::Metrics;
-use std::{sync::Arc, thread, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 /// Starts the loops of a member that has loaded its state.
 pub(crate) fn run_on_datastore(
@@ -50,6 +50,8 @@ pub(crate) fn run_on_datastore(
             applied: shared.applied(),
             seed: rand::random(),
         };
+        // The apply loop and the commit loop may be waiting for the engine, which only the log loop closes otherwise.
+        let closing = scopeguard::guard_on_unwind(engine.clone(), |engine| engine.close());
         let log = LogLoop {
             id,
             replica: Replica::with_session(settings, engine.session()),
@@ -61,15 +63,11 @@ pub(crate) fn run_on_datastore(
             election_timeout: raft.election_timeout(),
             member_timeout: config.datastore().member_timeout,
         };
-        let shared = shared.clone();
-        thread::Builder::new().name("log".into()).spawn(move || {
-            let _guard = shared.shutdown.fail_on_panic();
+        ("log", move || {
+            let _closing = closing;
             match tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime.block_on(log.run(inbox)),
-                Err(error) => {
-                    shared.fail(error.into());
-                    shared.close();
-                }
+                Err(error) => log.sink.fail(error.into()),
             }
         })
     })

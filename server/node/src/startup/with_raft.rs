@@ -29,7 +29,6 @@ use std::{
         Arc, Weak,
         atomic::{AtomicBool, AtomicU64},
     },
-    thread,
     time::Duration,
 };
 
@@ -101,7 +100,7 @@ pub(crate) fn run(
             max_snapshots: config.raft.max_snapshots as usize,
             max_learners: config.cluster.max_learners,
         };
-        thread::Builder::new().name("raft".into()).spawn(move || raft.run())
+        ("raft", move || raft.run())
     })?;
     Ok(Running { shared, threads, watching, stop_export: booted.stop_export })
 }

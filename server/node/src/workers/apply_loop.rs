@@ -22,7 +22,9 @@ use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Durability;
 use oxetcd_watch::Hub;
 use std::{
+    io,
     sync::{Arc, atomic::Ordering},
+    thread::JoinHandle,
     time::{Duration, Instant},
 };
 
@@ -55,11 +57,17 @@ pub(crate) struct ApplyLoop {
 }
 
 impl ApplyLoop {
-    /// Runs until the log closes its sink, or until the member fails.
-    pub(crate) fn run(mut self) {
+    /// Starts the thread, which runs until the log closes its sink, or until the member fails.
+    pub(crate) fn start(self) -> io::Result<JoinHandle<()>> {
+        let closing = scopeguard::guard(self.shared.clone(), |shared| shared.applied_waits.close());
+        self.shared.tasks.clone().essential_thread("apply", move || {
+            let _closing = closing;
+            self.run();
+        })
+    }
+
+    fn run(mut self) {
         let shared = self.shared.clone();
-        let _closing = shared.applied_waits.close_on_drop();
-        let _guard = shared.shutdown.fail_on_panic();
         let mut alarms = AlarmLog::default();
         alarms.update(shared.machine().alarms());
         while let Ok(Some(committed)) = self.committed.recv() {

@@ -5,6 +5,7 @@ use crate::{
     coordination::publish::publish,
     overload::background,
     shared::{OpenView, Shared},
+    tasks,
 };
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_archive::{Archiver, Error, KeyError, Options, Recipients, Source, Store, View};
@@ -76,8 +77,7 @@ pub(crate) async fn start(shared: &Arc<Shared>) -> Result<(), FatalError> {
     let Some((archiver, _)) = shared.archiver.clone() else { return Ok(()) };
     let (abort, member) = (AbortOnDrop(archiver.clone()), Arc::new(Member(shared.clone())));
     spawn_blocking(move || archiver.start(member)).await?.map_err(SettingError::from)?;
-    let over = shared.shutdown.token().cancelled_owned();
-    tokio::spawn(over.map(|()| drop(abort)));
+    shared.tasks.essential("archive", std::future::pending().map(|()| drop(abort)));
     Ok(())
 }
 
@@ -93,7 +93,7 @@ pub(crate) async fn finish(shared: &Shared) {
                 archiver.save(&tail_file, &machine);
             }
         };
-        let _ = spawn_blocking(finish).await;
+        let _ = tasks::job("archive-stop", tasks::blocking(finish), async {}).await;
     }
 }
 

@@ -25,14 +25,10 @@ impl AutoCompact {
         Some(AutoCompact { shared, schedule, began })
     }
 
-    /// Runs until the member stops.
+    /// Never returns.
     pub(crate) async fn run(mut self) {
-        let over = self.shared.shutdown.token();
         loop {
-            tokio::select! {
-                () = over.cancelled() => return,
-                () = tokio::time::sleep(self.schedule.interval()) => {}
-            }
+            tokio::time::sleep(self.schedule.interval()).await;
             let leads = self.shared.position.leader.load(Ordering::Relaxed) == self.shared.member_id;
             let current = self.shared.machine.load().store().revision();
             if let Some(revision) = self.schedule.due(self.began.elapsed(), current, leads) {

@@ -8,7 +8,7 @@ use crate::{Error, shared::Shared, space::quota::has_room};
 use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 /// How often a member with the alarm checks its size.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -20,16 +20,12 @@ pub(crate) struct AutoDisarm {
 }
 
 impl AutoDisarm {
-    /// Runs until `over` resolves.
-    pub(crate) async fn run(self, over: impl Future<Output = ()>) {
+    /// Never returns.
+    pub(crate) async fn run(self) {
         let mut timer = tokio::time::interval(INTERVAL);
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        tokio::pin!(over);
         loop {
-            tokio::select! {
-                () = &mut over => return,
-                _ = timer.tick() => {}
-            }
+            timer.tick().await;
             for alarm in self.due() {
                 let member = format!("{:x}", alarm.member_id);
                 match self.disarm(alarm).await {

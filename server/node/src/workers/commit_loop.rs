@@ -42,9 +42,8 @@ impl CommitLoop {
         limits: CommitLimits,
     ) -> std::io::Result<(CommitLoop, JoinHandle<()>)> {
         let (wake, wakes) = bounded(1);
-        let worker = Worker { shared, limits };
-        let thread = std::thread::Builder::new().name("commit".into());
-        let thread = thread.spawn(move || worker.run(&wakes))?;
+        let worker = Worker { shared: shared.clone(), limits };
+        let thread = shared.tasks.essential_thread("commit", move || worker.run(&wakes))?;
         Ok((CommitLoop { wake, limit_ops: limits.ops }, thread))
     }
 
@@ -59,8 +58,6 @@ impl CommitLoop {
 
 impl Worker {
     fn run(&self, wakes: &Receiver<()>) {
-        let shared = self.shared.clone();
-        let _guard = shared.shutdown.fail_on_panic();
         loop {
             let over = match wakes.recv_timeout(self.limits.interval) {
                 Ok(()) | Err(RecvTimeoutError::Timeout) => false,

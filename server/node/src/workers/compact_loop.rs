@@ -67,7 +67,7 @@ impl CompactLoop {
             queue,
             waiting: VecDeque::new(),
         };
-        let thread = std::thread::Builder::new().name("compact".into()).spawn(move || worker.run())?;
+        let thread = shared.tasks.essential_thread("compact", move || worker.run())?;
         Ok((CompactLoop(jobs), thread))
     }
 

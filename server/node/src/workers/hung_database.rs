@@ -55,6 +55,7 @@ async fn successor(shared: &Shared, committed: u64) -> Option<u64> {
     let leads = || shared.progress().leader == shared.member_id;
     let answers = if leads() { ask_voters(shared).await } else { Vec::new() };
     let needed = committed.max(shared.progress().applied + 1);
-    let able = answers.iter().map(|(report, _)| report).filter(|report| could_take_over(shared, report, needed));
+    let able =
+        answers.iter().map(|(report, _)| report).filter(|report| could_take_over(shared, report, needed));
     able.max_by_key(|report| report.priority).map(|report| report.id).filter(|_| leads())
 }

@@ -121,10 +121,10 @@ impl IndexCaching {
 
 /// Reads the database at low priority, and stops the member if it is damaged.
 fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()> {
-    let shared = shared.clone();
+    let (tasks, shared) = (&shared.tasks, shared.clone());
     let buffer = shared.machine().buffer().clone();
-    background::with_low_priority("check", move || {
-        let _guard = shared.shutdown.fail_on_panic();
+    let work = move || {
+        background::take_low_priority();
         let began = Instant::now();
         let is_replaced = || !Arc::ptr_eq(shared.machine().buffer(), &buffer);
         let is_cancelled = || shared.shutdown.is_over() || is_replaced();
@@ -146,5 +146,6 @@ fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()
                 }
             }
         }
-    })
+    };
+    tasks.essential_thread("check", work).map(drop)
 }

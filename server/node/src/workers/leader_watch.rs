@@ -10,21 +10,21 @@ use std::{
 /// The interval between checks for timed-out proposals and reads.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs until the member stops.
-pub(crate) async fn watch_leader(shared: Arc<Shared>) {
-    let over = shared.shutdown.token();
-    let mut timer = tokio::time::interval(INTERVAL);
-    timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let watching = shared.leadership.watch();
-    tokio::pin!(watching);
-    loop {
-        tokio::select! {
-            () = over.cancelled() => break,
-            () = &mut watching => break,
-            _ = timer.tick() => expire(&shared),
+/// Never returns. Dropping the future fails all pending proposals, which would otherwise never time out.
+pub(crate) fn watch_leader(shared: Arc<Shared>) -> impl Future<Output = ()> {
+    let shared = scopeguard::guard(shared, |shared| shared.waiters.close());
+    async move {
+        let mut timer = tokio::time::interval(INTERVAL);
+        timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let watching = shared.leadership.watch();
+        tokio::pin!(watching);
+        loop {
+            tokio::select! {
+                () = &mut watching => break,
+                _ = timer.tick() => expire(&shared),
+            }
         }
     }
-    shared.waiters.close();
 }
 
 fn expire(shared: &Shared) {

@@ -2,7 +2,10 @@
 //!
 //! It wakes when the next lease expires, so that a lock is held no longer than its TTL, and at least twice a second.
 
-use crate::shared::{Shared, unix_nanos};
+use crate::{
+    shared::{Shared, unix_nanos},
+    tasks,
+};
 use oxetcd_api::etcdserverpb::Request;
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -21,9 +24,8 @@ pub(crate) struct LeaseLoop {
 }
 
 impl LeaseLoop {
-    /// Runs until the member stops.
+    /// Never returns.
     pub(crate) async fn run(self) {
-        let over = self.shared.shutdown.token();
         let mut timer = tokio::time::interval(INTERVAL);
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut leadership = self.shared.leadership.subscribe();
@@ -32,7 +34,6 @@ impl LeaseLoop {
         loop {
             let next_end = self.until_next_end();
             let only_ends_are_due = tokio::select! {
-                () = over.cancelled() => return,
                 _ = timer.tick() => {
                     revokes_left = REVOKES_PER_INTERVAL;
                     false
@@ -41,12 +42,10 @@ impl LeaseLoop {
                 () = tokio::time::sleep(next_end), if lessor.primary_in().is_some() && revokes_left > 0 => true,
             };
             leadership.mark_unchanged();
-            if let Some(promotion) =
-                over.run_until_cancelled(lessor.follow_leadership(shared)).await.flatten()
-            {
+            if let Some(promotion) = lessor.follow_leadership(shared).await {
                 let shared = self.shared.clone();
-                // On another thread, where it does not delay heartbeats. If that fails, the next round tries again.
-                let _ = tokio::task::spawn_blocking(move || shared.lessor.promote(&*shared, promotion)).await;
+                // On another thread, where it does not delay heartbeats.
+                tasks::blocking(move || shared.lessor.promote(&*shared, promotion)).await;
             }
             let revoked = lessor.revoke_expired(shared, revokes_left);
             revokes_left -= revoked;

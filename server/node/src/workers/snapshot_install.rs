@@ -90,7 +90,7 @@ fn retire(machine: &Arc<Machine>, dir: Option<PathBuf>) {
             tracing::warn!(path = %dir.display(), %error, "cannot remove the replaced database");
         }
     };
-    if let Err(error) = std::thread::Builder::new().name("retire".into()).spawn(wait) {
+    if let Err(error) = crate::tasks::job_thread("retire", wait) {
         tracing::warn!(%error, "the replaced database will be removed at the next start");
     }
 }

@@ -1,5 +1,6 @@
 //! The thread that replays history to slow watchers, so that neither writers nor other watchers wait for them.
 
+use crate::tasks::Tasks;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use oxetcd_watch::{CatchUp, History, Hub};
 use std::{
@@ -29,7 +30,7 @@ impl Watching {
     ///
     /// # Errors
     /// When no thread can be started.
-    pub(crate) fn start(history: Arc<dyn History>) -> std::io::Result<Watching> {
+    pub(crate) fn start(tasks: &Tasks, history: Arc<dyn History>) -> std::io::Result<Watching> {
         let (wake, wakes) = bounded(1);
         let waker = wake.clone();
         let hub = Hub::new(history, move || {
@@ -38,9 +39,7 @@ impl Watching {
         });
         let over = Arc::new(AtomicBool::new(false));
         let (for_thread, over_there) = (hub.clone(), over.clone());
-        std::thread::Builder::new()
-            .name("watch".into())
-            .spawn(move || catch_up(&for_thread, &wakes, &over_there))?;
+        tasks.essential_thread("watch", move || catch_up(&for_thread, &wakes, &over_there))?;
         Ok(Watching { hub, over, wake })
     }
 

@@ -49,7 +49,7 @@ impl PeerAdmission {
 
     /// Decides on each of `senders` until the member stops. Its own log is `committed` up to that index.
     pub(crate) fn spawn(self, committed: u64, senders: UnboundedReceiver<Sender>) {
-        tokio::spawn(self.member.shutdown.token().run_until_cancelled_owned(self.run(committed, senders)));
+        self.member.tasks.clone().essential("peer-admission", self.run(committed, senders));
     }
 
     async fn run(self, committed: u64, mut senders: UnboundedReceiver<Sender>) {

@@ -9,7 +9,7 @@ use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
 use oxetcd_mvcc::KeyValueHash;
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep_until};
 
 /// The leader's checks while the member runs.
@@ -22,9 +22,8 @@ pub(crate) struct CorruptionCheck {
 }
 
 impl CorruptionCheck {
-    /// Checks until `over` resolves.
-    pub(crate) async fn run(self, over: impl Future<Output = ()>) {
-        tokio::pin!(over);
+    /// Never returns.
+    pub(crate) async fn run(self) {
         let after = |interval: Option<Duration>| interval.map(|interval| Instant::now() + interval);
         let mut next_full = after(self.interval);
         let mut next_compacted = after(self.compacted_interval);
@@ -32,18 +31,12 @@ impl CorruptionCheck {
         let mut agreed = 0;
         loop {
             let full = tokio::select! {
-                () = &mut over => return,
                 () = at(next_full) => true,
                 () = at(next_compacted) => false,
             };
             let member = &self.member;
             if member.leadership().seen().leader == member.header().member_id {
-                tokio::select! {
-                    () = &mut over => return,
-                    () = async {
-                        if full { check_all_data(member).await } else { check_compacted(member, &mut agreed).await }
-                    } => {}
-                }
+                if full { check_all_data(member).await } else { check_compacted(member, &mut agreed).await }
             }
             if full {
                 next_full = after(self.interval);

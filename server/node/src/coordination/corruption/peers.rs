@@ -183,11 +183,11 @@ async fn in_turn(
     let (client, peer) = (member.peer_client.clone(), peer.clone());
     let request = hash_request(member.cluster_id, revision).within(MAX_TURN);
     // etcd does not end a scan whose caller has gone, so the turn outlasts this call.
-    let task = tokio::spawn(member.shutdown.token().run_until_cancelled_owned(async move {
+    let asking = member.shutdown.token().run_until_cancelled_owned(async move {
         let _turn = turn;
         while_alive(&client, &peer, sample(&client, &peer, &request)).await
-    }));
-    match timeout(limit, task).await {
+    });
+    match timeout(limit, crate::tasks::job("hash-request", asking, async { None })).await {
         Ok(Ok(Some(answer))) => answer,
         _ => Err(timed_out()),
     }

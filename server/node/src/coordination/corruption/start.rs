@@ -86,7 +86,7 @@ impl StartCheck {
         }
         self.comparison.compares_hashes |= self.is_hash_deferred;
         self.comparison.wait = Wait::WhileAlive;
-        tokio::spawn(shutdown.token().run_until_cancelled_owned(self.repeat()));
+        self.comparison.member.tasks.clone().essential("start-check", self.repeat());
         Ok(())
     }
 

@@ -66,6 +66,8 @@ struct Session {
     closing: CancellationToken,
     /// Set before the queue is closed, if the client is to resume at another member.
     is_redirected: AtomicBool,
+    /// Set before the queue is closed, if the task that serves the requests has panicked.
+    has_panicked: AtomicBool,
 }
 
 impl Watches<'_> {
@@ -104,6 +106,7 @@ impl Watches<'_> {
             taken: Notify::new(),
             closing,
             is_redirected: AtomicBool::new(false),
+            has_panicked: AtomicBool::new(false),
         });
         let done = CancellationToken::new();
         let redirector = Redirector::new(self.0, &session, &context, options.requires_leader);
@@ -112,7 +115,15 @@ impl Watches<'_> {
         let lookups = Lookups::new(self.0.clone(), &context);
         let receiver =
             Receiver::new(self.0.clone(), context, session.clone(), done.clone(), options.on_create);
-        tokio::spawn(receiver.run(requests.map_err(drop).boxed(), redirector));
+        let failed = session.clone();
+        crate::tasks::job(
+            "watch-stream",
+            receiver.run(requests.map_err(drop).boxed(), redirector),
+            async move {
+                failed.has_panicked.store(true, Ordering::SeqCst);
+                failed.queue.close();
+            },
+        );
         Ok(WatchStream {
             shared: self.0.clone(),
             session,
@@ -208,6 +219,9 @@ impl WatchStream {
                 }
                 Poll::Ready(0) if self.session.is_redirected.swap(false, Ordering::SeqCst) => {
                     return Poll::Ready(Some(Err(Error::Withdrawn)));
+                }
+                Poll::Ready(0) if self.session.has_panicked.swap(false, Ordering::SeqCst) => {
+                    return Poll::Ready(Some(Err(Error::Panicked)));
                 }
                 Poll::Ready(0) => return Poll::Ready(None),
                 Poll::Ready(_) => self.admit(batch),

@@ -59,7 +59,6 @@ impl RaftLoop {
     /// Runs until it is stopped, or the member fails.
     pub(crate) fn run(mut self) {
         let sink = self.sink.clone();
-        let _closing = Closing(&*sink);
         if let Err(error) = self.serve(&*sink) {
             if let Some(marker) = marker(self.replica.node()) {
                 sink.report(Event::Refused(marker));
@@ -199,18 +198,6 @@ impl RaftLoop {
                 tracing::debug!(?kind, %error, "ignored a message from a peer")
             }
         }
-    }
-}
-
-/// Closes the sink when the loop ends, also by a panic: without its log a member would hang.
-struct Closing<'a>(&'a dyn Sink);
-
-impl Drop for Closing<'_> {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.0.fail(FatalError::panic());
-        }
-        self.0.close();
     }
 }
 

@@ -18,13 +18,13 @@ impl Shutdown {
     pub(crate) fn fail(&self, cause: impl Into<FatalError>) {
         let cause = Arc::new(cause.into());
         tracing::error!(error = %cause, "the member is stopping after a fatal error");
-        self.cause.lock().get_or_insert(cause);
+        let mut kept = self.cause.lock();
+        // The log can notice the end of the apply loop before the loop's panic is reported.
+        if kept.as_deref().is_none_or(|kept| matches!(kept, FatalError::ApplyEnded)) {
+            *kept = Some(cause);
+        }
+        drop(kept);
         self.over.cancel();
-    }
-
-    /// Ends the member if the calling thread panics before it drops this: without one of its loops a member would hang.
-    pub(crate) fn fail_on_panic(&self) -> FailOnPanic<'_> {
-        FailOnPanic(self)
     }
 
     /// Marks this member as removed from the cluster, which is not a failure. It keeps running briefly, so that its peers
@@ -67,16 +67,5 @@ impl Shutdown {
     /// The fatal error, if there was one.
     pub(crate) fn failure(&self) -> Option<Arc<FatalError>> {
         self.cause.lock().clone()
-    }
-}
-
-/// See [`Shutdown::fail_on_panic`].
-pub(crate) struct FailOnPanic<'a>(&'a Shutdown);
-
-impl Drop for FailOnPanic<'_> {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.0.fail(FatalError::panic());
-        }
     }
 }
