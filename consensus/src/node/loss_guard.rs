@@ -85,6 +85,15 @@ impl Node {
         checked
     }
 
+    /// Whether `message` asks for a vote that raft would grant, although the candidate's log ends before a committed entry. Only a lost
+    /// disk lets such a candidate win. It could then commit nothing, and its heartbeats would keep the sound members from electing another.
+    pub(super) fn is_from_stale_candidate(&self, message: &Message) -> bool {
+        let log = &self.raw.raft.raft_log;
+        convert::is_vote_request(message.msg_type)
+            && message.log_term > log.last_term()
+            && message.index < log.committed
+    }
+
     /// Rejects a heartbeat whose commit index is beyond the log, and records the loss.
     fn check_heartbeat(&mut self, message: &Message) -> Result<(), NodeError> {
         let (raft, last) = (&self.raw.raft, self.raw.raft.raft_log.last_index());

@@ -189,6 +189,9 @@ impl Node {
         }
         let mut message = inbound::accept(&self.raw, message)?;
         self.check_for_loss(&message)?;
+        if self.is_from_stale_candidate(&message) {
+            return Ok(());
+        }
         self.number_read(&mut message);
         if message.msg_type == eraftpb::MessageType::MsgTimeoutNow && !self.may_be_elected() {
             return Err(NodeError::CannotCampaign);

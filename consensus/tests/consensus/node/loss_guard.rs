@@ -160,3 +160,17 @@ fn a_vote_request_commits_nothing_before_a_heartbeat_can_reveal_a_rollback() {
         assert_eq!(node.commit(), if is_rolled_back { 2 } else { 4 });
     }
 }
+
+#[test]
+fn a_candidate_whose_log_ends_before_a_committed_entry_gets_no_vote() {
+    for (last, answers) in [(4, &[][..]), (5, &[(MessageType::MsgVoteResp, false)])] {
+        let mut node = follower(5);
+        node.step(heartbeat(2, 5)).unwrap();
+        while node.status().leader != 0 {
+            node.tick();
+        }
+        says(&mut node);
+        node.step(Message { log_term: Some(8), ..request(MessageType::MsgVote, 9, last) }).unwrap();
+        assert_eq!(says(&mut node), answers);
+    }
+}
