@@ -1,0 +1,218 @@
+//! Compares this member's data with one peer's, or with all voters'.
+
+use crate::{
+    CURRENT, Host, NO_RECORDS, NoSample, OwnHash, Peer, Rank, Refusal, Sample, Verdict, Wait, collect,
+    history::{self, History, Patience},
+    verdict::{Outcome, Stage},
+};
+use futures::{FutureExt, future::join};
+use std::{sync::OnceLock, time::Duration};
+
+/// How to compare.
+#[derive(Clone, Copy)]
+pub(crate) struct Comparison<'a> {
+    pub(crate) host: &'a dyn Host,
+    pub(crate) stage: Stage,
+    /// Whether hashes are compared as well as revisions.
+    pub(crate) compares_hashes: bool,
+    pub(crate) wait: Wait,
+    pub(crate) patience: Patience,
+}
+
+/// The result of a comparison with all voters.
+pub(crate) struct Round {
+    pub(crate) verdict: Verdict,
+    pub(crate) outcomes: Vec<Outcome>,
+    /// How long this member took to hash its store. Those of its peers have about the same size.
+    scan_time: Duration,
+}
+
+impl Round {
+    /// The first pause between two rounds.
+    pub(crate) const PAUSE: Duration = Duration::from_millis(200);
+    /// A pause lasts at least this many scans, so that repeated rounds leave disks and official members mostly free.
+    const SCANS_PER_PAUSE: u32 = 4;
+
+    /// The pause before the next round.
+    pub(crate) fn pause(&self, least: Duration) -> Duration {
+        least.max(self.scan_time * Self::SCANS_PER_PAUSE)
+    }
+}
+
+impl Comparison<'_> {
+    /// Compares with the other voters up to the rank `last`, until a majority agrees.
+    pub(crate) async fn round(&self, last: Rank) -> Round {
+        let host = self.host;
+        let (peers, voters) = host.other_voters();
+        let (revision, scan_time) = (host.revision(), OnceLock::new());
+        // The local scan runs while the first peers scan.
+        let scan = async {
+            let began = host.now();
+            let own = host.own_hash(self.hashed_at(revision)).await;
+            scan_time.get_or_init(|| host.now() - began);
+            own
+        };
+        let own = scan.boxed().shared();
+        let same = |outcomes: &[Outcome]| {
+            voters - peers.len() + outcomes.iter().filter(|outcome| **outcome == Outcome::Same).count()
+        };
+        let compare = |peer| self.outcome(peer, own.clone(), revision).boxed();
+        let outcomes = collect(host, &peers, last, &compare, &|outcomes| same(outcomes) > voters / 2).await;
+        let different = outcomes.iter().filter(|outcome| outcome.differs()).count();
+        let scan_time = scan_time.get().copied().unwrap_or_default();
+        Round { verdict: Verdict::of(same(&outcomes), different, voters), outcomes, scan_time }
+    }
+
+    /// Compares with `peer` alone.
+    pub(crate) async fn with(&self, peer: &Peer) -> Outcome {
+        let revision = self.host.revision();
+        self.outcome(peer, self.host.own_hash(self.hashed_at(revision)), revision).await
+    }
+
+    fn hashed_at(&self, revision: i64) -> i64 {
+        if self.compares_hashes { revision } else { NO_RECORDS }
+    }
+
+    /// Compares `peer` with this member, which has reached `revision`.
+    async fn outcome(
+        &self,
+        peer: &Peer,
+        own: impl Future<Output = Option<OwnHash>>,
+        revision: i64,
+    ) -> Outcome {
+        let (host, has_joined) = (self.host, self.stage == Stage::Joined);
+        if has_joined && !host.catches_up(peer).await {
+            return Outcome::NoAnswer;
+        }
+        let (own, answer) = join(own, host.hash_of(peer, self.hashed_at(revision), self.wait)).await;
+        let Some(own) = own else { return Outcome::NoAnswer };
+        let (own, answer) = match answer {
+            Ok(sample) => {
+                let (own, sample) = self.uncached(peer, own, sample).await.unwrap_or((own, sample));
+                (own, Ok(sample))
+            }
+            Err(_) => (own, answer),
+        };
+        let by_hash = match &answer {
+            // An official member may have told its revision along with another hash.
+            Ok(sample) if !self.compares_hashes || own.accepted.contains(&sample.hash) => Outcome::Same,
+            Ok(sample) if sample.compact_revision == own.compact_revision => Outcome::OtherData,
+            Ok(_) | Err(NoSample::Behind | NoSample::Compacted) => Outcome::Incomparable,
+            Err(_) => Outcome::NoAnswer,
+        };
+        if by_hash != Outcome::Same {
+            log_difference(host.id(), own, peer, &answer);
+        }
+        match (by_hash, self.stage) {
+            (Outcome::OtherData | Outcome::NoAnswer, _) | (_, Stage::Starting) => by_hash,
+            (_, Stage::Joined) => self.by_revision(peer, &answer, revision).await.unwrap_or(by_hash),
+            // Equal records do not suffice: a cluster that was restored from them has another log.
+            _ => {
+                let has_revision = self.compares_hashes && by_hash == Outcome::Same;
+                self.by_history(peer, (!has_revision).then_some(revision)).await.unwrap_or(by_hash)
+            }
+        }
+    }
+
+    /// At a compacted revision, one side may answer with the cached hash of that compaction. That names the previous compacted revision,
+    /// so it cannot be compared with a hash from after a restart. This hashes that side anew, which works only while it is idle.
+    async fn uncached(&self, peer: &Peer, own: OwnHash, sample: Sample) -> Option<(OwnHash, Sample)> {
+        let (host, revision) = (self.host, own.revision);
+        match (own.compact_revision == revision, sample.compact_revision == revision) {
+            _ if !self.compares_hashes => None,
+            (false, true) => {
+                Some((host.own_hash(CURRENT).await.filter(|own| own.revision == revision)?, sample))
+            }
+            (true, false) if sample.revision == revision => {
+                let sample = host.hash_of(peer, CURRENT, self.wait).await.ok()?;
+                (sample.revision == revision).then_some((own, sample))
+            }
+            _ => None,
+        }
+    }
+
+    /// `None` if the peer lacks nothing.
+    async fn by_history(&self, peer: &Peer, revision: Option<i64>) -> Option<Outcome> {
+        match history::of(self.host, peer, revision, self.patience).await {
+            History::Consistent => None,
+            History::Other => Some(Outcome::OtherHistory),
+            History::Unknown => Some(match self.shares_prefix(peer).await {
+                Some(false) => Outcome::OtherData,
+                // It has no leader, so it may need this member to catch up.
+                Some(true) if self.stage == Stage::Refused(Refusal::Disputed) => Outcome::Same,
+                _ => Outcome::Incomparable,
+            }),
+        }
+    }
+
+    /// Whether this member has the same records as a `peer` that lags; `None` if that has none, or they cannot be compared.
+    async fn shares_prefix(&self, peer: &Peer) -> Option<bool> {
+        let host = self.host;
+        if !self.compares_hashes {
+            return None;
+        }
+        let revision = host.hash_of(peer, NO_RECORDS, self.wait).await.ok()?.revision;
+        let own = host.own_hash(Some(revision).filter(|revision| *revision > 1)?).await?;
+        let sample = host.hash_of(peer, revision, self.wait).await.ok()?;
+        let is_same = own.accepted.contains(&sample.hash);
+        if !is_same {
+            log_difference(host.id(), own, peer, &Ok(sample));
+        }
+        (is_same || sample.compact_revision == own.compact_revision).then_some(is_same)
+    }
+
+    /// After linearizable reads on both sides, the peer's revision lies between this member's earlier `revision` and its current one.
+    /// Returns `None` if nothing contradicts that.
+    async fn by_revision(
+        &self,
+        peer: &Peer,
+        answer: &Result<Sample, NoSample>,
+        revision: i64,
+    ) -> Option<Outcome> {
+        let sample = match answer {
+            Ok(sample) => sample,
+            Err(error) => return (*error == NoSample::Behind).then_some(Outcome::OtherData),
+        };
+        if !self.host.read_barrier().await {
+            return Some(Outcome::NoAnswer);
+        }
+        if (revision..=self.host.revision()).contains(&sample.revision) {
+            return None;
+        }
+        tracing::warn!(
+            "local-member-revision" = revision,
+            "remote-peer-id" = format!("{:x}", peer.id),
+            "remote-peer-revision" = sample.revision,
+            "found different revisions after linearizable reads"
+        );
+        Some(Outcome::OtherData)
+    }
+}
+
+/// Logs why the hashes do not match, in etcd's words.
+fn log_difference(me: u64, own: OwnHash, peer: &Peer, answer: &Result<Sample, NoSample>) {
+    let sample = answer.as_ref().ok();
+    let (text, error) = match answer {
+        Ok(sample) if sample.compact_revision == own.compact_revision => {
+            ("found different hash values from remote peer", None)
+        }
+        Ok(_) => ("found different compact revision values from remote peer", None),
+        Err(NoSample::Behind) => ("cannot fetch hash from slow remote peer", None),
+        Err(NoSample::Compacted) => ("cannot fetch hash from remote peer; local member is behind", None),
+        Err(NoSample::OtherCluster) => ("cluster ID mismatch", None),
+        Err(NoSample::Failed(error)) => ("failed hash kv request", Some(error)),
+    };
+    tracing::warn!(
+        "local-member-id" = format!("{me:x}"),
+        "local-member-revision" = own.revision,
+        "local-member-compact-revision" = own.compact_revision,
+        "local-member-hash" = own.accepted[0],
+        "remote-peer-id" = format!("{:x}", peer.id),
+        "remote-peer-endpoints" = peer.urls.join(","),
+        "remote-peer-revision" = sample.map(|sample| sample.revision),
+        "remote-peer-compact-revision" = sample.map(|sample| sample.compact_revision),
+        "remote-peer-hash" = sample.map(|sample| sample.hash),
+        error,
+        "{text}"
+    );
+}

@@ -1,0 +1,218 @@
+//! The gate between the transport and the replica, and the one check by which it asks the voters.
+
+use crate::{
+    Admission, HeldMessages, Host, REVISION_TIMEOUTS, Rank, Refusal, Role, Sender, Stop, Verdict, Wait, boot,
+    comparison::{Comparison, Round},
+    history::Patience,
+    host::within,
+    verdict::{Action, Outcome, Stage, action},
+};
+use oxetcd_consensus::raftpb::Message;
+use parking_lot::Mutex;
+use std::time::Duration;
+
+/// After this many election timeouts without a leader, a member compares again. An ordinary election ends sooner.
+const SILENT_TIMEOUTS: u32 = 3;
+/// How long a lagging voter has to show that it has a leader after all. It delays the election.
+const LAGGING_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long a starting member waits for the voters that would settle a dispute: they may be starting too.
+const DISPUTE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest pause between the rounds of a member that was refused, unless its scans are long. Its cluster may be waiting for its vote.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
+
+/// The member's settings.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// `InitialCorruptCheck`. A stored refusal holds without it.
+    pub is_enabled: bool,
+    /// Whether that was set by name, so that a store of any size is hashed before it serves.
+    pub is_requested: bool,
+    /// Raft's election timeout.
+    pub election_timeout: Duration,
+    /// The timeout of a client's request.
+    pub request_timeout: Duration,
+}
+
+/// See the module's header.
+pub struct Gate {
+    pub(crate) settings: Settings,
+    refusal: Mutex<Option<Refusal>>,
+    held: Mutex<HeldMessages>,
+    deliver: Box<dyn Fn(Message) + Send + Sync>,
+}
+
+impl Gate {
+    /// A gate that passes messages to `deliver`. With a stored `refusal` [of the data](Refusal::OF_DATA), it is closed.
+    pub fn new(
+        settings: Settings,
+        refusal: Option<Refusal>,
+        deliver: Box<dyn Fn(Message) + Send + Sync>,
+    ) -> Gate {
+        let held = Mutex::new(HeldMessages::new(settings.election_timeout * SILENT_TIMEOUTS));
+        Gate { settings, refusal: Mutex::new(refusal), held, deliver }
+    }
+
+    /// Why the gate is closed. The member then neither receives nor sends a raft message, so it cannot vote or lead.
+    pub fn refusal(&self) -> Option<Refusal> {
+        *self.refusal.lock()
+    }
+
+    /// Whether the member tells its hash: to a peer's gate if `is_for_gate`, and otherwise to a leader that would raise an alarm.
+    ///
+    /// An outvoted hash must neither dispute a healthy member nor confirm a damaged one. Any other refused one must not stop the writes
+    /// of a cluster that it is no part of, but two survivors must be able to confirm each other.
+    pub fn tells_hash(&self, is_for_gate: bool) -> bool {
+        self.refusal().is_none_or(|refusal| is_for_gate && refusal != Refusal::Outvoted)
+    }
+
+    /// Delivers, holds or drops `message`. Returns its sender if the host must run [`Gate::admit`], beside any other calls of it.
+    pub fn receive(&self, message: Message, now: Duration) -> Option<Sender> {
+        if self.refusal().is_some() {
+            return None;
+        }
+        self.held.lock().receive(message, now, &self.deliver)
+    }
+
+    /// Opens a closed gate once a majority has confirmed the data. Call it at the start, when the committed entries are applied.
+    ///
+    /// # Errors
+    /// When all voters answer, and no majority has these data.
+    pub async fn open(&self, host: &dyn Host) -> Result<(), Stop> {
+        let Some(refusal) = self.refusal() else { return Ok(()) };
+        self.check(self.comparison(host, Stage::Refused(refusal))).await.map(drop)
+    }
+
+    /// Decides on the messages of `sender`.
+    ///
+    /// # Errors
+    /// When a majority has other data. The messages then stay held.
+    pub async fn admit(&self, host: &dyn Host, sender: Sender) -> Result<(), Stop> {
+        let admission = self.admission(host, sender).await?;
+        if admission == Admission::Rejected {
+            tracing::warn!(peer = format!("{:x}", sender.id), "ignoring a peer that has other data");
+        }
+        self.held.lock().decide(sender.id, admission, host.now(), &self.deliver);
+        Ok(())
+    }
+
+    async fn admission(&self, host: &dyn Host, sender: Sender) -> Result<Admission, Stop> {
+        if !self.settings.is_enabled || boot::is_fresh(host.applied_term()) {
+            return Ok(Admission::AsLeader);
+        }
+        let leads = sender.role != Role::Voter;
+        let outcome = self.screen(host, sender).await;
+        let is_admitted = match outcome {
+            Some(Outcome::Same) => return Ok(Admission::AsLeader),
+            Some(outcome) if !outcome.differs() => true,
+            _ => match self.check(self.comparison(host, Stage::Admitting)).await? {
+                // If the leader's records are damaged, its own checks will find that. The majority follows its log.
+                Verdict::Confirmed => leads,
+                Verdict::Unconfirmed => outcome.is_none(),
+                _ => false,
+            },
+        };
+        Ok(match (is_admitted, leads) {
+            (false, _) => Admission::Rejected,
+            (true, false) => Admission::AsVoter,
+            (true, true) => Admission::AsLeader,
+        })
+    }
+
+    /// Compares with `sender` alone. Mostly that settles it, so a voter that hangs delays nothing. Returns `None` for a leader that was
+    /// added during the silence, and so has no known URL.
+    async fn screen(&self, host: &dyn Host, sender: Sender) -> Option<Outcome> {
+        let leads = sender.role != Role::Voter;
+        let peer = host.members().into_iter().find(|peer| peer.id == sender.id);
+        // A learner or a newcomer overwrites nothing.
+        let Some(peer) = peer.filter(|peer| leads || peer.has_served && !peer.is_learner) else {
+            return (!leads).then_some(Outcome::Incomparable);
+        };
+        let mut comparison = self.comparison(host, Stage::Admitting);
+        comparison.patience.lagging = match sender.role {
+            Role::Voter => LAGGING_TIMEOUT,
+            // If its quorum needs this member, it cannot read meanwhile, and steps down after an election timeout.
+            Role::NewLeader => self.settings.election_timeout / 2,
+            Role::Leader => comparison.patience.limit,
+        };
+        let is_official = host.rank(&peer).await.is_official();
+        let limit = comparison.patience.limit * if is_official { 2 * REVISION_TIMEOUTS } else { 2 };
+        // A leader is admitted whatever it holds if a majority has this member's data. Its scan would stall the whole cluster.
+        if leads
+            && is_official
+            && let Some(round) = within(host, limit, comparison.round(Rank::OfficialFollower)).await
+            && round.verdict == Verdict::Confirmed
+        {
+            return Some(Outcome::Same);
+        }
+        Some(within(host, limit, comparison.with(&peer)).await.unwrap_or(Outcome::NoAnswer))
+    }
+
+    /// The usual way to compare at `stage`.
+    pub(crate) fn comparison<'a>(&self, host: &'a dyn Host, stage: Stage) -> Comparison<'a> {
+        let limit = self.settings.election_timeout * SILENT_TIMEOUTS;
+        let (compares_hashes, wait) = match stage {
+            Stage::Starting | Stage::Joined => (true, Wait::AtMost(self.settings.request_timeout)),
+            Stage::Admitting => (host.has_small_store(), Wait::Urgent(limit)),
+            Stage::Refused(_) => (true, Wait::WhileAlive),
+        };
+        Comparison { host, stage, compares_hashes, wait, patience: Patience { lagging: limit, limit } }
+    }
+
+    /// Asks the voters, and acts on their verdict until the member goes on or must exit.
+    pub(crate) async fn check(&self, mut comparison: Comparison<'_>) -> Result<Verdict, Stop> {
+        let host = comparison.host;
+        let (deadline, mut pause) = (host.now() + DISPUTE_TIMEOUT, Round::PAUSE);
+        // A start waits for a peer that hangs only if there is a dispute to settle.
+        let mut last =
+            if matches!(comparison.wait, Wait::AtMost(_)) { Rank::OfficialLeader } else { Rank::Silent };
+        loop {
+            if let Stage::Refused(refusal) = comparison.stage {
+                host.report_waiting(refusal);
+            }
+            let round = comparison.round(last).await;
+            let is_overdue = last == Rank::Silent && host.now() >= deadline;
+            match action(comparison.stage, round.verdict, &round.outcomes, is_overdue) {
+                Action::Proceed => {}
+                Action::Alarm => host.raise_alarm(),
+                Action::Lift if host.lift() => {
+                    *self.refusal.lock() = None;
+                    tracing::info!("a majority has confirmed this member's data");
+                }
+                Action::Repeat => {
+                    host.sleep(round.pause(pause)).await;
+                    if matches!(comparison.stage, Stage::Refused(_)) {
+                        pause = MAX_PAUSE.min(pause * 2);
+                    }
+                    last = Rank::Silent;
+                    continue;
+                }
+                Action::Withdraw => {
+                    self.refuse(host, Refusal::Disputed);
+                    comparison = self.comparison(host, Stage::Refused(Refusal::Disputed));
+                    continue;
+                }
+                Action::Lift | Action::Stop(None) => return Err(self.stop(comparison.stage)),
+                Action::Stop(Some(refusal)) => {
+                    self.refuse(host, refusal);
+                    return Err(self.stop(comparison.stage));
+                }
+            }
+            return Ok(round.verdict);
+        }
+    }
+
+    fn refuse(&self, host: &dyn Host, refusal: Refusal) {
+        {
+            let mut standing = self.refusal.lock();
+            *standing = (*standing).max(Some(refusal));
+        }
+        host.store(refusal);
+    }
+
+    fn stop(&self, stage: Stage) -> Stop {
+        match (stage, self.refusal()) {
+            (_, None) | (Stage::Starting, Some(Refusal::Disputed)) => Stop::NoMajority,
+            (_, Some(refusal)) => Stop::Refused(refusal),
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! What the gate asks of the member around it.
+
+use crate::{Refusal, Stop, Verdict};
+use futures::future::{BoxFuture, Either, select};
+use std::{pin::pin, time::Duration};
+
+/// A hash at this revision covers no record: the cheap way to learn a peer's current revision.
+pub const NO_RECORDS: i64 = -1;
+/// A hash at this revision covers all records, and never comes from the cache of compactions.
+pub const CURRENT: i64 = 0;
+/// An official member gets this many timeouts to tell its revision. If it has lost the hash of its last compaction in a restart, it scans.
+pub const REVISION_TIMEOUTS: u32 = 3;
+
+/// An entry of a member list.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Peer {
+    /// The member's id.
+    pub id: u64,
+    /// Its peer URLs.
+    pub urls: Vec<String>,
+    /// Whether it has no vote.
+    pub is_learner: bool,
+    /// Whether it has published its client URLs, which it does before it first serves.
+    pub has_served: bool,
+}
+
+/// What a hash costs a peer. Peers are asked in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rank {
+    /// It runs oxetcd.
+    Ours,
+    /// It runs etcd, and does not lead.
+    OfficialFollower,
+    /// It runs etcd, and may lead.
+    OfficialLeader,
+    /// It has not answered a probe within about a second.
+    Silent,
+}
+
+impl Rank {
+    /// Whether the peer is known to run etcd.
+    pub fn is_official(self) -> bool {
+        matches!(self, Rank::OfficialFollower | Rank::OfficialLeader)
+    }
+}
+
+/// A peer's hash and revisions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sample {
+    /// The hash at the requested revision.
+    pub hash: u32,
+    /// The compacted revision that the hash was taken at. Only hashes taken at the same one can be compared.
+    pub compact_revision: i64,
+    /// The current revision.
+    pub revision: i64,
+}
+
+/// This member's hash.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnHash {
+    /// The hashes that a store with the same records may report, etcd's first.
+    pub accepted: [u32; 4],
+    /// As in [`Sample`].
+    pub compact_revision: i64,
+    /// The revision that it was taken at.
+    pub revision: i64,
+}
+
+/// Why there is no hash to compare with.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoSample {
+    /// The peer has not reached this revision yet.
+    #[error("etcdserver: mvcc: required revision is a future revision")]
+    Behind,
+    /// The peer has compacted this revision.
+    #[error("etcdserver: mvcc: required revision has been compacted")]
+    Compacted,
+    /// The address now belongs to a member of another cluster.
+    #[error("etcdserver: cluster ID mismatch")]
+    OtherCluster,
+    /// The request failed, or got another error or a malformed response.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// How long to wait for a peer's hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wait {
+    /// Up to this time.
+    AtMost(Duration),
+    /// As `AtMost`, for a caller that admits a peer which gives no answer. After half that time, it stops waiting for another official member.
+    Urgent(Duration),
+    /// For as long as the peer answers probes. No fixed timeout fits, because a scan's time grows with the store.
+    WhileAlive,
+}
+
+/// The member's data, its peers, its files and its clock.
+pub trait Host: Sync {
+    /// This member's id.
+    fn id(&self) -> u64;
+    /// The applied member list.
+    fn members(&self) -> Vec<Peer>;
+    /// The other voters, and the number of all.
+    fn other_voters(&self) -> (Vec<Peer>, usize) {
+        let mut peers = self.members();
+        peers.retain(|peer| !peer.is_learner);
+        let voters = peers.len();
+        peers.retain(|peer| peer.id != self.id());
+        (peers, voters)
+    }
+    /// The store's revision.
+    fn revision(&self) -> i64;
+    /// The term of the last applied entry.
+    fn applied_term(&self) -> u64;
+    /// Whether the store is hashed in about a second.
+    fn has_small_store(&self) -> bool;
+    /// This member's hash at `revision`, unless it fails.
+    fn own_hash(&self, revision: i64) -> BoxFuture<'_, Option<OwnHash>>;
+    /// Whether this member completes a linearizable read.
+    fn read_barrier(&self) -> BoxFuture<'_, bool>;
+
+    /// What a hash would cost `peer`.
+    fn rank<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Rank>;
+    /// The hash of `peer` at `revision`.
+    fn hash_of<'a>(
+        &'a self,
+        peer: &'a Peer,
+        revision: i64,
+        wait: Wait,
+    ) -> BoxFuture<'a, Result<Sample, NoSample>>;
+    /// The member list of `peer`, if it belongs to this cluster and answers within `limit`.
+    fn members_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Vec<Peer>>>;
+    /// Whether `peer` completes a linearizable read, and so has applied every entry that was committed before this call.
+    fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;
+    /// As [`Host::catches_up`], but waits through elections, without a time limit.
+    fn gets_leader<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;
+
+    /// Stores a refusal of the present data.
+    fn store(&self, refusal: Refusal);
+    /// Removes those [of the data](Refusal::OF_DATA); `false` if that fails.
+    fn lift(&self) -> bool;
+    /// Tells the operator that the member waits for a majority to lift `refusal`.
+    fn report_waiting(&self, refusal: Refusal);
+    /// Raises the CORRUPT alarm for the whole cluster.
+    fn raise_alarm(&self);
+
+    /// The time on the clock that [`Gate::receive`](crate::Gate::receive) is given.
+    fn now(&self) -> Duration;
+    /// Resolves after `time`.
+    fn sleep(&self, time: Duration) -> BoxFuture<'_, ()>;
+    /// Runs `check` beside the member's work; `None` if it is given up because it holds back a compaction.
+    fn in_background<'a>(
+        &'a self,
+        check: BoxFuture<'a, Result<Verdict, Stop>>,
+    ) -> BoxFuture<'a, Option<Result<Verdict, Stop>>>;
+}
+
+/// The result of `work`, unless it takes longer than `limit`.
+pub(crate) async fn within<T>(host: &dyn Host, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+    match select(pin!(work), host.sleep(limit)).await {
+        Either::Left((result, _)) => Some(result),
+        Either::Right(_) => None,
+    }
+}

@@ -1,0 +1,73 @@
+//! Which messages wait for a comparison.
+
+use oxetcd_consensus::raftpb::{
+    Message,
+    MessageType::{self, MsgApp, MsgHeartbeat, MsgHeartbeatResp, MsgPreVote, MsgSnap},
+};
+use oxetcd_gate::{Admission, HeldMessages, Role};
+use std::{cell::RefCell, time::Duration};
+
+/// Messages with a silence of 3 s, and the kinds of those that were delivered.
+struct Member(HeldMessages, RefCell<Vec<MessageType>>);
+
+impl Member {
+    fn new() -> Self {
+        Member(HeldMessages::new(Duration::from_secs(3)), RefCell::default())
+    }
+
+    /// The role in which the message makes its sender be compared.
+    fn compares(&mut self, kind: MessageType, from: u64, now_ms: u64) -> Option<Role> {
+        let message = Message { r#type: Some(kind.into()), from: Some(from), ..Message::default() };
+        let deliver = |sent: Message| self.1.borrow_mut().push(sent.r#type());
+        self.0.receive(message, Duration::from_millis(now_ms), &deliver).map(|sender| sender.role)
+    }
+
+    fn decide(&mut self, peer: u64, admission: Admission) {
+        self.0.decide(peer, admission, Duration::ZERO, &|sent| self.1.borrow_mut().push(sent.r#type()));
+    }
+}
+
+#[test]
+fn messages_wait_for_all_comparisons_and_heartbeats_go_first() {
+    let mut member = Member::new();
+    assert_eq!(member.compares(MsgPreVote, 1, 0), Some(Role::Voter));
+    assert_eq!(member.compares(MsgApp, 2, 0), Some(Role::Leader));
+    assert_eq!(member.compares(MsgHeartbeat, 2, 0), None);
+    member.decide(1, Admission::AsVoter);
+    assert_eq!(member.1.take(), []);
+    member.decide(2, Admission::AsLeader);
+    assert_eq!(member.1.take(), [MsgHeartbeat, MsgPreVote, MsgApp]);
+}
+
+#[test]
+fn only_a_silence_starts_another_comparison() {
+    for kind in [MsgHeartbeat, MsgHeartbeatResp] {
+        let mut member = Member::new();
+        assert!(member.compares(kind, 1, 0).is_some());
+        member.decide(1, Admission::AsLeader);
+        assert_eq!(member.compares(kind, 2, 2999), None);
+        assert_eq!(member.compares(MsgPreVote, 3, 5998), None);
+        assert_eq!(member.compares(MsgSnap, 1, 5999), Some(Role::Leader));
+        assert_eq!(member.1.take(), [kind, kind, MsgPreVote]);
+    }
+}
+
+#[test]
+fn a_rejected_peer_is_compared_again_and_an_admitted_candidate_is_not() {
+    let mut member = Member::new();
+    assert!(member.compares(MsgSnap, 1, 0).is_some() && member.compares(MsgPreVote, 2, 0).is_some());
+    member.decide(1, Admission::Rejected);
+    member.decide(2, Admission::AsVoter);
+    assert!(member.compares(MsgSnap, 1, 2999).is_none() && member.compares(MsgPreVote, 2, 2999).is_none());
+    assert!(member.compares(MsgPreVote, 2, 3000).is_none() && member.compares(MsgSnap, 1, 3000).is_some());
+    assert_eq!(member.1.take(), [MsgPreVote; 3]);
+}
+
+#[test]
+fn a_candidate_is_compared_again_when_it_leads() {
+    let mut member = Member::new();
+    assert_eq!([MsgPreVote, MsgSnap].map(|kind| member.compares(kind, 1, 0)), [Some(Role::Voter), None]);
+    member.decide(1, Admission::AsVoter);
+    assert_eq!(member.compares(MsgHeartbeat, 1, 1), Some(Role::NewLeader));
+    assert_eq!(member.1.take(), [MsgPreVote]);
+}

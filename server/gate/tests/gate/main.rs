@@ -1,0 +1,8 @@
+//! The gate's rules one by one, and all of them on real replicas.
+
+mod admission;
+mod boot;
+mod held;
+mod scripted;
+mod simulation;
+mod start;
