@@ -33,7 +33,13 @@ pub struct HashPair {
 impl HashPair {
     /// Whether a store with the same records may report `hash`.
     pub fn matches(&self, hash: u32) -> bool {
-        hash == self.etcd.hash || hash == self.legacy || self.alternatives.contains(&hash)
+        self.accepted().contains(&hash)
+    }
+
+    /// The hashes that [match](HashPair::matches), etcd's first.
+    #[doc(hidden)]
+    pub fn accepted(&self) -> [u32; 4] {
+        [self.etcd.hash, self.legacy, self.alternatives[0], self.alternatives[1]]
     }
 }
 

@@ -1,12 +1,12 @@
 //! What a start must remember of earlier ones, because a supervisor restarts whatever exits.
 //!
 //! A refusal needs a witness, and some later start will find none: a peer is down, or the leader has changed. So the refusal leaves a
-//! marker. That is an empty file, as a [`Finding`](crate::Finding) is, but it does not say that the data are damaged.
+//! marker. That is a file which counts by its existence, as a [`Finding`](crate::Finding) does, but it does not say that the data are damaged.
 
 use crate::sync_name;
 use std::{
     fs::{self, File},
-    io::{self, ErrorKind},
+    io::{self, ErrorKind, Write},
     path::{Path, PathBuf},
 };
 
@@ -69,6 +69,26 @@ impl Marker {
     /// File system errors.
     pub fn store(self, snap_dir: &Path) -> io::Result<()> {
         store_file(&self.path(snap_dir))
+    }
+
+    /// Stores it durably, and then tries to add `note`. So a full disk still takes the marker. One that exists keeps its note.
+    ///
+    /// # Errors
+    /// File system errors, except those of the note.
+    #[doc(hidden)]
+    pub fn store_noting(self, snap_dir: &Path, note: &str) -> io::Result<()> {
+        let is_new = !self.exists(snap_dir);
+        self.store(snap_dir)?;
+        if is_new && let Ok(mut file) = File::options().append(true).open(self.path(snap_dir)) {
+            let _ = file.write_all(note.as_bytes()).and_then(|()| file.sync_all());
+        }
+        Ok(())
+    }
+
+    /// Its note, which is empty if it cannot be read; `None` if it is not stored.
+    #[doc(hidden)]
+    pub fn note(self, snap_dir: &Path) -> Option<String> {
+        self.exists(snap_dir).then(|| fs::read_to_string(self.path(snap_dir)).unwrap_or_default())
     }
 
     /// Removes it durably, if it is stored.

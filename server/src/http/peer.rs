@@ -8,7 +8,8 @@ use hyper::Request;
 use oxetcd_node::{
     Error, Node,
     peer_routes::{
-        AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT, PROMOTABLE, PROMOTE, V2_SUPPORTED,
+        AUTOPILOT, GATE_HEADER, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT, PROMOTABLE, PROMOTE,
+        V2_SUPPORTED,
     },
 };
 use oxetcd_transport::server::Drained;
@@ -102,6 +103,9 @@ async fn hash_kv(member: &Node, request: Request<Drained>) -> Result<Text, Text>
         && asked.as_bytes() != format!("{id:x}").as_bytes()
     {
         return Err(Text::error(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"));
+    }
+    if !member.maintenance().tells_hash(request.headers().contains_key(GATE_HEADER)) {
+        return Err(bad(Error::Corrupt.to_string().trim_start_matches("etcdserver: ")));
     }
     // Our members send no User-Agent, and they may lack the bump marker or leave it out of their hash.
     let is_ours = !request.headers().contains_key(http::header::USER_AGENT);

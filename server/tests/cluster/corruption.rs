@@ -251,3 +251,40 @@ async fn a_tie_stores_no_finding() {
     assert!(member.log().contains("no majority of the voters has the same data"), "{}", member.log());
     assert!(!member.data_dir().join(OUTVOTED).exists());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn damage_is_found_in_a_store_that_is_idle_since_its_compaction() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_steady(3, &[]).await;
+    let leader = cluster.leader().await;
+    let (victim, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+    cluster.put_everywhere("key", "value").await;
+    ask_until(|| compact(&url)).await;
+    for index in cluster.indices() {
+        cluster.member(index).logs("finished scheduled compaction", 1).await;
+    }
+    cluster.member(victim).terminate().await;
+    damage(&cluster.member(victim).data_dir());
+    assert_never_serves(cluster.member(victim)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_member_tells_no_hash_to_a_leaders_check() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(3).await;
+    cluster.put_everywhere("key", "value").await;
+    cluster.indices().into_iter().for_each(|index| cluster.kill(index));
+    let member = cluster.member(0);
+    std::fs::write(member.data_dir().join("member/snap/refused.diverged"), "").unwrap();
+    member.launch();
+    member.logs("waiting for a majority to confirm", 1).await;
+    let peer = member.peer.to_string();
+    let answer =
+        tokio::task::spawn_blocking(move || http::http(&peer, "GET", "/members/hashkv", "{}")).await.unwrap();
+    assert_eq!((answer.status, answer.body.trim()), (400, "corrupt cluster"));
+}

@@ -3,14 +3,13 @@
 //! For recovery from permanent quorum loss. Uncommitted entries are dropped; then entries that remove all other members
 //! are appended and marked committed. That is safe only when the others are gone.
 //!
-//! The first start with the flag is an operator's decision: it consults no peer, and lifts the stored refusals of the log. But the
-//! flag is easily forgotten in a unit or a manifest. So if the previous start had it too, it lifts nothing, and is ignored while the
-//! cluster has a quorum.
+//! [`boot::decide`] says when the flag counts, and which stored refusals stop a start with or without it.
 
-use super::{BootOptions, findings, log::Log};
-use crate::{Divergence, FatalError, MembershipError, log::raft::conf_change};
+use super::{BootOptions, log::Log, markers};
+use crate::{FatalError, MembershipError, log::raft::conf_change};
 use oxetcd_consensus::raftpb::{Entry, EntryType};
 use oxetcd_datadir::{Marker, members::Membership};
+use oxetcd_gate::boot::{self, Start};
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
 
@@ -37,42 +36,46 @@ pub(super) fn run(
     has_quorum: HasQuorum<'_>,
 ) -> Result<bool, FatalError> {
     let snap_dir = &options.data_dir.join("member/snap");
-    let id = log.member_id;
-    if !options.force_new_cluster {
-        findings::clear(&[Marker::Forced], snap_dir)?;
-        return findings::check_log(snap_dir, id, log.restored.snapshot_index).map(|()| false);
-    }
-    let is_repeated = Marker::Forced.exists(snap_dir);
-    if is_repeated {
+    let (id, stored) = (log.member_id, markers::read(snap_dir));
+    let urls: Vec<String> = options.cluster.advertise_peer.iter().map(ToString::to_string).collect();
+    let forced_at = options.force_new_cluster.then_some(&urls[..]);
+    if forced_at.is_some() && stored.forced_at.is_some() {
         tracing::warn!(
             "the previous start had --force-new-cluster too: remove the flag. To force another new cluster, delete {} first",
             Marker::Forced.path(snap_dir).display()
         );
-        findings::check_log(snap_dir, id, log.restored.snapshot_index)?;
     }
-    if let Some(membership) = membership {
-        let membership = committed_membership(log, applied, membership, options.cluster.max_learners)?;
-        let voters = membership.members.values().filter(|member| !member.is_learner);
-        if is_repeated && has_quorum(Ids { member: id, cluster: log.cluster_id }, voters.cloned().collect()) {
-            tracing::warn!("ignored --force-new-cluster, because the cluster has a quorum");
-            return Ok(false);
-        }
-        // Outvoted data may be damaged, and no majority could tell afterwards.
-        if let Some(evidence) = findings::stored_divergence(snap_dir)
-            && (is_repeated || evidence == Divergence::Outvoted)
-        {
-            return Err(MembershipError::Diverged { id, evidence }.into());
-        }
-        rewrite(log, applied, &membership)?;
+    // An ordinary start need not read its log for this.
+    let membership = membership
+        .filter(|_| forced_at.is_some() || !stored.refusals.is_empty())
+        .map(|membership| committed_membership(log, applied, membership, options.cluster.max_learners))
+        .transpose()?;
+    let members = || membership.iter().flat_map(|membership| membership.members.values());
+    let facts = boot::Log {
+        id,
+        snapshot_index: log.restored.snapshot_index,
+        last_index: log.last_index(),
+        term_at: &|index| log.entries.term(index),
+        members: &members().map(markers::peer).collect::<Vec<_>>(),
+    };
+    markers::update(snap_dir, |stored| boot::forget_replaced(stored, &facts))?;
+    let start = boot::decide(&markers::read(snap_dir), &facts, forced_at, || {
+        let voters = members().filter(|member| !member.is_learner).cloned().collect();
+        has_quorum(Ids { member: id, cluster: log.cluster_id }, voters)
+    });
+    if let (Start::Forced, Some(membership)) = (start, &membership) {
+        rewrite(log, applied, membership)?;
     }
-    if !is_repeated {
-        // In this order, so that a start which is killed in between is repeated as the first.
-        findings::clear(&Marker::OF_LOG, snap_dir)?;
-        if let Err(error) = Marker::Forced.store(snap_dir) {
-            tracing::warn!(%error, "cannot store that this start was forced; remove --force-new-cluster before the next one");
+    markers::update(snap_dir, |stored| boot::note_start(stored, forced_at, start))?;
+    match start {
+        Start::Refused(refusal) => return Err(markers::error(id, refusal).into()),
+        Start::ForcedCopy => return Err(MembershipError::ForcedCopy { id }.into()),
+        Start::IgnoringFlag => {
+            tracing::warn!("ignored --force-new-cluster, because the cluster has a quorum")
         }
+        Start::Ordinary | Start::Forced => {}
     }
-    Ok(true)
+    Ok(start == Start::Forced)
 }
 
 /// The index of the last entry that is known to be committed.

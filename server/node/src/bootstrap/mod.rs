@@ -12,12 +12,12 @@
 //! Begin with `open`, which has the order of a start and calls most other modules.
 
 pub(crate) mod datastore;
-pub(crate) mod findings;
 mod force_new_cluster;
 mod held_dir;
 pub(crate) mod install;
 mod leftovers;
 mod log;
+pub(crate) mod markers;
 pub(crate) mod members;
 mod metered_disk;
 mod open;

@@ -13,23 +13,24 @@
 //! 6. It removes the files that the start has replaced. A failure before this step removes the new generations instead.
 
 use super::{
-    DiskTimes, HeldDir, MeteredDisk, StopExport, findings,
+    DiskTimes, HeldDir, MeteredDisk, StopExport,
     force_new_cluster::{self, HasQuorum},
     install, leftovers,
     log::{Log, create, exists, reopen},
+    markers,
     members::{self, MemberStart},
     rollback::Rollback,
 };
-use crate::{DataError, FatalError};
+use crate::{DataError, FatalError, advice::overrule};
 use oxetcd_config::ClusterConfig;
 use oxetcd_consensus::{
     Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, replica::Start, wal::WalEntries,
 };
 use oxetcd_datadir::{
-    DatadirError, EngineHome, EngineOptions, index_cache::IndexCache, members::Established,
+    DatadirError, EngineHome, EngineOptions, Finding, index_cache::IndexCache, members::Established,
 };
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::{Machine, Member, meta};
+use oxetcd_machine::{Failure, Machine, Member, meta};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::{Buffer, EngineFactory, Error};
@@ -173,7 +174,7 @@ pub(crate) fn boot(
         leftovers::remove(&snap_dir)?;
     }
     // A volatile engine's records are in the WAL.
-    findings::clear_outdated(&snap_dir, applied > 0 || has_wal && home.is_volatile(), has_wal)?;
+    forget_missing(&snap_dir, applied > 0 || has_wal && home.is_volatile(), has_wal)?;
     let (established, machine, compaction) =
         load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
@@ -257,8 +258,28 @@ fn load(
     log.restored.conf_state = established.membership.raft.to_conf_state();
     let (machine, compaction) =
         Machine::open_with(buffer, options.leases, |buffer, leased| index_cache.open_store(buffer, leased))
-            .map_err(|failure| findings::with_advice(failure, &snap_dir, log.member_id))?;
+            .map_err(|failure| with_cache_advice(failure, &snap_dir, log.member_id))?;
     Ok((established, machine, compaction))
+}
+
+/// Removes the refusals of a database or a log that is gone.
+fn forget_missing(snap_dir: &Path, has_records: bool, has_wal: bool) -> Result<(), FatalError> {
+    if !has_records {
+        let cannot_clear = |source| DataError::CleanUp { dir: snap_dir.to_owned(), source };
+        Finding::CacheMismatch.clear(snap_dir).map_err(cannot_clear)?;
+    }
+    markers::update(snap_dir, |stored| oxetcd_gate::boot::forget_missing(stored, has_records, has_wal))
+}
+
+/// Adds the way out to `failure`, if the store did not open because of a mismatch with the index cache.
+fn with_cache_advice(failure: Failure, snap_dir: &Path, id: u64) -> FatalError {
+    match failure {
+        Failure::Store(error @ oxetcd_mvcc::Error::Corrupt(_)) if Finding::CacheMismatch.exists(snap_dir) => {
+            let message = format!("{error}. {}", overrule(Finding::CacheMismatch, snap_dir));
+            DataError::Damaged { id, message }.into()
+        }
+        failure => failure.into(),
+    }
 }
 
 /// Wraps a failure to import or read the database at `path` in an error that tells the operator how to recover.

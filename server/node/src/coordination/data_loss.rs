@@ -1,18 +1,4 @@
-//! Detects members that have lost data, before they vote.
-//!
-//! Raft relies on a member remembering its votes and the entries that it acknowledged. One that has lost
-//! them must not rejoin under its old id: its vote could elect a leader that lacks acknowledged writes.
-//! Each case is detected as follows:
-//!
-//! * **No data**: peers report that a member with its id has served clients (see [`super::join`]).
-//! * **A restored snapshot** in a running cluster: the same, while its log has never seen a leader.
-//! * **A copy that runs beside the original**: another process responds with its id at its registered peer URL.
-//! * **An older copy of its own data**: the leader's first heartbeat refers to entries that it lacks
-//!   ([`oxetcd_consensus::node::LostEntries`]). A restarted member defers vote requests for three ticks, so
-//!   that this heartbeat can arrive first.
-//! * **A sole voter's data**, from before its cluster grew: an unlisted peer addresses it while it [listens](listen_if_alone).
-//!
-//! If the majority has lost its data instead, [the comparison](super::corruption) keeps this member out.
+//! Asks the peers whether a member with data may return, before it votes: see `docs/design/gate.md`.
 
 use super::{
     join::other_urls,
@@ -20,17 +6,14 @@ use super::{
 };
 use crate::{
     DataLoss, FatalError, MembershipError,
-    bootstrap::Booted,
+    bootstrap::{Booted, markers},
     peer::{PeerClient, PeerRequest},
 };
 use futures::future::join_all;
 use http::{HeaderName, HeaderValue, StatusCode};
 use oxetcd_config::Config;
-use oxetcd_consensus::{
-    node::Witness,
-    raftpb::{Message, MessageType},
-};
-use oxetcd_datadir::Marker;
+use oxetcd_consensus::raftpb::{Message, MessageType};
+use oxetcd_gate::boot::{self, Listening};
 use oxetcd_machine::Member;
 use prost::Message as _;
 use std::{
@@ -46,23 +29,18 @@ const ASK_TIMEOUT: Duration = Duration::from_millis(300);
 const LISTEN_TICKS: u64 = 3;
 const MIN_LISTEN_MS: u64 = 300;
 
-/// Makes a sole voter listen for the rest of its cluster, if it has never led, or `has_met_unlisted_peer` at its last start.
-pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted, has_met_unlisted_peer: bool) {
-    let node = &mut booted.node;
+/// See [`boot::listen_if_alone`].
+pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted) -> Result<(), FatalError> {
     let ticks = LISTEN_TICKS.max(MIN_LISTEN_MS.div_ceil(config.raft.heartbeat_ms)) as usize;
-    if has_met_unlisted_peer {
-        // The old members may be between two leaders, so all of them must have stopped.
-        return node.listen_before_leading(ticks.max(config.raft.election_ticks()), Witness::AnyPeer);
-    }
     // No other machine reaches the default URL, so a trial or a test starts at once.
     let is_local = config.cluster.advertise_peer.iter().all(|url| url.to_string() == "http://localhost:2380");
-    if node.term() <= 1 && node.conf_state().voters == [node.id()] && !is_local {
-        let is_restored = booted.snapshot_index > 0;
-        node.listen_before_leading(ticks, if is_restored { Witness::Leader } else { Witness::AnyPeer });
-        if !is_restored && let Err(error) = Marker::FoundedEmpty.store(booted.stop_export.snap_dir.path()) {
-            tracing::warn!(%error, "cannot store that this data dir began empty");
-        }
-    }
+    let listening = Listening {
+        ticks: (!is_local).then_some(ticks),
+        election_ticks: ticks.max(config.raft.election_ticks()),
+    };
+    markers::update(booted.stop_export.snap_dir.path(), |stored| {
+        boot::listen_if_alone(stored, &mut booted.node, booted.snapshot_index, listening);
+    })
 }
 
 /// The identity and position of a restarting member, as stored in its data dir.
@@ -90,8 +68,7 @@ impl Returning {
     /// If the member must not join. The message includes recovery instructions.
     pub(crate) async fn verify(self, config: &Config, client: &PeerClient) -> Result<(), FatalError> {
         let id = self.id;
-        // A member that has served has logged a leader's term; new and restored data dirs are in term 1.
-        if self.term <= 1 {
+        if boot::is_fresh(self.term) {
             let (others, limit) = (self.others(config), config.raft.election_timeout() / 2);
             // A sole member votes in no other member's election, so it does not wait for a resolver.
             let patience = if self.members.len() < 2 { limit + GRACE } else { Duration::MAX };

@@ -12,13 +12,17 @@ use super::{
     versions::{check_versions, refuse_older},
 };
 use crate::{
-    DataLoss, FatalError, MembershipError,
-    bootstrap::{Joining, trial::Trial},
+    FatalError, MembershipError,
+    bootstrap::{Joining, markers, trial::Trial},
     peer::PeerClient,
 };
 use oxetcd_config::{ClusterState, Config, Url};
 use oxetcd_consensus::{OsDisk, Wal};
 use oxetcd_datadir::{Marker, make_dir};
+use oxetcd_gate::{
+    Refusal,
+    boot::{self, Memory},
+};
 use std::{collections::BTreeSet, time::Duration};
 
 /// Timeout for fetching the member lists.
@@ -45,11 +49,11 @@ pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Opti
     }
 }
 
-/// Whether the member has a WAL.
+/// Whether the member has a WAL. A directory that cannot be listed may hold one; opening it reports the error.
 pub fn has_log(config: &Config) -> bool {
     let wal_dir = &config.member.wal_dir;
     let wal_dir = wal_dir.clone().unwrap_or_else(|| config.member.data_dir.join("member").join("wal"));
-    Wal::exists(&OsDisk, &wal_dir)
+    Wal::try_exists(&OsDisk, &wal_dir).unwrap_or_else(|_| wal_dir.is_dir())
 }
 
 async fn join(config: &Config, client: &PeerClient) -> Result<Joining, FatalError> {
@@ -105,19 +109,21 @@ async fn found(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
     let lists = ask_for_lists(client, &others, config.raft.election_timeout() / 2).await;
     let member_dir = config.member.data_dir.join("member");
     let snap_dir = member_dir.join("snap");
-    // As in etcd, any cluster id counts: a wiped member derives a new one if `--initial-cluster` was edited.
-    if has_served(id, &lists) {
-        if let Err(error) = make_dir(&member_dir).and_then(|()| Marker::Wiped.store(&snap_dir)) {
-            tracing::error!(%error, "cannot store this refusal; do not start this member again");
-        }
-        return Err(MembershipError::AlreadyBootstrapped { id }.into());
+    let memory = match lists.is_empty() && !others.is_empty() {
+        true => Memory::Silence,
+        // As in etcd, any cluster id counts: a wiped member derives a new one if `--initial-cluster` was edited.
+        false if has_served(id, &lists) => Memory::HasServed,
+        false => Memory::NeverServed,
+    };
+    if boot::may_found(&markers::read(&snap_dir), memory) {
+        return Ok(());
     }
-    // Silence lifts no refusal, or a wiped majority would found an empty cluster when the last witness restarts. An answer does,
-    // so that a cluster can be rebuilt one member at a time.
-    if Marker::Wiped.exists(&snap_dir) && lists.is_empty() && !others.is_empty() {
-        return Err(MembershipError::DataLoss { id, kind: DataLoss::WipedEarlier }.into());
+    if let Err(error) = make_dir(&member_dir).and_then(|()| Marker::Wiped.store(&snap_dir)) {
+        tracing::error!(%error, "cannot store this refusal; do not start this member again");
     }
-    Ok(())
+    let is_new = memory == Memory::HasServed;
+    Err(if is_new { MembershipError::AlreadyBootstrapped { id } } else { markers::error(id, Refusal::Wiped) }
+        .into())
 }
 
 pub(super) fn other_urls(members: &[(String, Vec<Url>)], name: &str) -> Vec<String> {

@@ -12,6 +12,7 @@ use oxetcd_api::{
     etcdserverpb::{InternalRaftRequest, Request},
     membershippb::{Attributes, ClusterMemberAttrSetRequest},
 };
+use oxetcd_datadir::Marker;
 use oxetcd_machine::meta;
 use serde_json::json;
 use std::time::Duration;
@@ -40,6 +41,7 @@ pub(crate) async fn publish(shared: &Shared, name: &str, client_urls: &[String])
             Ok(()) => break,
             Err(error) => {
                 tracing::warn!(%error, "failed to publish local member to cluster through raft");
+                advise_on_ignored_flag(shared);
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
@@ -50,6 +52,17 @@ pub(crate) async fn publish(shared: &Shared, name: &str, client_urls: &[String])
         "published local member to cluster through raft"
     );
     Ok(())
+}
+
+/// A peer that answers may still be unable to vote, so a start can have ignored `--force-new-cluster` although it was meant.
+fn advise_on_ignored_flag(shared: &Shared) {
+    let Some(dir) = shared.snap_dir.as_ref().filter(|_| shared.voters().len() > 1) else { return };
+    if shared.progress().leader == 0 && Marker::Forced.exists(dir.path()) {
+        tracing::warn!(
+            "--force-new-cluster was ignored, but there is no leader. To insist, stop the other members, delete {} and start again",
+            Marker::Forced.path(dir.path()).display()
+        );
+    }
 }
 
 async fn once(shared: &Shared, name: &str, client_urls: &[String]) -> Result<(), Error> {

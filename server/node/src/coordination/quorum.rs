@@ -3,7 +3,8 @@
 use super::lists::{ask_for_lists, has_served, of_cluster};
 use crate::{
     bootstrap::Ids,
-    peer::{AskError, PeerClient, PeerRequest, PeerResponse},
+    peer::{AskError, PeerClient, PeerRequest, PeerResponse, routes::MEMBER_REPORT},
+    shared::MemberReport,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use http::StatusCode;
@@ -18,20 +19,20 @@ use tokio::{
 const PAUSE: Duration = Duration::from_millis(100);
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
-async fn read(client: &PeerClient, peer: &Member) -> Result<PeerResponse, AskError> {
+async fn read(client: &PeerClient, urls: &[String]) -> Result<PeerResponse, AskError> {
     // The only route of etcd's peer port that reads linearizably.
-    client.ask_any(&peer.peer_urls, &PeerRequest::get("/downgrade/enabled")).await
+    client.ask_any(urls, &PeerRequest::get("/downgrade/enabled")).await
 }
 
-/// Whether `peer` completes a linearizable read, and so has applied every entry that was committed before this call.
-pub(super) async fn catches_up(client: &PeerClient, peer: &Member) -> bool {
-    read(client, peer).await.is_ok_and(|reply| reply.status == StatusCode::OK)
+/// Whether the peer at `urls` completes a linearizable read, and so has applied every entry that was committed before this call.
+pub(super) async fn catches_up(client: &PeerClient, urls: &[String]) -> bool {
+    read(client, urls).await.is_ok_and(|reply| reply.status == StatusCode::OK)
 }
 
 /// As [`catches_up`] for a peer of this cluster, but waits through elections. The caller sets the time limit.
-pub(super) async fn gets_leader(client: &PeerClient, peer: &Member, cluster_id: u64) -> bool {
+pub(super) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id: u64) -> bool {
     loop {
-        match read(client, peer).await {
+        match read(client, urls).await {
             Ok(reply) if reply.status == StatusCode::OK => {
                 return reply
                     .headers
@@ -47,21 +48,25 @@ pub(super) async fn gets_leader(client: &PeerClient, peer: &Member, cluster_id: 
 /// Whether the `voters` need no recovery: the others have a leader, or enough of them run to elect one with this member.
 async fn has_quorum(client: &PeerClient, ids: Ids, voters: &[Member], limit: Duration) -> bool {
     let others = voters.iter().filter(|voter| voter.id != ids.member);
-    let asked: FuturesUnordered<_> = others.map(|peer| gets_leader(client, peer, ids.cluster)).collect();
+    let asked: FuturesUnordered<_> =
+        others.clone().map(|peer| gets_leader(client, &peer.peer_urls, ids.cluster)).collect();
     if timeout(limit, asked.any(ready)).await == Ok(true) {
         return true;
     }
-    let running = join_all(voters.iter().map(|voter| runs_with_data(client, ids, voter))).await;
-    voters.len() > 1 && running.into_iter().filter(|runs| *runs).count() > voters.len() / 2
+    let can_vote = join_all(others.map(|voter| can_vote(client, ids, voter, limit))).await;
+    oxetcd_gate::boot::has_quorum(can_vote.into_iter().filter(|can| *can).count(), voters.len())
 }
 
-/// Whether `voter` is this member, or answers and remembers it.
-async fn runs_with_data(client: &PeerClient, ids: Ids, voter: &Member) -> bool {
-    if voter.id == ids.member {
-        return true;
-    }
-    let lists = ask_for_lists(client, &voter.peer_urls, LIST_TIMEOUT).await;
-    has_served(ids.member, of_cluster(&lists, ids.cluster))
+/// Whether `voter` answers and remembers this member. One whose raft loop has hung for `limit` counts as silent, like a frozen one.
+async fn can_vote(client: &PeerClient, ids: Ids, voter: &Member, limit: Duration) -> bool {
+    let request = PeerRequest::post(MEMBER_REPORT, "application/json", "").within(LIST_TIMEOUT);
+    let (lists, report) = tokio::join!(
+        ask_for_lists(client, &voter.peer_urls, LIST_TIMEOUT),
+        client.ask_any(&voter.peer_urls, &request)
+    );
+    let report = report.ok().and_then(|reply| serde_json::from_slice::<MemberReport>(&reply.body).ok());
+    let hangs = report.is_some_and(|report| Duration::from_millis(report.stalled_ms) >= limit);
+    has_served(ids.member, of_cluster(&lists, ids.cluster)) && !hangs
 }
 
 /// [`has_quorum`] for a blocking thread.

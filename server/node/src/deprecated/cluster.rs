@@ -17,10 +17,15 @@ pub mod corruption {
     use crate::deprecated::{Arc, MemberError, Shared, to_member_error};
 
     pub async fn check_at_start(member: &Arc<Shared>) -> Result<(), MemberError> {
-        crate::coordination::corruption::StartCheck::begin(member, true)
-            .await
-            .map(drop)
-            .map_err(to_member_error)
+        use crate::coordination::corruption::GateHost;
+        let settings = oxetcd_gate::Settings {
+            is_enabled: true,
+            is_requested: true,
+            election_timeout: member.leadership.election,
+            request_timeout: member.limits().request_timeout,
+        };
+        let (gate, host) = (oxetcd_gate::Gate::new(settings, None, Box::new(drop)), GateHost(member.clone()));
+        gate.check_start(&host).await.map(drop).map_err(|stop| to_member_error(host.error(stop)))
     }
 }
 

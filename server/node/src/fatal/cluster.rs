@@ -80,6 +80,13 @@ pub enum MembershipError {
     )]
     #[doc(hidden)]
     UnlistedPeer { id: u64 },
+    #[error(
+        "member {id:x} has other peer URLs than at its last start, which had --force-new-cluster too, and its cluster still runs. \
+         To make a separate cluster from a copy of a data dir, delete {} in the copy. If the member has moved, remove the flag",
+        marker_path(Marker::Forced)
+    )]
+    #[doc(hidden)]
+    ForcedCopy { id: u64 },
 }
 
 /// How a member lost entries that it had acknowledged.

@@ -164,10 +164,15 @@ impl Maintenance<'_> {
         self.0.machine().store().bump_revision()
     }
 
+    /// Whether this member tells its hash to a peer's gate, or else to a leader's periodic check.
+    #[doc(hidden)]
+    pub fn tells_hash(&self, is_for_gate: bool) -> bool {
+        self.0.tells_hash(is_for_gate)
+    }
+
     /// The hashes that members compare, up to `revision`, and the current revision.
     pub async fn peer_hash(self, revision: i64) -> Result<(HashPair, i64), Error> {
-        // A hash that is known to be wrong must neither dispute a healthy member nor confirm a corrupt one.
-        if self.0.stored_divergence() == Some(crate::Divergence::Outvoted) {
+        if !self.tells_hash(true) {
             return Err(Error::Corrupt);
         }
         self.0.note_hash_request(revision);

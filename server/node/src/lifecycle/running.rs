@@ -6,7 +6,7 @@ use crate::{
     bootstrap::{StopExport, datastore},
     coordination::{
         contact,
-        corruption::{StartCheck, restore_bump_marker},
+        corruption::{check_joined, check_start, restore_bump_marker},
         downgrade,
         enrol::enrol,
         hand_over_before_stopping, lenient_peers,
@@ -96,15 +96,7 @@ impl RunningNode {
         }
         // After a crash, the last writes and membership changes are only in the log.
         shared.shutdown.token().run_until_cancelled(shared.when_applied(self.committed)).await;
-        let has_data = shared.has_own_records() && shared.machine().store().revision() > 1;
-        // A member that was refused gets no leader, and so cannot publish, until a majority has confirmed its data.
-        let was_refused = shared.stored_divergence().is_some();
-        let check = match has_data && !was_refused && config.features.enabled("InitialCorruptCheck") {
-            true => {
-                Some(StartCheck::begin(shared, config.features.is_requested("InitialCorruptCheck")).await?)
-            }
-            false => None,
-        };
+        let check = check_start(shared).await?;
         let client_urls: Vec<String> =
             config.cluster.advertise_client.iter().map(ToString::to_string).collect();
         publish(shared, &config.member.name, &client_urls).await?;
@@ -125,9 +117,7 @@ impl RunningNode {
         shared.monitor("contact", contact::watch);
         let interval = config.cluster.downgrade_check_time;
         shared.monitor("downgrade", move |shared| downgrade::watch(shared, interval));
-        if let Some(check) = check {
-            check.confirm().await?;
-        }
+        check_joined(shared, check).await?;
         archiving::start(shared).await
     }
 

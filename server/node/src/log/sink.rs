@@ -3,11 +3,12 @@
 use super::ReadWaiter;
 use crate::{FatalError, protocol::Entry};
 use arc_swap::Guard;
-use oxetcd_datadir::{Export, Marker};
+use oxetcd_datadir::Export;
+use oxetcd_gate::{Refusal, Subject};
 use oxetcd_machine::Machine;
 use std::{ops::Deref, sync::Arc};
 
-/// The member, as its [`Log`](super::Log) sees it. Only [`Sink::wait_applied`], [`Sink::view`] and the storing of a marker block.
+/// The member, as its [`Log`](super::Log) sees it. Only [`Sink::wait_applied`], [`Sink::view`] and the storing of a refusal block.
 pub(crate) trait Sink: Send + Sync {
     /// Queues committed entries for the apply loop. Calls must be in log order. Fails if the apply loop has stopped.
     fn commit(&self, committed: Committed) -> Result<(), FatalError>;
@@ -107,7 +108,7 @@ pub(crate) enum Event {
     /// A peer says that this member was removed from the cluster.
     Removed,
     /// The log is unfit for its cluster, which the next start must know.
-    Refused(Marker),
+    Refused(Refusal, Option<Subject>),
     /// The reason of an earlier refusal is gone.
-    Cleared(Marker),
+    Cleared(Refusal),
 }

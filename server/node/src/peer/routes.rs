@@ -22,3 +22,6 @@ pub const AUTOPILOT: &str = "/autopilot";
 pub const MEMBER_REPORT: &str = "/members/report";
 /// The header of a peer's `/members` response that holds the revision of its bump marker.
 pub const BUMP_REVISION_HEADER: &str = "x-oxetcd-bump-revision";
+/// The header of a request for a hash that comes from a member's gate, and not from a leader's periodic check.
+#[doc(hidden)]
+pub const GATE_HEADER: &str = "x-oxetcd-gate";

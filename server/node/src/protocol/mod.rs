@@ -6,7 +6,6 @@
 pub mod apply;
 mod entry;
 pub mod leases;
-pub(crate) mod quarantine;
 pub mod snapshots;
 
 pub use entry::{DecidedChange, Entry, Payload};

@@ -1,17 +1,22 @@
-//! Stores and clears the refusals of a running member. [`crate::bootstrap::findings`] reads them at the next start.
+//! Stores and clears the refusals of a running member. [`crate::bootstrap::markers`] reads them at the next start.
 
 use super::Shared;
-use crate::{Divergence, bootstrap::findings::stored_divergence};
-use oxetcd_datadir::{Finding, Marker};
+use crate::bootstrap::markers;
+use oxetcd_datadir::Finding;
+use oxetcd_gate::{Refusal, Subject};
 use std::io;
 
 impl Shared {
-    /// Stores `marker`. A failure is only logged, since the member is stopping with a more useful error.
-    pub(crate) fn store_marker(&self, marker: Marker) {
+    /// Stores `refusal`. A failure is only logged, since the member is stopping with a more useful error.
+    pub(crate) fn store_refusal(&self, refusal: Refusal, subject: Option<Subject>) {
+        let Some(marker) = markers::marker(refusal) else {
+            return drop(self.store_finding(Finding::Outvoted));
+        };
         let Some(dir) = &self.snap_dir else { return };
-        let path = marker.path(dir.path());
+        let (path, note) =
+            (marker.path(dir.path()), subject.map(|subject| subject.to_string()).unwrap_or_default());
         // A directory that has replaced this member's must not inherit the marker.
-        match dir.check().and_then(|()| marker.store(dir.path())) {
+        match dir.check().and_then(|()| marker.store_noting(dir.path(), &note)) {
             Ok(()) => tracing::warn!(path = %path.display(), "stored this refusal for later starts"),
             Err(error) => {
                 tracing::error!(path = %path.display(), %error, "cannot store this refusal; do not start this member again")
@@ -19,24 +24,12 @@ impl Shared {
         }
     }
 
-    /// Clears `marker`. After a failure the next start repeats its check.
-    pub(crate) fn clear_marker(&self, marker: Marker) {
-        if let Some(dir) = &self.snap_dir
-            && let Err(error) = marker.clear(dir.path())
-        {
-            tracing::warn!(path = %marker.path(dir.path()).display(), %error, "cannot remove an outdated refusal");
-        }
+    pub(crate) fn clear_refusal(&self, refusal: Refusal) -> io::Result<()> {
+        self.snap_dir.as_ref().map_or(Ok(()), |dir| markers::clear(refusal, dir.path()))
     }
 
-    /// How this member has differed from a majority, unless one has confirmed its data since.
-    pub(crate) fn stored_divergence(&self) -> Option<Divergence> {
-        stored_divergence(self.snap_dir.as_ref()?.path())
-    }
-
-    pub(crate) fn clear_divergence(&self) -> io::Result<()> {
-        let Some(dir) = &self.snap_dir else { return Ok(()) };
-        Finding::Outvoted.clear(dir.path())?;
-        Marker::Disputed.clear(dir.path())?;
-        Marker::Diverged.clear(dir.path())
+    /// See [`oxetcd_gate::Gate::tells_hash`].
+    pub(crate) fn tells_hash(&self, is_for_gate: bool) -> bool {
+        self.gate.as_ref().is_none_or(|gate| gate.core.tells_hash(is_for_gate))
     }
 }

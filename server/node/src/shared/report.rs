@@ -5,6 +5,7 @@ use crate::peer::{PeerRequest, routes::MEMBER_REPORT};
 use futures::future::join_all;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// A member's state at the time of its answer.
@@ -20,6 +21,8 @@ pub(crate) struct MemberReport {
     pub(crate) connected: Vec<u64>,
     /// The latency of its WAL's syncs, once known.
     pub(crate) sync_ms: Option<u64>,
+    /// How long its raft loop has made no progress, as when its disk hangs.
+    pub(crate) stalled_ms: u64,
     /// `--leader-priority`.
     pub(crate) priority: i64,
     /// False if it is stopping or stalled, or has recently given up the leadership because of its disk.
@@ -41,6 +44,7 @@ impl Shared {
             applied: progress.applied,
             connected: self.connected(),
             sync_ms,
+            stalled_ms: self.position.stalled_ms.load(Ordering::Relaxed),
             priority: candidacy.priority,
             may_lead: !(candidacy.stopping.is_cancelled() || candidacy.is_demoted() || redirection.is_on()),
             is_leader_pinned: candidacy.is_leader_pinned(),

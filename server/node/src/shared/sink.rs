@@ -61,8 +61,10 @@ impl Sink for Shared {
                     false => tracing::warn!("this member cannot write to the database, and is not ready"),
                 }
             }
-            Event::Refused(marker) => self.store_marker(marker),
-            Event::Cleared(marker) => self.clear_marker(marker),
+            Event::Refused(refusal, subject) => self.store_refusal(refusal, subject),
+            Event::Cleared(refusal) => self.clear_refusal(refusal).unwrap_or_else(|error| {
+                tracing::warn!(%error, "cannot remove an outdated refusal; the next start repeats its check");
+            }),
             Event::Removed => self.mark_removed(),
         }
     }

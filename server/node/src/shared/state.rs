@@ -50,11 +50,15 @@ pub(crate) struct Position {
     pub(crate) last_change: AtomicU64,
     /// Set by the raft loop, and cleared by the task that checks it.
     pub(crate) has_progressed: AtomicBool,
+    /// How long that task has not seen it set.
+    pub(crate) stalled_ms: AtomicU64,
 }
 
 /// The shared state of one running member.
 pub struct Shared {
     pub(crate) hashing: super::Hashing,
+    /// With raft.
+    pub(crate) gate: Option<Arc<crate::log::raft::PeerGate>>,
     pub(crate) member_id: u64,
     pub(crate) cluster_id: u64,
     /// The state machine. A snapshot from the leader replaces it.

@@ -100,6 +100,7 @@ struct Parts {
     peer_host: WrapHost,
     install: Install,
     snap_dir: Option<HeldDir>,
+    gate: Option<Arc<crate::log::raft::PeerGate>>,
     metrics: Arc<Metrics>,
     dialer: Dialer,
 }
@@ -129,6 +130,7 @@ fn share(
             &metrics,
             &dialer,
         ),
+        gate: parts.gate,
         member_id,
         cluster_id,
         clock: Clock::start(),

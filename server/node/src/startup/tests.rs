@@ -190,6 +190,7 @@ pub(crate) async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Out
         peer_inbox: Inbox::new().0,
         peer_host: Box::new(|host| Arc::new(host)),
         install: Box::new(|_, _| unreachable!("this log sends no snapshots")),
+        gate: None,
         snap_dir: Some(HeldDir::open(dir.path())?),
         metrics: Metrics::new(config.observe.metrics),
         dialer: Dialer::default(),

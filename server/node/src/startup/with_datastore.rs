@@ -38,6 +38,7 @@ pub(crate) fn run_on_datastore(
         // This log delivers no snapshots.
         install: Box::new(|_, _| Err(FatalError::Stopped)),
         snap_dir: None,
+        gate: None,
         metrics,
         dialer,
     };

@@ -3,8 +3,8 @@
 use super::{Parts, Running, Started, WrapHost, lease_config, start};
 use crate::{
     FatalError,
-    bootstrap::{Booted, findings::stored_divergence},
-    coordination::{corruption::PeerAdmission, data_loss::listen_if_alone},
+    bootstrap::{Booted, markers},
+    coordination::{corruption::admit_peers, data_loss::listen_if_alone},
     log::raft::{
         BacklogLimit, Inbox, MemberHost, PeerGate, PurgeStatus, RaftLog, RaftLoop, ReadsUpTo, Snapshotter,
         WalSpace,
@@ -20,7 +20,8 @@ use oxetcd_consensus::{
     Node, Replica,
     replica::{ReplicaConfig, Start},
 };
-use oxetcd_datadir::{Marker, OldExport};
+use oxetcd_datadir::OldExport;
+use oxetcd_gate::Refusal;
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::{PeerConfig, Peers};
 use parking_lot::Mutex;
@@ -43,11 +44,10 @@ pub(crate) fn run(
     booted.stop_export.access = old_export.as_ref().map(OldExport::access);
     let (inbox, inputs) = Inbox::new();
     let snap_dir = booted.stop_export.snap_dir.clone();
-    let was_refused = stored_divergence(snap_dir.path()).is_some();
-    let (gate, senders) = PeerGate::new(inbox.clone(), PeerAdmission::silence(config), was_refused);
+    let stored = markers::read(snap_dir.path());
+    let (gate, senders) = PeerGate::new(config, inbox.clone(), stored.refusal_of_data());
     let host_gate = Some(gate.clone());
-    let has_met_unlisted_peer = Marker::UnlistedPeer.exists(snap_dir.path());
-    listen_if_alone(config, &mut booted, has_met_unlisted_peer);
+    listen_if_alone(config, &mut booted)?;
     let schedule = snapshot_schedule(config, &booted);
     let (snapshots, snapshot_wanted) = (Arc::new(booted.snapshots), Arc::new(AtomicBool::new(false)));
     let logged_bytes = Arc::new(AtomicU64::new(booted.entries.bytes_after(booted.snapshot_index)));
@@ -72,6 +72,7 @@ pub(crate) fn run(
         peer_host: Box::new(|host| Arc::new(MemberHost { gate: host_gate, ..host })),
         install: Box::new(move |shared, snapshot| install.restore(shared, snapshot)),
         snap_dir: Some(snap_dir),
+        gate: Some(gate.clone()),
         metrics,
         dialer,
     };
@@ -82,14 +83,14 @@ pub(crate) fn run(
         }
         // A joining member's log does not name its peers yet.
         booted.remotes.iter().for_each(|member| shared.peers.add(member.id, &member.peer_urls));
-        PeerAdmission::new(config, shared.clone(), gate.clone()).spawn(booted.node.commit(), senders);
+        admit_peers(shared, gate.clone(), booted.node.commit(), senders);
         let raft = RaftLoop {
             replica: replica(config, booted.node, booted.start, shared),
             wal: booted.wal,
             snapshots,
             peers: shared.peers.clone(),
             gate,
-            has_met_unlisted_peer,
+            has_met_unlisted_peer: stored.has(Refusal::UnlistedPeer),
             inbox: inputs,
             sink: shared.clone(),
             snapshot_wanted,

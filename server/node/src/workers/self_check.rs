@@ -3,7 +3,7 @@
 
 use crate::shared::Shared;
 use std::sync::{Arc, atomic::Ordering};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 const CHECKS_PER_ELECTION: u32 = 10;
 /// Three election timeouts, which a slow election does not take. Checks are counted instead of time, so that a process that was
@@ -28,10 +28,15 @@ pub(crate) async fn check_self(shared: Arc<Shared>) {
     let mut timer = tokio::time::interval(shared.leadership.election / CHECKS_PER_ELECTION);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut failures = Failures::default();
+    let mut progressed_at = Instant::now();
     loop {
         timer.tick().await;
         let has_leader = position.leader.load(Ordering::Relaxed) != 0;
         let has_progressed = position.has_progressed.swap(false, Ordering::Relaxed);
+        if has_progressed {
+            progressed_at = Instant::now();
+        }
+        position.stalled_ms.store(progressed_at.elapsed().as_millis() as u64, Ordering::Relaxed);
         // No other member could serve a sole voter's clients.
         let is_exempt = position.is_sole_voter.load(Ordering::Relaxed);
         let redirects = failures.count(has_leader && has_progressed || is_exempt);

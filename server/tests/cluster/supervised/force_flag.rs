@@ -10,6 +10,7 @@ use crate::cluster::{
         verdict::ask_until,
     },
 };
+use oxetcd_testkit::{free_address, http::http};
 
 const FLAG: &str = "--force-new-cluster";
 
@@ -74,4 +75,40 @@ async fn a_forgotten_force_flag_lifts_no_refusal() {
     assert_refused(&mut cluster, 0, WAY_OUT).await;
     [1, 2].into_iter().for_each(|index| cluster.kill(index));
     assert_refused(&mut cluster, 0, WAY_OUT).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_forced_copy_does_not_join_the_original_cluster() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = recovered().await;
+    cluster.stop_each(&[0]).await;
+    let copy = cluster.copy_of(0).await;
+    cluster.member(copy).flags.push(FLAG.to_owned());
+    assert_refused(&mut cluster, copy, "has other peer URLs than at its last start").await;
+    std::fs::remove_file(cluster.member(copy).data_dir().join("member/forced-new-cluster")).unwrap();
+    cluster.restart(copy).await;
+    let url = cluster.member(copy).url();
+    assert_eq!(ask_until(|| ask::members(&url, true)).await.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_voter_whose_disk_hangs_makes_no_quorum_against_the_force_flag() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = recovered().await;
+    let control = free_address();
+    cluster.stop_each(&[1]).await;
+    cluster.member(1).env.push(("GOFAIL_HTTP", control.to_string()));
+    cluster.restart(1).await;
+    cluster.kill(2);
+    http(&control.to_string(), "PUT", "/walBeforeSync", r#"sleep("1h")"#);
+    let url = cluster.member(0).url();
+    assert!(ask::put(&url, "key", "value").await.is_err());
+    cluster.kill(0);
+    assert_eq!(members_after_restart(&mut cluster).await, 1);
 }

@@ -4,7 +4,7 @@ use super::{assert_refused, grown};
 use crate::cluster::{
     forgotten::WAY_OUT,
     harness::{
-        cluster::{Cluster, require_ours},
+        cluster::{Cluster, copy_dir, require_ours},
         recovery::NO_RECONFIG_CHECK,
     },
 };
@@ -79,4 +79,28 @@ async fn a_cluster_is_wiped_or_restored_one_member_at_a_time() {
         cluster.member(2).ready().await;
         cluster.assert_everywhere("key", restores.then_some("value")).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_refusal_ends_when_the_real_data_are_copied_over_the_refused_ones() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = grown(&[NO_RECONFIG_CHECK]).await;
+    cluster.put_everywhere("key", "value").await;
+    cluster.stop_each(&[0]).await;
+    let dir = cluster.member(0).data_dir();
+    let (real, marker) = (dir.with_extension("real"), dir.join("member/snap/refused.unlisted-peer"));
+    fs::rename(&dir, &real).unwrap();
+    assert_refused(&mut cluster, 0, WAY_OUT).await;
+    copy_dir(&real, &dir);
+    let note = fs::read(&marker).unwrap();
+    // As an earlier release or a full disk leaves it.
+    fs::write(&marker, "").unwrap();
+    assert_refused(&mut cluster, 0, WAY_OUT).await;
+    fs::write(&marker, note).unwrap();
+    cluster.restart(0).await;
+    cluster.assert_everywhere("key", Some("value")).await;
+    assert!(!marker.exists());
 }

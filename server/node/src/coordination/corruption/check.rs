@@ -1,13 +1,14 @@
 //! The leader's periodic checks, and the alarm.
 
 use super::{
-    peers::{Asked, Wait, ask_all, yielding_to_compaction},
-    verdict::{CLUSTER, Sample, dissenters, of_all_data},
+    peers::{Asked, ask_all, yielding_to_compaction},
+    verdict::{CLUSTER, dissenters, of_all_data},
 };
 use crate::{Error, shared::Shared};
 use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
+use oxetcd_gate::Wait;
 use oxetcd_mvcc::KeyValueHash;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep_until};
@@ -77,14 +78,15 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
     asked.iter_mut().for_each(|asked| asked.normalize(own));
     member.read_barrier().await?;
     let (after, current) = state_after(member, before).await?;
-    let others: Vec<Sample> = asked.iter().filter_map(|asked| asked.answer.as_ref().ok().copied()).collect();
+    let others: Vec<_> =
+        asked.iter().filter_map(|asked| Some((asked.member, *asked.answer.as_ref().ok()?))).collect();
     let me = member.header().member_id;
     for suspect in of_all_data(me, (before, after, current), &others, asked.len() + 1) {
         tracing::warn!(
             "leader-revision" = before.revision,
             "leader-compact-revision" = before.compact_revision,
             "leader-hash" = before.hash,
-            "follower-hashes" = by_member(others.iter().map(|other| (other.member, other.hash))),
+            "follower-hashes" = by_member(others.iter().map(|(member, other)| (*member, other.hash))),
             "peer-id" = format!("{:x}", suspect.member),
             reason = suspect.why,
             "found data inconsistency between members"

@@ -2,13 +2,9 @@
 //!
 //! During a move, either a majority soon runs oxetcd, or a compaction leaves a hash on every member.
 
-use super::{
-    comparison::{Comparison, PAUSE},
-    order::{Rank, collect, rank},
-    peers::{Wait, ask, yielding_to_compaction},
-    verdict::AtStart,
-};
-use futures::future::join_all;
+use super::GateHost;
+use futures::{FutureExt, future::join_all};
+use oxetcd_gate::{Gate, Host, Rank, Verdict, Wait, collect};
 use oxetcd_mvcc::HashPair;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -20,52 +16,36 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const COMPACTION_LAG: Duration = Duration::from_secs(60);
 
 /// Whether a majority has confirmed the data. Any difference is left to a full comparison.
-pub(super) async fn confirms(comparison: &Comparison) -> bool {
-    let member = &comparison.member;
-    let (peers, _) = comparison.voters();
-    let ranks = join_all(peers.iter().map(|peer| rank(&member.peer_client, peer))).await;
-    if !ranks.contains(&Rank::OfficialFollower) && !ranks.contains(&Rank::OfficialLeader) {
+pub(super) async fn confirms(gate: &Gate, host: &GateHost) -> bool {
+    let (peers, _) = host.other_voters();
+    if !join_all(peers.iter().map(|peer| host.rank(peer))).await.into_iter().any(Rank::is_official) {
         return false;
     }
     tracing::info!(timeout = ?TIMEOUT, "postponing the hash comparison until a compaction, or until a majority runs oxetcd");
     tokio::select! {
-        is_confirmed = by_our_members(comparison) => is_confirmed,
-        is_confirmed = by_compaction(comparison) => is_confirmed,
+        is_confirmed = gate.is_confirmed_by_ours(host) => is_confirmed,
+        is_confirmed = by_compaction(host) => is_confirmed,
         () = sleep(TIMEOUT) => false,
     }
 }
 
-async fn by_our_members(comparison: &Comparison) -> bool {
-    let mut pause = PAUSE;
-    loop {
-        match yielding_to_compaction(&comparison.member, comparison.round_up_to(Rank::Ours)).await {
-            Some(round) if round.verdict == AtStart::Unconfirmed => sleep(round.pause(pause)).await,
-            round => return round.is_some_and(|round| round.verdict == AtStart::Confirmed),
-        }
-        pause *= 2;
-    }
-}
-
-async fn by_compaction(comparison: &Comparison) -> bool {
-    let member = &comparison.member;
-    let own = next_compaction(comparison).await;
+async fn by_compaction(host: &GateHost) -> bool {
+    let own = next_compaction(host).await;
     sleep(COMPACTION_LAG).await;
-    let (peers, voters) = comparison.voters();
-    let agrees = |peer| async move {
-        ask(member, peer, own.etcd.revision, Wait::WhileAlive)
-            .await
-            .answer
-            .is_ok_and(|sample| own.matches(sample.hash))
+    let (peers, voters) = host.other_voters();
+    let agrees = |peer| {
+        let answer = host.hash_of(peer, own.etcd.revision, Wait::WhileAlive);
+        answer.map(move |answer| answer.is_ok_and(|sample| own.matches(sample.hash))).boxed()
     };
     let is_majority = |answers: &[bool]| {
-        voters - peers.len() + answers.iter().filter(|agrees| **agrees).count() > voters / 2
+        let same = voters - peers.len() + answers.iter().filter(|agrees| **agrees).count();
+        Verdict::of(same, 0, voters) == Verdict::Confirmed
     };
-    is_majority(&collect(&member.peer_client, &peers, Rank::OfficialLeader, agrees, is_majority).await)
+    is_majority(&collect(host, &peers, Rank::OfficialLeader, &agrees, &is_majority).await)
 }
 
 /// The hash of the first compaction that covers all present records.
-async fn next_compaction(comparison: &Comparison) -> HashPair {
-    let member = &comparison.member;
+async fn next_compaction(GateHost(member): &GateHost) -> HashPair {
     let revision = member.machine().store().revision();
     loop {
         member.hash_next_compaction();

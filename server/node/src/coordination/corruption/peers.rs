@@ -1,49 +1,35 @@
 //! Fetches the other members' hashes.
 
-use super::{
-    order::{Rank, collect, is_official},
-    verdict::Sample,
-};
+use super::GateHost;
 use crate::{
-    peer::{AskError, PeerClient, PeerRequest},
+    peer::{
+        AskError, PeerClient, PeerRequest,
+        routes::{GATE_HEADER, LEASE_RENEW, PROTOBUF, V2_SUPPORTED},
+    },
     shared::Shared,
 };
-use http::StatusCode;
-use oxetcd_machine::Member;
+use futures::FutureExt;
+use http::{HeaderName, HeaderValue, StatusCode};
+use oxetcd_gate::{Host, NO_RECORDS, NoSample, Peer, REVISION_TIMEOUTS, Rank, Sample, Wait, collect};
 use oxetcd_mvcc::HashPair;
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// The result of querying one member.
 pub(super) struct Asked {
     /// The member.
     pub(super) member: u64,
-    /// Its URLs, for logs.
-    pub(super) urls: Vec<String>,
     /// Its hash, or why there is none.
     pub(super) answer: Result<Sample, NoSample>,
 }
 
-/// Why there is no hash to compare with.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NoSample {
-    /// The member has not reached this revision yet.
-    #[error("etcdserver: mvcc: required revision is a future revision")]
-    Behind,
-    /// The member has compacted this revision.
-    #[error("etcdserver: mvcc: required revision has been compacted")]
-    Compacted,
-    /// The address now belongs to a member of another cluster.
-    #[error("etcdserver: cluster ID mismatch")]
-    OtherCluster,
-    /// Any other error response, or a malformed one.
-    #[error("unknown error: {0}")]
-    Refused(String),
-    /// The request failed.
-    #[error("{0}")]
-    Unreachable(AskError),
+/// Who asks for a hash. A member that was refused answers only a gate.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Gate,
+    Alarm,
 }
 
 /// The fields used from the response. Go omits zero values.
@@ -61,10 +47,8 @@ struct Header {
     revision: i64,
 }
 
-/// A hash at this revision covers no record: the cheap way to learn a peer's current revision.
-/// Only that field of the answer is meaningful.
-pub(super) const NO_RECORDS: i64 = -1;
-
+/// A peer that takes longer to show its rank is asked last.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a comparison in the background may hold back a compaction. Kubernetes compacts at this interval.
 const COMPACTION_DELAY: Duration = Duration::from_secs(300);
 /// How often a background comparison checks for a compaction, and probes the peers.
@@ -73,27 +57,16 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const FAILED_PROBES: usize = 3;
 /// An official member that has hashed for this long is taken to hang, and no longer holds up the others.
 const MAX_TURN: Duration = Duration::from_secs(600);
-/// An official member gets this many timeouts to tell its revision. If it has lost the hash of its last compaction in a restart, it scans.
-pub(super) const REVISION_TIMEOUTS: u32 = 3;
 
-/// How long to wait for a peer's hash.
-#[derive(Clone, Copy)]
-pub(super) enum Wait {
-    AtMost(Duration),
-    /// As `AtMost`, for a caller that admits a peer which gives no answer. After half that time, it stops waiting for another official member.
-    Urgent(Duration),
-    /// For as long as the peer answers probes. No fixed timeout fits, because a scan's time grows with the
-    /// store.
-    WhileAlive,
+fn limit_of(wait: Wait) -> Duration {
+    match wait {
+        Wait::AtMost(limit) | Wait::Urgent(limit) => limit,
+        Wait::WhileAlive => Duration::MAX,
+    }
 }
 
-impl Wait {
-    fn limit(self) -> Duration {
-        match self {
-            Wait::AtMost(limit) | Wait::Urgent(limit) => limit,
-            Wait::WhileAlive => Duration::MAX,
-        }
-    }
+fn unreachable(error: AskError) -> NoSample {
+    NoSample::Failed(error.to_string())
 }
 
 impl Asked {
@@ -131,24 +104,62 @@ pub(super) async fn yielding_to_compaction<T>(
     done
 }
 
-/// Asks all other members for their hashes at `revision`.
-pub(super) async fn ask_all(shared: &Shared, revision: i64, wait: Wait) -> Vec<Asked> {
-    let mut others = shared.machine().members().list();
+async fn is_official(client: &PeerClient, peer: &Peer, timeout: Duration) -> Result<bool, AskError> {
+    let reply = client.ask_any(&peer.urls, &PeerRequest::get(V2_SUPPORTED).within(timeout)).await?;
+    Ok(reply.status == StatusCode::NOT_FOUND)
+}
+
+pub(super) async fn rank(client: &PeerClient, peer: &Peer) -> Rank {
+    match is_official(client, peer, PROBE_TIMEOUT).await {
+        Ok(true) => {}
+        Ok(false) => return Rank::Ours,
+        Err(_) => return Rank::Silent,
+    }
+    // A starting member knows no leader yet. This renews lease 0, which never exists, but only the leader says so.
+    let renewal = PeerRequest::post(LEASE_RENEW, PROTOBUF, "").within(PROBE_TIMEOUT);
+    match client.ask_any(&peer.urls, &renewal).await {
+        Ok(reply) if reply.status == StatusCode::BAD_REQUEST => Rank::OfficialFollower,
+        _ => Rank::OfficialLeader,
+    }
+}
+
+/// Asks all other members for their hashes at `revision`, for a leader's check.
+pub(super) async fn ask_all(shared: &Arc<Shared>, revision: i64, wait: Wait) -> Vec<Asked> {
+    let host = GateHost(shared.clone());
+    let mut others = host.members();
     others.retain(|other| other.id != shared.member_id);
-    collect(&shared.peer_client, &others, Rank::Silent, |other| ask(shared, other, revision, wait), |_| false)
-        .await
+    let query =
+        |other| async move { (other, ask(shared, other, revision, wait, Purpose::Alarm).await) }.boxed();
+    let answers = collect(&host, &others, Rank::Silent, &query, &|_| false).await;
+    answers.into_iter().map(|(other, answer)| Asked { member: other.id, answer }).collect()
 }
 
 /// Asks one member for its hash at `revision`.
-pub(super) async fn ask(member: &Shared, peer: &Member, revision: i64, wait: Wait) -> Asked {
-    let answer = while_alive(&member.peer_client, peer, Box::pin(fetch(member, peer, revision, wait))).await;
-    Asked { member: peer.id, urls: peer.peer_urls.clone(), answer }
+pub(super) async fn ask(
+    member: &Shared,
+    peer: &Peer,
+    revision: i64,
+    wait: Wait,
+    purpose: Purpose,
+) -> Result<Sample, NoSample> {
+    while_alive(&member.peer_client, peer, Box::pin(fetch(member, peer, revision, wait, purpose))).await
 }
 
-async fn fetch(member: &Shared, peer: &Member, revision: i64, wait: Wait) -> Result<Sample, NoSample> {
-    let (client, limit) = (&member.peer_client, wait.limit());
-    if !is_official(client, peer, limit).await.map_err(NoSample::Unreachable)? {
-        return sample(client, peer, &hash_request(member.cluster_id, revision).within(limit)).await;
+async fn fetch(
+    member: &Shared,
+    peer: &Peer,
+    revision: i64,
+    wait: Wait,
+    purpose: Purpose,
+) -> Result<Sample, NoSample> {
+    let (client, limit) = (&member.peer_client, limit_of(wait));
+    if !is_official(client, peer, limit).await.map_err(unreachable)? {
+        let mut request = hash_request(member.cluster_id, revision).within(limit);
+        if purpose == Purpose::Gate {
+            request =
+                request.with_header(HeaderName::from_static(GATE_HEADER), HeaderValue::from_static("1"));
+        }
+        return sample(client, peer, &request).await;
     }
     let compacted = member.machine().store().compacted();
     // etcd walks all records even for a hash of none. But it has kept the hash of its last compaction.
@@ -158,7 +169,7 @@ async fn fetch(member: &Shared, peer: &Member, revision: i64, wait: Wait) -> Res
             answer => return answer,
         }
     }
-    if revision == NO_RECORDS || revision > compacted {
+    if revision <= 0 || revision > compacted {
         tracing::warn!(
             "remote-peer-id" = format!("{:x}", peer.id),
             "asking an official member to scan its store; it stalls meanwhile"
@@ -170,15 +181,15 @@ async fn fetch(member: &Shared, peer: &Member, revision: i64, wait: Wait) -> Res
 /// Asks an official `peer` once no other one hashes for this member. Its answer may then take up to `limit`.
 async fn in_turn(
     member: &Shared,
-    peer: &Member,
+    peer: &Peer,
     revision: i64,
     wait: Wait,
     limit: Duration,
 ) -> Result<Sample, NoSample> {
-    let timed_out = || NoSample::Unreachable(AskError::TimedOut(limit));
+    let timed_out = || unreachable(AskError::TimedOut(limit));
     let turn = match wait {
         Wait::Urgent(patience) => timeout(patience / 2, member.official_turn()).await.unwrap_or(None),
-        _ => timeout(wait.limit(), member.official_turn()).await.map_err(|_| timed_out())?,
+        _ => timeout(limit_of(wait), member.official_turn()).await.map_err(|_| timed_out())?,
     };
     let (client, peer) = (member.peer_client.clone(), peer.clone());
     let request = hash_request(member.cluster_id, revision).within(MAX_TURN);
@@ -195,21 +206,21 @@ async fn in_turn(
 
 async fn while_alive(
     client: &PeerClient,
-    peer: &Member,
+    peer: &Peer,
     answer: impl Future<Output = Result<Sample, NoSample>>,
 ) -> Result<Sample, NoSample> {
     tokio::select! {
         answer = answer => answer,
-        error = falls_silent(client, peer) => Err(NoSample::Unreachable(error)),
+        error = falls_silent(client, peer) => Err(unreachable(error)),
     }
 }
 
 /// Returns when `peer` no longer answers.
-async fn falls_silent(client: &PeerClient, peer: &Member) -> AskError {
+async fn falls_silent(client: &PeerClient, peer: &Peer) -> AskError {
     let mut failures = 0;
     loop {
         sleep(POLL_INTERVAL).await;
-        match client.ask_any(&peer.peer_urls, &PeerRequest::get("/version")).await {
+        match client.ask_any(&peer.urls, &PeerRequest::get("/version")).await {
             Ok(_) => failures = 0,
             Err(error) if failures + 1 == FAILED_PROBES => return error,
             Err(_) => failures += 1,
@@ -224,26 +235,26 @@ fn hash_request(cluster_id: u64, revision: i64) -> PeerRequest {
     PeerRequest::get("/members/hashkv").with_body("application/json", body).within_cluster(cluster_id)
 }
 
-async fn sample(client: &PeerClient, peer: &Member, request: &PeerRequest) -> Result<Sample, NoSample> {
-    let reply = client.ask_any(&peer.peer_urls, request).await.map_err(NoSample::Unreachable)?;
-    read(peer.id, reply.status, &reply.body)
+async fn sample(client: &PeerClient, peer: &Peer, request: &PeerRequest) -> Result<Sample, NoSample> {
+    let reply = client.ask_any(&peer.urls, request).await.map_err(unreachable)?;
+    read(reply.status, &reply.body)
 }
 
-fn read(member: u64, status: StatusCode, body: &[u8]) -> Result<Sample, NoSample> {
+fn read(status: StatusCode, body: &[u8]) -> Result<Sample, NoSample> {
     let text = || String::from_utf8_lossy(&body[..body.len().min(256)]).trim_end().to_owned();
     match status {
         StatusCode::OK => {
-            let refused = |error: serde_json::Error| NoSample::Refused(error.to_string());
+            let refused = |error: serde_json::Error| NoSample::Failed(format!("unknown error: {error}"));
             // serde would also accept a JSON array for a struct.
             let fields: Map<String, Value> = serde_json::from_slice(body).map_err(refused)?;
             let Hash { header, hash, compact_revision } =
                 serde_json::from_value(Value::Object(fields)).map_err(refused)?;
-            Ok(Sample { member, hash, compact_revision, revision: header.revision })
+            Ok(Sample { hash, compact_revision, revision: header.revision })
         }
         StatusCode::BAD_REQUEST if text().contains("revision has been compacted") => Err(NoSample::Compacted),
         StatusCode::BAD_REQUEST if text().contains("is a future revision") => Err(NoSample::Behind),
         StatusCode::PRECONDITION_FAILED => Err(NoSample::OtherCluster),
-        _ => Err(NoSample::Refused(text())),
+        _ => Err(NoSample::Failed(format!("unknown error: {}", text()))),
     }
 }
 
@@ -254,7 +265,6 @@ mod tests {
         log::{Event, Sink},
         startup::tests::{Outcome, with_member},
     };
-    use std::sync::Arc;
 
     /// Whether a comparison completes that goes on for `delay` after a compaction. It runs on a paused clock.
     async fn completes(member: Arc<Shared>, delay: Duration) -> bool {
@@ -305,7 +315,7 @@ mod tests {
 
     #[test]
     fn parses_peer_hash_responses_and_errors() {
-        let sample = |hash, compact_revision| Ok(Sample { member: 7, hash, compact_revision, revision: 5 });
+        let sample = |hash, compact_revision| Ok(Sample { hash, compact_revision, revision: 5 });
         let ok = StatusCode::OK;
         let bad = StatusCode::BAD_REQUEST;
         let cases = [
@@ -317,17 +327,17 @@ mod tests {
             (ok, r#"{"header":{"cluster_id":1,"revision":5},"compact_revision":3}"#, sample(0, 3)),
             (bad, "mvcc: required revision has been compacted\n", Err(NoSample::Compacted)),
             (bad, "mvcc: required revision is a future revision\n", Err(NoSample::Behind)),
-            (bad, "no\n", Err(NoSample::Refused("no".to_owned()))),
+            (bad, "no\n", Err(NoSample::Failed("unknown error: no".to_owned()))),
             (StatusCode::PRECONDITION_FAILED, "cluster ID mismatch\n", Err(NoSample::OtherCluster)),
             (
                 StatusCode::NOT_FOUND,
                 "404 page not found\n",
-                Err(NoSample::Refused("404 page not found".into())),
+                Err(NoSample::Failed("unknown error: 404 page not found".into())),
             ),
         ];
         for (status, body, expected) in cases {
-            assert_eq!(read(7, status, body.as_bytes()), expected, "{status} {body}");
+            assert_eq!(read(status, body.as_bytes()), expected, "{status} {body}");
         }
-        assert!(matches!(read(7, ok, b"[]"), Err(NoSample::Refused(_))));
+        assert!(matches!(read(ok, b"[]"), Err(NoSample::Failed(_))));
     }
 }

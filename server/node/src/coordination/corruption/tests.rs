@@ -1,16 +1,11 @@
 //! What the checks ask of official members, shown by peers that answer as those do.
 
-use super::{
-    comparison::{Comparison, PAUSE, Round},
-    deferred,
-    order::Rank,
-    peers::{NO_RECORDS, Wait, ask, ask_all},
-    verdict::AtStart,
-};
+use super::{GateHost, deferred, peers::ask_all};
 use crate::{
     shared::Shared,
     startup::tests::{Outcome, with_member},
 };
+use oxetcd_gate::{Gate, Host, NO_RECORDS, Settings, Wait};
 use oxetcd_machine::Member;
 use oxetcd_machine::MemberChange;
 use parking_lot::Mutex;
@@ -82,26 +77,24 @@ impl Officials {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn official_followers_are_asked_first_and_only_up_to_a_majority() -> Outcome {
+async fn official_members_are_ranked_and_spared_scans() -> Outcome {
     with_member(async |node, _| {
         let member = &node.0;
         let officials = Officials::join(member).await;
-        let comparison = Comparison::new(member, true, Wait::WhileAlive);
-        assert_eq!(comparison.round_up_to(Rank::Ours).await.verdict, AtStart::Unconfirmed);
-        assert!(timeout(SHORT, deferred::confirms(&comparison)).await.is_err());
+        let (election_timeout, request_timeout) = (SHORT * 100, SHORT * 100);
+        let settings = Settings { is_enabled: true, is_requested: false, election_timeout, request_timeout };
+        let (gate, host) = (Gate::new(settings, None, Box::new(drop)), GateHost(member.clone()));
+        assert!(timeout(SHORT, deferred::confirms(&gate, &host)).await.is_err());
         assert_eq!(officials.take(), []);
-        let round = comparison.round().await;
-        assert!(round.verdict == AtStart::Confirmed && !round.scan_time.is_zero());
-        assert_eq!(officials.take(), [(FOLLOWER, 1)]);
         ask_all(member, 1, Wait::WhileAlive).await;
         assert_eq!(officials.take(), [(FOLLOWER, 1), (LEADER, 1)]);
 
-        let revisions = Comparison::new(member, false, Wait::WhileAlive);
-        revisions.round().await;
+        let follower = host.members().into_iter().find(|peer| peer.id == FOLLOWER).unwrap();
+        host.hash_of(&follower, NO_RECORDS, Wait::WhileAlive).await.unwrap();
         assert_eq!(officials.take(), [(FOLLOWER, NO_RECORDS)]);
         let machine = member.machine.load_full();
         machine.store().compact(&machine.buffer().begin(), 1).unwrap();
-        assert_eq!(revisions.round().await.verdict, AtStart::Confirmed);
+        host.hash_of(&follower, NO_RECORDS, Wait::WhileAlive).await.unwrap();
         assert_eq!(officials.take(), [(FOLLOWER, 1)], "the hash of a compaction tells the revision");
         Ok(())
     })
@@ -113,29 +106,23 @@ async fn an_abandoned_scan_holds_back_all_but_urgent_requests_to_official_member
     with_member(async |node, _| {
         let member = &node.0;
         let officials = Officials::join(member).await;
-        let [leader, follower] = [LEADER, FOLLOWER].map(|id| member.machine().members().get(id).unwrap());
+        let host = GateHost(member.clone());
+        let [leader, follower] =
+            [LEADER, FOLLOWER].map(|id| host.members().into_iter().find(|peer| peer.id == id).unwrap());
         let ask_until_received = async |peer, wait| {
             while officials.requests.lock().is_empty() {
-                assert!(ask(member, peer, 1, wait).await.answer.is_err());
+                assert!(host.hash_of(peer, 1, wait).await.is_err());
             }
             officials.take()[0].0
         };
         let stall = officials.stall.write().await;
         assert_eq!(timeout(SHORT * 100, ask_until_received(&follower, Wait::AtMost(SHORT))).await?, FOLLOWER);
-        ask(member, &leader, 1, Wait::AtMost(SHORT)).await;
+        assert!(host.hash_of(&leader, 1, Wait::AtMost(SHORT)).await.is_err());
         assert_eq!(officials.take(), []);
         assert_eq!(timeout(SHORT * 100, ask_until_received(&leader, Wait::Urgent(SHORT))).await?, LEADER);
         drop(stall);
-        assert!(ask(member, &leader, 1, Wait::AtMost(SHORT * 100)).await.answer.is_ok());
+        assert!(host.hash_of(&leader, 1, Wait::AtMost(SHORT * 100)).await.is_ok());
         Ok(())
     })
     .await
-}
-
-#[test]
-fn pause_between_rounds_grows_with_the_scan() {
-    let pause =
-        |scan_time| Round { verdict: AtStart::Unconfirmed, outcomes: Vec::new(), scan_time }.pause(PAUSE);
-    assert_eq!(pause(PAUSE / 5), PAUSE);
-    assert_eq!(pause(Duration::from_secs(10)), Duration::from_secs(40));
 }

@@ -1,22 +1,10 @@
 //! Decides from the hashes which members are corrupt.
 
+use oxetcd_gate::Sample;
 use oxetcd_mvcc::KeyValueHash;
 
 /// The member id that means the whole cluster, when no single member can be identified as corrupt.
 pub(crate) const CLUSTER: u64 = 0;
-
-/// A member's hash and revisions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Sample {
-    /// The member.
-    pub(crate) member: u64,
-    /// Its hash at the requested revision.
-    pub(crate) hash: u32,
-    /// The compacted revision that the hash was taken at. Only hashes taken at the same one can be compared.
-    pub(crate) compact_revision: i64,
-    /// The member's current revision.
-    pub(crate) revision: i64,
-}
 
 /// A member found to be corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,42 +29,12 @@ pub(crate) fn dissenters(hashes: &[(u64, u32)], members: usize) -> Vec<u64> {
     }
 }
 
-/// The verdict of the voters' responses on a starting member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AtStart {
-    /// A majority has the same data.
-    Confirmed,
-    /// No voter differs, but too few could be compared.
-    Unconfirmed,
-    /// Some differ, and those not yet compared will decide.
-    Disputed,
-    /// Half of the voters differ, and the other half agrees.
-    Tied,
-    /// A majority has other data.
-    Outvoted,
-}
-
-/// Judges a member by the numbers of voters with the `same` data (itself included) and with `different` data.
-pub(crate) fn at_start(same: usize, different: usize, voters: usize) -> AtStart {
-    if same > voters / 2 {
-        AtStart::Confirmed
-    } else if different > voters / 2 {
-        AtStart::Outvoted
-    } else if different == 0 {
-        AtStart::Unconfirmed
-    } else if same + different < voters {
-        AtStart::Disputed
-    } else {
-        AtStart::Tied
-    }
-}
-
 /// Compares the leader's full hash with the followers'. The leader hashes twice: `before` querying them,
 /// and `after` applying everything committed by then, at revision `current`.
 pub(crate) fn of_all_data(
     leader: u64,
     (before, after, current): (KeyValueHash, KeyValueHash, i64),
-    others: &[Sample],
+    others: &[(u64, Sample)],
     members: usize,
 ) -> Vec<Suspect> {
     let mut suspects = Vec::new();
@@ -84,17 +42,17 @@ pub(crate) fn of_all_data(
     if same_state && before.hash != after.hash {
         suspects.push(Suspect { member: leader, why: "found hash mismatch" });
     }
-    for other in others {
+    for &(member, other) in others {
         if other.revision > current {
             let why = "revision from follower must be less than or equal to leader's";
-            suspects.push(Suspect { member: other.member, why });
+            suspects.push(Suspect { member, why });
         } else if other.compact_revision > after.compact_revision {
             let why = "compact revision from follower must be less than or equal to leader's";
-            suspects.push(Suspect { member: other.member, why });
+            suspects.push(Suspect { member, why });
         }
     }
-    let comparable = others.iter().filter(|other| other.compact_revision == before.compact_revision);
-    let others = comparable.map(|other| (other.member, other.hash));
+    let comparable = others.iter().filter(|(_, other)| other.compact_revision == before.compact_revision);
+    let others = comparable.map(|(member, other)| (*member, other.hash));
     let hashes: Vec<(u64, u32)> = std::iter::once((leader, before.hash)).chain(others).collect();
     for member in dissenters(&hashes, members) {
         let why = "same compact revision then hashes must match";
@@ -134,27 +92,12 @@ mod tests {
         }
     }
 
-    #[test]
-    fn minority_hash_fails_initial_check() {
-        assert_eq!(at_start(1, 0, 3), AtStart::Unconfirmed);
-        assert_eq!(at_start(2, 0, 3), AtStart::Confirmed);
-        // One corrupt member stops only itself.
-        assert_eq!(at_start(2, 1, 3), AtStart::Confirmed);
-        assert_eq!(at_start(1, 2, 3), AtStart::Outvoted);
-        // The other healthy member is restarting, too.
-        assert_eq!(at_start(1, 1, 3), AtStart::Disputed);
-        // With two members there is no majority to decide.
-        assert_eq!(at_start(1, 1, 2), AtStart::Tied);
-        // A learner beside a sole voter.
-        assert_eq!(at_start(0, 1, 1), AtStart::Outvoted);
-    }
-
     const fn own(hash: u32, compact_revision: i64, revision: i64) -> KeyValueHash {
         KeyValueHash { hash, compact_revision, revision }
     }
 
-    const fn other(member: u64, hash: u32, compact_revision: i64, revision: i64) -> Sample {
-        Sample { member, hash, compact_revision, revision }
+    const fn other(member: u64, hash: u32, compact_revision: i64, revision: i64) -> (u64, Sample) {
+        (member, Sample { hash, compact_revision, revision })
     }
 
     #[test]

@@ -21,7 +21,7 @@ use oxetcd_consensus::{
     raftpb,
     replica::{self, Work},
 };
-use oxetcd_datadir::Marker;
+use oxetcd_gate::Refusal;
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::Peers;
 use std::{
@@ -51,7 +51,7 @@ pub(crate) struct RaftLoop {
     pub(crate) max_snapshots: usize,
     pub(crate) snapshot_purge: PurgeStatus,
     pub(crate) max_learners: usize,
-    /// Whether [`Marker::UnlistedPeer`] is stored. It is cleared when this member has listened, and has a leader.
+    /// Whether [`Refusal::UnlistedPeer`] is stored. It is cleared when this member has listened, and has a leader.
     pub(crate) has_met_unlisted_peer: bool,
 }
 
@@ -60,8 +60,8 @@ impl RaftLoop {
     pub(crate) fn run(mut self) {
         let sink = self.sink.clone();
         if let Err(error) = self.serve(&*sink) {
-            if let Some(marker) = marker(self.replica.node()) {
-                sink.report(Event::Refused(marker));
+            if let Some((refusal, subject)) = Refusal::of_halted(self.replica.node()) {
+                sink.report(Event::Refused(refusal, subject));
             }
             sink.fail(explain(self.replica.node(), error));
         }
@@ -86,7 +86,7 @@ impl RaftLoop {
             sink.report(Event::Progress);
             if self.has_met_unlisted_peer && self.replica.node().takes_proposals() {
                 self.has_met_unlisted_peer = false;
-                sink.report(Event::Cleared(Marker::UnlistedPeer));
+                sink.report(Event::Cleared(Refusal::UnlistedPeer));
             }
             if stop {
                 return Ok(());
@@ -126,7 +126,7 @@ impl RaftLoop {
         let before_bytes = self.wal.written_bytes();
         work.persist::<FatalError>(&mut self.wal, &self.snapshots)?;
         match work {
-            Work::Send(_) if self.gate.is_closed() => {}
+            Work::Send(_) if self.gate.core.refusal().is_some() => {}
             Work::Send(mut messages) => {
                 transfer_mark::mark_automatic(&mut messages, sink);
                 Transport::send(&mut self.peers, messages);
@@ -205,15 +205,6 @@ impl RaftLoop {
 /// reuses the vector.
 fn data_entry(entry: raftpb::Entry) -> Entry {
     Entry { index: entry.index(), term: entry.term(), payload: Payload::Data(entry.data.unwrap_or_default()) }
-}
-
-/// What the next start must remember of the reason for which `node` has halted.
-fn marker(node: &Node) -> Option<Marker> {
-    // A restored member that has met no leader may start once the old cluster has stopped.
-    let is_freshly_restored = node.term() <= 1 && node.first_index() > 1;
-    let lost = node.lost_entries().filter(|_| !is_freshly_restored).map(|_| Marker::LostEntries);
-    lost.or(node.diverged_at().map(|_| Marker::ConflictingLog))
-        .or(node.unlisted_peer().map(|_| Marker::UnlistedPeer))
 }
 
 /// Replaces `error` by its cause if the log is inconsistent with the leader's.

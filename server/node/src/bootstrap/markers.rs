@@ -1,0 +1,89 @@
+//! The files in which the gate's [`Stored`] state outlives the process, and the error for each refusal.
+
+use crate::{DataError, DataLoss, Divergence, FatalError, MembershipError};
+use oxetcd_datadir::{Finding, Marker};
+use oxetcd_gate::{Refusal, Stored, Subject};
+use std::{io, path::Path};
+
+/// [`Refusal::Outvoted`] is a [`Finding`] instead, which `etcdutl` heeds too.
+const MARKERS: [(Refusal, Marker); 6] = [
+    (Refusal::Wiped, Marker::Wiped),
+    (Refusal::LostEntries, Marker::LostEntries),
+    (Refusal::ConflictingLog, Marker::ConflictingLog),
+    (Refusal::UnlistedPeer, Marker::UnlistedPeer),
+    (Refusal::Disputed, Marker::Disputed),
+    (Refusal::OtherHistory, Marker::Diverged),
+];
+
+pub(crate) fn marker(refusal: Refusal) -> Option<Marker> {
+    MARKERS.into_iter().find(|(known, _)| *known == refusal).map(|(_, marker)| marker)
+}
+
+pub(crate) fn read(snap_dir: &Path) -> Stored {
+    let read =
+        |(refusal, marker): (Refusal, Marker)| Some((refusal, Subject::parse(&marker.note(snap_dir)?)));
+    let outvoted = Finding::Outvoted.exists(snap_dir).then_some((Refusal::Outvoted, None));
+    Stored {
+        refusals: MARKERS.into_iter().filter_map(read).chain(outvoted).collect(),
+        is_founded_empty: Marker::FoundedEmpty.exists(snap_dir),
+        forced_at: Marker::Forced.note(snap_dir).map(|urls| urls.lines().map(str::to_owned).collect()),
+    }
+}
+
+/// Lets `change` drop refusals, and note how this start came about.
+///
+/// # Errors
+/// When a file cannot be removed. One that cannot be created is only logged, so that a full disk stops no start.
+pub(crate) fn update(snap_dir: &Path, change: impl FnOnce(&mut Stored)) -> Result<(), FatalError> {
+    let old = read(snap_dir);
+    let mut new = old.clone();
+    change(&mut new);
+    let cannot_clear = |source| DataError::CleanUp { dir: snap_dir.to_owned(), source };
+    for refusal in old.refusals.keys().filter(|refusal| !new.has(**refusal)) {
+        clear(*refusal, snap_dir).map_err(cannot_clear)?;
+    }
+    let forced_at = new.forced_at.map(|urls| urls.join("\n") + "\n");
+    // The forced start is noted last, so that one which is killed before is repeated as the first.
+    for (marker, note) in
+        [(Marker::FoundedEmpty, new.is_founded_empty.then(String::new)), (Marker::Forced, forced_at)]
+    {
+        match note {
+            None => marker.clear(snap_dir).map_err(cannot_clear)?,
+            Some(_) if marker.exists(snap_dir) => {}
+            Some(note) => marker.store_noting(snap_dir, &note).unwrap_or_else(|error| {
+                let advice = "if it has --force-new-cluster, remove that before the next one";
+                tracing::warn!(path = %marker.path(snap_dir).display(), %error, "cannot store a note of this start; {advice}");
+            }),
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn clear(refusal: Refusal, snap_dir: &Path) -> io::Result<()> {
+    marker(refusal).map_or_else(|| Finding::Outvoted.clear(snap_dir), |marker| marker.clear(snap_dir))
+}
+
+/// The error with which member `id` exits while `refusal` is stored.
+pub(crate) fn error(id: u64, refusal: Refusal) -> MembershipError {
+    let diverged = |evidence| MembershipError::Diverged { id, evidence };
+    match refusal {
+        Refusal::Wiped => MembershipError::DataLoss { id, kind: DataLoss::WipedEarlier },
+        Refusal::LostEntries => MembershipError::DataLoss { id, kind: DataLoss::TruncatedEarlier },
+        Refusal::UnlistedPeer => MembershipError::UnlistedPeer { id },
+        Refusal::ConflictingLog => diverged(Divergence::EntryEarlier),
+        Refusal::Disputed => diverged(Divergence::Disputed),
+        Refusal::OtherHistory => diverged(Divergence::OtherHistory),
+        Refusal::Outvoted => diverged(Divergence::Outvoted),
+    }
+}
+
+/// An entry of the member list, as the gate sees it.
+pub(crate) fn peer(member: &oxetcd_machine::Member) -> oxetcd_gate::Peer {
+    let has_served = !member.client_urls.is_empty();
+    oxetcd_gate::Peer {
+        id: member.id,
+        urls: member.peer_urls.clone(),
+        is_learner: member.is_learner,
+        has_served,
+    }
+}

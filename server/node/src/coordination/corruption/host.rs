@@ -1,0 +1,137 @@
+//! The member, as its gate sees it.
+
+use super::{
+    check::raise,
+    peers::{self, Purpose},
+    verdict::CLUSTER,
+};
+use crate::{
+    Divergence, FatalError, MembershipError,
+    bootstrap::markers,
+    coordination::{
+        lists::{ask_for_lists, of_cluster},
+        quorum,
+    },
+    log::raft::PeerGate,
+    shared::Shared,
+};
+use futures::{FutureExt, future::BoxFuture};
+use oxetcd_gate::{Host, NoSample, OwnHash, Peer, Rank, Refusal, Sample, Stop, Subject, Verdict, Wait};
+use std::{sync::Arc, time::Duration};
+
+pub(crate) struct GateHost(pub(crate) Arc<Shared>);
+
+impl GateHost {
+    /// The error with which the member exits.
+    pub(crate) fn error(&self, stop: Stop) -> FatalError {
+        match stop {
+            Stop::NoMajority => MembershipError::Diverged { id: self.id(), evidence: Divergence::NoMajority },
+            Stop::Refused(refusal) => markers::error(self.id(), refusal),
+        }
+        .into()
+    }
+}
+
+impl Host for GateHost {
+    fn id(&self) -> u64 {
+        self.0.member_id
+    }
+
+    fn members(&self) -> Vec<Peer> {
+        self.0.machine().members().list().iter().map(markers::peer).collect()
+    }
+
+    fn revision(&self) -> i64 {
+        self.0.machine().store().revision()
+    }
+
+    /// Data whose position cannot be read must not pass for new ones.
+    fn applied_term(&self) -> u64 {
+        self.0.machine().applied().map_or(u64::MAX, |applied| applied.term)
+    }
+
+    fn has_small_store(&self) -> bool {
+        self.0.has_small_store()
+    }
+
+    /// A scan that finds damage stops the member; other errors only make the comparison inconclusive.
+    fn own_hash(&self, revision: i64) -> BoxFuture<'_, Option<OwnHash>> {
+        async move {
+            let (own, _) = self.0.hash_in_background(revision).await.ok()?;
+            let (compact_revision, revision) = (own.etcd.compact_revision, own.etcd.revision);
+            Some(OwnHash { accepted: own.accepted(), compact_revision, revision })
+        }
+        .boxed()
+    }
+
+    fn read_barrier(&self) -> BoxFuture<'_, bool> {
+        async { self.0.read_barrier().await.is_ok() }.boxed()
+    }
+
+    fn rank<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Rank> {
+        peers::rank(&self.0.peer_client, peer).boxed()
+    }
+
+    fn hash_of<'a>(
+        &'a self,
+        peer: &'a Peer,
+        revision: i64,
+        wait: Wait,
+    ) -> BoxFuture<'a, Result<Sample, NoSample>> {
+        peers::ask(&self.0, peer, revision, wait, Purpose::Gate).boxed()
+    }
+
+    fn members_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Vec<Peer>>> {
+        async move {
+            let lists = ask_for_lists(&self.0.peer_client, &peer.urls, limit).await;
+            let list = of_cluster(&lists, self.0.cluster_id).next()?;
+            Some(list.members.iter().map(markers::peer).collect())
+        }
+        .boxed()
+    }
+
+    fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool> {
+        quorum::catches_up(&self.0.peer_client, &peer.urls).boxed()
+    }
+
+    fn gets_leader<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool> {
+        quorum::gets_leader(&self.0.peer_client, &peer.urls, self.0.cluster_id).boxed()
+    }
+
+    fn store(&self, refusal: Refusal) {
+        let applied = self.0.machine().applied().ok();
+        self.0.store_refusal(
+            refusal,
+            applied.map(|applied| Subject::Holds { index: applied.index, term: applied.term }),
+        );
+    }
+
+    fn lift(&self) -> bool {
+        let cleared = Refusal::OF_DATA.into_iter().try_for_each(|refusal| self.0.clear_refusal(refusal));
+        cleared.map_err(|error| self.0.shutdown.fail(FatalError::from(error))).is_ok()
+    }
+
+    fn report_waiting(&self, refusal: Refusal) {
+        let finding = markers::error(self.id(), refusal);
+        tracing::warn!(%finding, "waiting for a majority to confirm this member's data");
+    }
+
+    fn raise_alarm(&self) {
+        raise(&self.0, CLUSTER);
+    }
+
+    fn now(&self) -> Duration {
+        PeerGate::now()
+    }
+
+    fn sleep(&self, time: Duration) -> BoxFuture<'_, ()> {
+        tokio::time::sleep(time).boxed()
+    }
+
+    fn in_background<'a>(
+        &'a self,
+        check: BoxFuture<'a, Result<Verdict, Stop>>,
+    ) -> BoxFuture<'a, Option<Result<Verdict, Stop>>> {
+        peers::yielding_to_compaction(&self.0, check).boxed()
+    }
+}
