@@ -71,15 +71,14 @@ impl Marker {
         store_file(&self.path(snap_dir))
     }
 
-    /// Stores it durably, and then tries to add `note`. So a full disk still takes the marker. One that exists keeps its note.
+    /// Stores it durably, and then tries to add `note`. So a full disk still takes the marker.
     ///
     /// # Errors
     /// File system errors, except those of the note.
     #[doc(hidden)]
     pub fn store_noting(self, snap_dir: &Path, note: &str) -> io::Result<()> {
-        let is_new = !self.exists(snap_dir);
         self.store(snap_dir)?;
-        if is_new && let Ok(mut file) = File::options().append(true).open(self.path(snap_dir)) {
+        if let Ok(mut file) = File::create(self.path(snap_dir)) {
             let _ = file.write_all(note.as_bytes()).and_then(|()| file.sync_all());
         }
         Ok(())

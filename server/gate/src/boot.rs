@@ -5,7 +5,6 @@
 
 use crate::{Peer, Refusal, Stored, Subject};
 use oxetcd_consensus::{Node, node::Witness};
-use std::collections::BTreeSet;
 
 /// What the peers say about a member that may have lost its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +58,7 @@ pub struct Log<'a> {
 
 /// Drops the refusals of a log that `log` has replaced, as when a member's real data are copied over those that were refused.
 ///
-/// That a log has grown proves nothing: etcd ignores refusals, and may have run on it.
+/// It is not enough that the log has changed: etcd ignores refusals, and may have run on it.
 pub fn forget_replaced(stored: &mut Stored, log: &Log<'_>) {
     stored.refusals.retain(|_, subject| match *subject {
         None => true,
@@ -86,23 +85,33 @@ pub enum Start {
     ForcedCopy,
 }
 
-/// Decides on a start. `forced_at` holds the member's peer URLs if it has `--force-new-cluster`.
+/// A start's `--force-new-cluster`.
+#[derive(Clone, Copy, Debug)]
+pub struct ForceFlag<'a> {
+    /// The member's name and URLs, in any form that is not empty. A copy that runs beside its original must change one of them.
+    pub address: &'a str,
+    /// Whether the member list has the same name and client URLs. That decides if an earlier release has recorded no address.
+    pub is_as_listed: bool,
+}
+
+/// Decides on a start.
 ///
-/// The first start with the flag is an operator's decision: it consults no peer, and overrules the refusals of the log. But the flag is
+/// The first start with the `flag` is an operator's decision: it consults no peer, and overrules the refusals of the log. But the flag is
 /// easily forgotten in a unit or a manifest. So if the previous start had it too, it overrules nothing, and is ignored while the
 /// cluster [`has_quorum`].
 pub fn decide(
     stored: &Stored,
     log: &Log<'_>,
-    forced_at: Option<&[String]>,
+    flag: Option<ForceFlag<'_>>,
     has_quorum: impl FnOnce() -> bool,
 ) -> Start {
-    let (urls, earlier_urls) = match (forced_at, &stored.forced_at) {
+    let has_moved = match (flag, stored.forced_at.as_deref()) {
         (None, _) => return refusal_of_log(stored, log).map_or(Start::Ordinary, Start::Refused),
         // Outvoted data may be damaged, and no majority could tell afterwards.
         (Some(_), None) if stored.has(Refusal::Outvoted) => return Start::Refused(Refusal::Outvoted),
         (Some(_), None) => return Start::Forced,
-        (Some(urls), Some(earlier_urls)) => (urls, earlier_urls),
+        (Some(flag), Some("")) => !flag.is_as_listed,
+        (Some(flag), Some(earlier)) => flag.address != earlier,
     };
     if let Some(refusal) = refusal_of_log(stored, log) {
         return Start::Refused(refusal);
@@ -110,13 +119,7 @@ pub fn decide(
     if !has_quorum() {
         return stored.refusal_of_data().map_or(Start::Forced, Start::Refused);
     }
-    let listed_urls = log.members.iter().find(|member| member.id == log.id).map(|member| &member.urls);
-    let is_at = |known: &Vec<String>| BTreeSet::from_iter(known) == BTreeSet::from_iter(urls);
-    if is_at(earlier_urls) || listed_urls.is_some_and(is_at) {
-        Start::IgnoringFlag
-    } else {
-        Start::ForcedCopy
-    }
+    if has_moved { Start::ForcedCopy } else { Start::IgnoringFlag }
 }
 
 /// The refusal that no peer can lift.
@@ -131,13 +134,12 @@ fn refusal_of_log(stored: &Stored, log: &Log<'_>) -> Option<Refusal> {
 }
 
 /// Records a `start`. If that is forced, its log must have been rewritten: one that is killed before is then repeated as the first.
-pub fn note_start(stored: &mut Stored, forced_at: Option<&[String]>, start: Start) {
-    match forced_at {
-        None => stored.forced_at = None,
-        Some(urls) if start == Start::Forced && stored.forced_at.is_none() => {
-            *stored = Stored { forced_at: Some(urls.to_vec()), ..Stored::default() };
-        }
-        Some(_) => {}
+pub fn note_start(stored: &mut Stored, flag: Option<ForceFlag<'_>>, start: Start) {
+    if start == Start::Forced && stored.forced_at.is_none() {
+        *stored = Stored::default();
+    }
+    if flag.is_none() || matches!(start, Start::Forced | Start::IgnoringFlag) {
+        stored.forced_at = flag.map(|flag| flag.address.to_owned());
     }
 }
 

@@ -85,8 +85,8 @@ pub struct Stored {
     pub refusals: BTreeMap<Refusal, Option<Subject>>,
     /// Whether this member has founded its cluster alone, and not from a backup.
     pub is_founded_empty: bool,
-    /// Present if the last start had `--force-new-cluster`: its peer URLs, or none if they are unknown.
-    pub forced_at: Option<Vec<String>>,
+    /// Present if the last start had `--force-new-cluster`: its [address](crate::boot::ForceFlag::address), or empty if that is unknown.
+    pub forced_at: Option<String>,
 }
 
 impl Stored {

@@ -281,7 +281,7 @@ pub mod boot {
     use crate::deprecated::{MemberError, to_member_error};
 
     pub fn boot(options: &BootOptions) -> Result<Booted, MemberError> {
-        crate::bootstrap::boot(options, usize::MAX, &|_, _| false).map_err(to_member_error)
+        crate::bootstrap::boot(options, usize::MAX, &Default::default()).map_err(to_member_error)
     }
 }
 

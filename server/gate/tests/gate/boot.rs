@@ -9,7 +9,7 @@ use oxetcd_gate::{
     Peer,
     Refusal::{self, *},
     Stored, Subject,
-    boot::{self, Listening, Log, Memory, Start},
+    boot::{self, ForceFlag, Listening, Log, Memory, Start},
 };
 
 const ALL: [Refusal; 7] =
@@ -19,8 +19,8 @@ fn stored(refusals: &[Refusal]) -> Stored {
     Stored { refusals: refusals.iter().map(|refusal| (*refusal, None)).collect(), ..Stored::default() }
 }
 
-fn urls(url: &str) -> Vec<String> {
-    vec![url.to_owned()]
+fn flag(address: &str) -> Option<ForceFlag<'_>> {
+    Some(ForceFlag { address, is_as_listed: true })
 }
 
 /// Member 1's log of 10 entries in term 2, which has lost those up to `snapshot_index`.
@@ -115,9 +115,9 @@ fn refusals_of_the_log_stop_a_start() {
 fn a_first_forced_start_overrules_all_but_damage() {
     for refusal in ALL {
         let mut stored = stored(&[refusal]);
-        let start = boot::decide(&stored, &log(0, &[]), Some(&urls("a")), || unreachable!());
+        let start = boot::decide(&stored, &log(0, &[]), flag("a"), || unreachable!());
         assert_eq!(start, if refusal == Outvoted { Start::Refused(refusal) } else { Start::Forced });
-        boot::note_start(&mut stored, Some(&urls("a")), start);
+        boot::note_start(&mut stored, flag("a"), start);
         assert_eq!(
             (stored.has(refusal), stored.forced_at.is_none()),
             (refusal == Outvoted, refusal == Outvoted)
@@ -128,10 +128,9 @@ fn a_first_forced_start_overrules_all_but_damage() {
 #[test]
 fn a_repeated_force_flag_overrules_nothing_and_yields_to_a_quorum() {
     let start = |refusals: &[Refusal], has_quorum| {
-        let mut stored = Stored { forced_at: Some(urls("a")), ..stored(refusals) };
-        let (before, start) =
-            (stored.clone(), boot::decide(&stored, &log(4, &[]), Some(&urls("a")), || has_quorum));
-        boot::note_start(&mut stored, Some(&urls("b")), start);
+        let mut stored = Stored { forced_at: Some("a".into()), ..stored(refusals) };
+        let (before, start) = (stored.clone(), boot::decide(&stored, &log(4, &[]), flag("a"), || has_quorum));
+        boot::note_start(&mut stored, flag("a"), start);
         assert_eq!(stored, before);
         boot::note_start(&mut stored, None, start);
         assert_eq!(stored.forced_at, None);
@@ -139,6 +138,7 @@ fn a_repeated_force_flag_overrules_nothing_and_yields_to_a_quorum() {
     };
     assert_eq!([true, false].map(|has_quorum| start(&[], has_quorum)), [Start::IgnoringFlag, Start::Forced]);
     assert_eq!(start(&[LostEntries], true), Start::Refused(LostEntries));
+    assert_eq!(start(&[Wiped], false), Start::Forced);
     assert_eq!(start(&[Disputed], true), Start::IgnoringFlag);
     assert_eq!(start(&[Disputed, OtherHistory], false), Start::Refused(OtherHistory));
     let quorums = [(0, 1), (0, 2), (1, 2), (0, 3), (1, 3), (1, 4), (2, 4)]
@@ -148,17 +148,19 @@ fn a_repeated_force_flag_overrules_nothing_and_yields_to_a_quorum() {
 
 #[test]
 fn a_forced_copy_never_joins_the_original() {
-    let members =
-        [(2, "other"), (1, "listed")].map(|(id, url)| Peer { id, urls: urls(url), ..Peer::default() });
-    let start = |earlier, url, has_quorum| {
-        let stored = Stored { forced_at: Some(earlier), ..Stored::default() };
-        boot::decide(&stored, &log(0, &members), Some(&urls(url)), || has_quorum)
+    // The start, and the address that it leaves.
+    let start = |earlier: &str, is_as_listed, has_quorum| {
+        let mut stored = Stored { forced_at: Some(earlier.to_owned()), ..Stored::default() };
+        let flag = Some(ForceFlag { address: "here", is_as_listed });
+        let start = boot::decide(&stored, &log(0, &[]), flag, || has_quorum);
+        boot::note_start(&mut stored, flag, start);
+        (start, stored.forced_at.unwrap())
     };
-    assert_eq!(start(urls("earlier"), "copy", true), Start::ForcedCopy);
-    assert_eq!(start(Vec::new(), "other", true), Start::ForcedCopy);
-    assert_eq!(start(urls("earlier"), "copy", false), Start::Forced);
-    assert_eq!(start(urls("earlier"), "earlier", true), Start::IgnoringFlag);
-    assert_eq!(start(Vec::new(), "listed", true), Start::IgnoringFlag);
+    assert_eq!(start("there", true, true), (Start::ForcedCopy, "there".into()));
+    assert_eq!(start("there", true, false), (Start::Forced, "here".into()));
+    assert_eq!(start("here", false, true), (Start::IgnoringFlag, "here".into()));
+    assert_eq!(start("", false, true), (Start::ForcedCopy, String::new()));
+    assert_eq!(start("", true, true), (Start::IgnoringFlag, "here".into()));
 }
 
 /// Member 1 among `voters` in `term`, after a restore if `is_restored`.

@@ -7,11 +7,13 @@
 
 use super::{BootOptions, log::Log, markers};
 use crate::{FatalError, MembershipError, log::raft::conf_change};
+use oxetcd_config::{Config, Url};
 use oxetcd_consensus::raftpb::{Entry, EntryType};
 use oxetcd_datadir::{Marker, members::Membership};
-use oxetcd_gate::boot::{self, Start};
+use oxetcd_gate::boot::{self, ForceFlag, Start};
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
+use std::collections::BTreeSet;
 
 /// This member's id, and its cluster's.
 #[derive(Clone, Copy)]
@@ -20,8 +22,51 @@ pub(crate) struct Ids {
     pub(crate) cluster: u64,
 }
 
-/// Asks these voters whether they have a quorum, with this member or without it. It may block.
-pub(crate) type HasQuorum<'a> = &'a dyn Fn(Ids, Vec<Member>) -> bool;
+/// What tells a forgotten flag from one that is meant.
+pub(crate) struct Forcing<'a> {
+    pub(crate) address: Address,
+    /// Asks these voters whether they have a quorum, with this member or without it. It may block.
+    pub(crate) has_quorum: &'a dyn Fn(Ids, Vec<Member>) -> bool,
+}
+
+impl Default for Forcing<'_> {
+    /// For a start that reaches no peer.
+    fn default() -> Self {
+        Forcing { address: Address::default(), has_quorum: &|_, _| false }
+    }
+}
+
+/// The settings in which a copy differs from its original. The advertised peer URLs do not suffice: a restart ignores them, so they
+/// are often left out or left unchanged.
+#[derive(Default)]
+pub(crate) struct Address {
+    name: String,
+    client_urls: BTreeSet<String>,
+    peer_urls: [BTreeSet<String>; 2],
+}
+
+impl Address {
+    pub(crate) fn of(config: &Config) -> Self {
+        let texts = |urls: &Vec<Url>| urls.iter().map(ToString::to_string).collect();
+        let peer_urls = [&config.cluster.advertise_peer, &config.listen.peer].map(texts);
+        Address {
+            name: config.member.name.clone(),
+            client_urls: texts(&config.cluster.advertise_client),
+            peer_urls,
+        }
+    }
+
+    /// Whether `member` has published this name and these client URLs, or none.
+    fn is_listed(&self, member: &Member) -> bool {
+        member.client_urls.is_empty()
+            || member.name == self.name && BTreeSet::from_iter(member.client_urls.clone()) == self.client_urls
+    }
+
+    /// A JSON array of the name, the client URLs, and the advertised and the listened peer URLs.
+    fn to_line(&self) -> String {
+        serde_json::json!([self.name, self.client_urls, self.peer_urls[0], self.peer_urls[1]]).to_string()
+    }
+}
 
 /// Acts on the flag, or on its absence. Returns whether a new cluster was forced. `membership` is as of `applied`, the last applied
 /// index, and `None` for a new log.
@@ -33,13 +78,11 @@ pub(super) fn run(
     log: &mut Log,
     applied: u64,
     membership: Option<Membership>,
-    has_quorum: HasQuorum<'_>,
+    forcing: &Forcing<'_>,
 ) -> Result<bool, FatalError> {
     let snap_dir = &options.data_dir.join("member/snap");
     let (id, stored) = (log.member_id, markers::read(snap_dir));
-    let urls: Vec<String> = options.cluster.advertise_peer.iter().map(ToString::to_string).collect();
-    let forced_at = options.force_new_cluster.then_some(&urls[..]);
-    if forced_at.is_some() && stored.forced_at.is_some() {
+    if options.force_new_cluster && stored.forced_at.is_some() {
         tracing::warn!(
             "the previous start had --force-new-cluster too: remove the flag. To force another new cluster, delete {} first",
             Marker::Forced.path(snap_dir).display()
@@ -47,10 +90,14 @@ pub(super) fn run(
     }
     // An ordinary start need not read its log for this.
     let membership = membership
-        .filter(|_| forced_at.is_some() || !stored.refusals.is_empty())
+        .filter(|_| options.force_new_cluster || !stored.refusals.is_empty())
         .map(|membership| committed_membership(log, applied, membership, options.cluster.max_learners))
         .transpose()?;
     let members = || membership.iter().flat_map(|membership| membership.members.values());
+    let is_as_listed =
+        members().filter(|member| member.id == id).all(|member| forcing.address.is_listed(member));
+    let address = forcing.address.to_line();
+    let flag = options.force_new_cluster.then_some(ForceFlag { address: &address, is_as_listed });
     let facts = boot::Log {
         id,
         snapshot_index: log.restored.snapshot_index,
@@ -59,14 +106,14 @@ pub(super) fn run(
         members: &members().map(markers::peer).collect::<Vec<_>>(),
     };
     markers::update(snap_dir, |stored| boot::forget_replaced(stored, &facts))?;
-    let start = boot::decide(&markers::read(snap_dir), &facts, forced_at, || {
+    let start = boot::decide(&markers::read(snap_dir), &facts, flag, || {
         let voters = members().filter(|member| !member.is_learner).cloned().collect();
-        has_quorum(Ids { member: id, cluster: log.cluster_id }, voters)
+        (forcing.has_quorum)(Ids { member: id, cluster: log.cluster_id }, voters)
     });
     if let (Start::Forced, Some(membership)) = (start, &membership) {
         rewrite(log, applied, membership)?;
     }
-    markers::update(snap_dir, |stored| boot::note_start(stored, forced_at, start))?;
+    markers::update(snap_dir, |stored| boot::note_start(stored, flag, start))?;
     match start {
         Start::Refused(refusal) => return Err(markers::error(id, refusal).into()),
         Start::ForcedCopy => return Err(MembershipError::ForcedCopy { id }.into()),

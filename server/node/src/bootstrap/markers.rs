@@ -26,7 +26,9 @@ pub(crate) fn read(snap_dir: &Path) -> Stored {
     Stored {
         refusals: MARKERS.into_iter().filter_map(read).chain(outvoted).collect(),
         is_founded_empty: Marker::FoundedEmpty.exists(snap_dir),
-        forced_at: Marker::Forced.note(snap_dir).map(|urls| urls.lines().map(str::to_owned).collect()),
+        forced_at: Marker::Forced
+            .note(snap_dir)
+            .map(|note| note.strip_suffix('\n').unwrap_or_default().to_owned()),
     }
 }
 
@@ -42,14 +44,14 @@ pub(crate) fn update(snap_dir: &Path, change: impl FnOnce(&mut Stored)) -> Resul
     for refusal in old.refusals.keys().filter(|refusal| !new.has(**refusal)) {
         clear(*refusal, snap_dir).map_err(cannot_clear)?;
     }
-    let forced_at = new.forced_at.map(|urls| urls.join("\n") + "\n");
+    let forced_at = new.forced_at.map(|address| if address.is_empty() { address } else { address + "\n" });
     // The forced start is noted last, so that one which is killed before is repeated as the first.
     for (marker, note) in
         [(Marker::FoundedEmpty, new.is_founded_empty.then(String::new)), (Marker::Forced, forced_at)]
     {
         match note {
             None => marker.clear(snap_dir).map_err(cannot_clear)?,
-            Some(_) if marker.exists(snap_dir) => {}
+            Some(note) if marker.note(snap_dir).as_ref() == Some(&note) => {}
             Some(note) => marker.store_noting(snap_dir, &note).unwrap_or_else(|error| {
                 let advice = "if it has --force-new-cluster, remove that before the next one";
                 tracing::warn!(path = %marker.path(snap_dir).display(), %error, "cannot store a note of this start; {advice}");

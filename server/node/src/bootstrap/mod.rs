@@ -25,7 +25,7 @@ mod rollback;
 mod stop_export;
 pub(crate) mod trial;
 
-pub(crate) use force_new_cluster::Ids;
+pub(crate) use force_new_cluster::{Address, Forcing, Ids};
 pub(crate) use held_dir::HeldDir;
 use metered_disk::{DiskTimes, MeteredDisk};
 pub(crate) use open::boot;

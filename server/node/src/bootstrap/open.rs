@@ -14,7 +14,7 @@
 
 use super::{
     DiskTimes, HeldDir, MeteredDisk, StopExport,
-    force_new_cluster::{self, HasQuorum},
+    force_new_cluster::{self, Forcing},
     install, leftovers,
     log::{Log, create, exists, reopen},
     markers,
@@ -137,7 +137,7 @@ fn disks(metrics: &Metrics) -> (Arc<dyn Disk>, Arc<dyn Disk>) {
 pub(crate) fn boot(
     options: &BootOptions,
     cache_limit_bytes: usize,
-    has_quorum: HasQuorum<'_>,
+    forcing: &Forcing<'_>,
 ) -> Result<Booted, FatalError> {
     let (snap_dir, wal_dir) = prepare_dirs(options)?;
     let (disk, snap_disk) = disks(&options.metrics);
@@ -179,7 +179,7 @@ pub(crate) fn boot(
         load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
     let membership = has_wal.then_some(established.membership);
-    let is_forced = force_new_cluster::run(options, &mut log, applied, membership, has_quorum)?;
+    let is_forced = force_new_cluster::run(options, &mut log, applied, membership, forcing)?;
     let snapshot_index = log.restored.snapshot_index;
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;

@@ -81,8 +81,9 @@ pub enum MembershipError {
     #[doc(hidden)]
     UnlistedPeer { id: u64 },
     #[error(
-        "member {id:x} has other peer URLs than at its last start, which had --force-new-cluster too, and its cluster still runs. \
-         To make a separate cluster from a copy of a data dir, delete {} in the copy. If the member has moved, remove the flag",
+        "member {id:x} has another name or other URLs than at its last start, which had --force-new-cluster too, and its cluster \
+         still runs. If this is the member itself, remove the flag. Only if it is a copy that is to form a separate cluster, delete {} \
+         in the copy",
         marker_path(Marker::Forced)
     )]
     #[doc(hidden)]

@@ -52,7 +52,7 @@ pub fn open_copy(config: &Config, copy: &Path) -> Result<Served, FatalError> {
     }
     let began = Instant::now();
     Trial::of(&config).refuse_early()?;
-    let booted = boot(&options, MemoryBudget::of(&config).cache_bytes(), &|_, _| false)?;
+    let booted = boot(&options, MemoryBudget::of(&config).cache_bytes(), &Default::default())?;
     survey(&booted.machine, began.elapsed().as_secs_f64())
 }
 

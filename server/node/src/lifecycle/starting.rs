@@ -5,7 +5,7 @@ use crate::{
     FatalError, SettingError,
     autopilot::{self, MemberFiles, Outcome, WaitingRoom},
     bootstrap::{
-        BootOptions, Booted, Joining, boot,
+        Address, BootOptions, Booted, Forcing, Joining, boot,
         datastore::{self, Loaded},
     },
     coordination::{data_loss::Returning, discover, join, quorum},
@@ -135,8 +135,9 @@ impl PreparedNode {
         }
         let cache_limit_bytes = MemoryBudget::of(config).cache_bytes();
         let has_quorum = quorum::blocking_probe(self.client.clone(), config.raft.request_timeout());
-        let booted =
-            tokio::task::spawn_blocking(move || boot(&options, cache_limit_bytes, &has_quorum)).await??;
+        let address = Address::of(config);
+        let open = move || boot(&options, cache_limit_bytes, &Forcing { address, has_quorum: &has_quorum });
+        let booted = tokio::task::spawn_blocking(open).await??;
         self.config.member.force_new_cluster = booted.is_forced;
         let config = &self.config;
         if self.is_restart && !booted.is_forced {

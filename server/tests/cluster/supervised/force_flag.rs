@@ -87,7 +87,7 @@ async fn a_forced_copy_does_not_join_the_original_cluster() {
     cluster.stop_each(&[0]).await;
     let copy = cluster.copy_of(0).await;
     cluster.member(copy).flags.push(FLAG.to_owned());
-    assert_refused(&mut cluster, copy, "has other peer URLs than at its last start").await;
+    assert_refused(&mut cluster, copy, "has another name or other URLs than at its last start").await;
     std::fs::remove_file(cluster.member(copy).data_dir().join("member/forced-new-cluster")).unwrap();
     cluster.restart(copy).await;
     let url = cluster.member(copy).url();
