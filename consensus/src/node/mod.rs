@@ -190,6 +190,8 @@ impl Node {
         let mut message = inbound::accept(&self.raw, message)?;
         self.check_for_loss(&message)?;
         if self.is_from_stale_candidate(&message) {
+            let candidate = format!("{from:x}");
+            tracing::warn!(candidate, "ignored a candidate whose log ends before a committed entry");
             return Ok(());
         }
         self.number_read(&mut message);

@@ -23,7 +23,11 @@ impl Revocations {
     pub(crate) fn record(&self, entries: &mut dyn Iterator<Item = (u64, &[u8])>, applied: u64) {
         let mut pending = self.0.lock();
         pending.retain(|_, index| *index > applied);
-        pending.extend(entries.filter_map(|(index, data)| Some((revoked_lease(data)?, index))));
+        for (id, index) in entries.filter_map(|(index, data)| Some((revoked_lease(data)?, index))) {
+            // An entry is recorded again at its commit, when a later one may revoke the same id.
+            let last = pending.entry(id).or_default();
+            *last = index.max(*last);
+        }
     }
 
     /// Whether an entry after the index `applied` revokes the lease.
@@ -43,4 +47,23 @@ fn revoked_lease(mut request: &[u8]) -> Option<LeaseId> {
         skip_field(wire_type, field, &mut request, DecodeContext::default()).ok()?;
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oxetcd_api::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
+    use prost::Message;
+
+    #[test]
+    fn an_earlier_revocation_does_not_hide_a_later_one() {
+        let request =
+            InternalRaftRequest { lease_revoke: Some(LeaseRevokeRequest { id: 7 }), ..Default::default() };
+        let (data, revocations) = (request.encode_to_vec(), Revocations::default());
+        for index in [10, 12, 10] {
+            revocations.record(&mut [(index, &data[..])].into_iter(), 9);
+        }
+        let id = revoked_lease(&data).unwrap();
+        assert_eq!([11, 12].map(|applied| revocations.is_pending(id, applied)), [true, false]);
+    }
 }

@@ -247,9 +247,8 @@ fn spawn_monitors(config: &Config, shared: &Arc<Shared>) {
     if shared.log.has_own_disk() {
         let own = config.clone();
         shared.monitor("slow-disk", move |shared| watch_disk(shared, own.clone()));
-        if config.features.enabled("RedirectClients") {
-            shared.monitor("redirection", check_self);
-        }
+        let may_redirect = config.features.enabled("RedirectClients");
+        shared.monitor("redirection", move |shared| check_self(shared, may_redirect));
     }
     shared.monitor("autopilot", crate::autopilot::run);
     let interval = config.storage.corrupt_check_time;

@@ -22,8 +22,8 @@ impl Failures {
     }
 }
 
-/// Never returns.
-pub(crate) async fn check_self(shared: Arc<Shared>) {
+/// Never returns. Unless it `may_redirect`, it only measures a stall for the peers.
+pub(crate) async fn check_self(shared: Arc<Shared>, may_redirect: bool) {
     let Shared { position, redirection, .. } = &*shared;
     let mut timer = tokio::time::interval(shared.leadership.election / CHECKS_PER_ELECTION);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -39,7 +39,7 @@ pub(crate) async fn check_self(shared: Arc<Shared>) {
         position.stalled_ms.store(progressed_at.elapsed().as_millis() as u64, Ordering::Relaxed);
         // No other member could serve a sole voter's clients.
         let is_exempt = position.is_sole_voter.load(Ordering::Relaxed);
-        let redirects = failures.count(has_leader && has_progressed || is_exempt);
+        let redirects = failures.count(has_leader && has_progressed || is_exempt) && may_redirect;
         if redirects == redirection.is_on() {
             continue;
         }
