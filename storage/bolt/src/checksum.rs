@@ -2,7 +2,7 @@
 //!
 //! Only a file's length says whether it has one: a database fills whole sectors, and a snapshot has 32 bytes more.
 
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 use std::{
     fs::File,
     io::{self, BufRead, BufReader, Write},
@@ -49,6 +49,15 @@ impl Verdict {
     }
 }
 
+/// ring's SHA-256 uses vector instructions on a CPU that has none for SHA, where `sha2` has only portable code.
+struct Sha256(Context);
+
+impl Default for Sha256 {
+    fn default() -> Self {
+        Sha256(Context::new(&SHA256))
+    }
+}
+
 /// Passes a database on to a writer, and appends its checksum.
 pub struct Appender<W> {
     out: W,
@@ -58,7 +67,7 @@ pub struct Appender<W> {
 impl<W: Write> Appender<W> {
     /// Wraps `out`.
     pub fn new(out: W) -> Self {
-        Appender { out, sha: Sha256::new() }
+        Appender { out, sha: Sha256::default() }
     }
 
     /// Writes the checksum, flushes, and returns the writer.
@@ -66,7 +75,7 @@ impl<W: Write> Appender<W> {
     /// # Errors
     /// When the writer fails.
     pub fn finish(mut self) -> io::Result<W> {
-        self.out.write_all(&self.sha.finalize())?;
+        self.out.write_all(self.sha.0.finish().as_ref())?;
         self.out.flush()?;
         Ok(self.out)
     }
@@ -74,7 +83,7 @@ impl<W: Write> Appender<W> {
 
 impl<W: Write> Write for Appender<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.out.write(bytes).inspect(|written| self.sha.update(&bytes[..*written]))
+        self.out.write(bytes).inspect(|written| self.sha.0.update(&bytes[..*written]))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -97,12 +106,12 @@ impl Verifier {
         self.bytes += chunk.len() as u64;
         self.tail.extend_from_slice(chunk);
         let content_bytes = self.tail.len().saturating_sub(TRAILER_BYTES as usize);
-        self.sha.update(self.tail.drain(..content_bytes));
+        self.sha.0.update(self.tail.drain(..content_bytes).as_slice());
     }
 
     /// Ends the stream.
     pub fn finish(self) -> Verdict {
-        let actual = self.sha.finalize().to_vec();
+        let actual = self.sha.0.finish().as_ref().to_vec();
         match Verdict::of_length(self.bytes) {
             Some(verdict) => verdict,
             None if actual == self.tail => Verdict::Valid,
