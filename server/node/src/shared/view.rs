@@ -97,8 +97,8 @@ impl Checkpoint for Guarded {
 
     fn file_copy(&self) -> oxetcd_storage::Result<Option<Box<dyn FileCopy + '_>>> {
         let copy = self.checkpoint.file_copy().inspect_err(|error| self.check(error))?;
-        // Copies the file only up to three quarters of the quota. etcd counts free pages against its quota,
-        // so an official member that received a larger file would raise NOSPACE for the whole cluster.
+        // Copies the file only up to three quarters of the quota. A rebuilt file is packed more tightly, and
+        // an official member that received a nearly full one would raise NOSPACE for the whole cluster.
         let copy = copy.filter(|copy| self.quota_bytes.is_none_or(|quota| copy.bytes() <= quota / 4 * 3));
         Ok(copy.map(|copy| Box::new(GuardedCopy { copy, guard: self }) as _))
     }

@@ -1,10 +1,25 @@
-//! A snapshot as a copy of the file: one sequential pass, where rebuilding the tree takes two in key order.
+//! A snapshot as a copy of the file's pages: one sequential pass, where rebuilding the tree takes two in key order.
 //!
-//! Pages keep their places. Everything that is not part of the commit is sent as zeros, because it holds deleted records. The
-//! meta pages are new, so the copy has neither this file's signature nor its token.
+//! Free pages are left out, so the others get new ids. A stream cannot go back, so each page follows those that it points to, or
+//! their ids are known by then:
+//!
+//! ```text
+//!   meta pages | leaves of the key table, in the file's order | all other pages | root
+//! ```
+//!
+//! The meta pages need the length and the root's id in advance. Both follow from the number of pages in use, which the engine counts.
+//! They are new, so the copy has neither this file's signature nor its token. The unused end of a page is sent as zeros, because it may
+//! hold deleted records.
 
 use super::{error::failed, sweep::Sweep};
-use crate::{LockedFile, Reader, Result, meta::Meta};
+use crate::{
+    Error, LockedFile, Reader, Result,
+    format::{ELEMENT_BYTES, HEADER_BYTES},
+    meta::Meta,
+    page::Page,
+    reader::bucket_root,
+    walk::Root,
+};
 use oxetcd_storage::{FileCopy, Table};
 use std::{
     io::{self, BufWriter, Write},
@@ -14,23 +29,41 @@ use std::{
 /// The size of a write, unless a run of pages is longer.
 const WRITE_BYTES: usize = 256 << 10;
 static ZEROS: [u8; 4096] = [0; 4096];
+/// Length of a page id: the first field of a page and of a bucket's entry, and the last of a branch's element.
+const ID_BYTES: usize = 8;
 
 /// A planned copy of one commit.
 pub(super) struct PageCopy<'a> {
+    /// That of the copy.
     meta: Meta,
     sweep: Sweep<'a>,
+    /// The tree of buckets, which is one leaf.
+    root: Page,
+}
+
+/// The old and the new id of each page, sorted.
+struct Ids(Vec<(u64, u64)>);
+
+impl Ids {
+    fn new_id(&self, page: u64) -> Result<u64> {
+        let at = self.0.binary_search_by_key(&page, |(old, _)| *old);
+        at.map(|at| self.0[at].1).map_err(|_| Error::Page { page, problem: "in no tree" })
+    }
 }
 
 impl<'a> PageCopy<'a> {
-    /// `None` if the copy would be mostly zeros, or if the buckets are not exactly a member's tables.
+    /// `None` if the buckets are not exactly a member's tables, listed in one leaf.
     pub(super) fn plan(reader: Reader<&'a LockedFile>, unused_pages: u64) -> Result<Option<Self>> {
-        let meta = *reader.meta();
+        let old = *reader.meta();
         let mut tables = Table::ALL.map(|table| table.name().as_bytes());
         tables.sort_unstable();
-        if unused_pages > meta.high_water / 2 || reader.buckets()? != tables {
+        let root = Page::load(reader.source(), reader.bounds(), old.root, Vec::new())?;
+        if !root.is_leaf() || reader.buckets()? != tables {
             return Ok(None);
         }
-        Ok(Some(PageCopy { meta, sweep: Sweep::plan(reader)? }))
+        let high_water = old.high_water.saturating_sub(unused_pages);
+        let meta = Meta { root: high_water.saturating_sub(run_pages(&root)), high_water, ..old };
+        Ok(Some(PageCopy { meta, sweep: Sweep::plan(reader)?, root }))
     }
 }
 
@@ -44,28 +77,107 @@ impl FileCopy for PageCopy<'_> {
         let written = self.write_pages(&mut out);
         // Dropping it would write again, to a receiver that has just timed out.
         drop(out.out.into_parts());
-        written.map_err(failed)
+        match written {
+            Ok(()) => Ok(Ok(())),
+            Err(Failure::Output(error)) => Ok(Err(error)),
+            Err(Failure::Source(error)) => Err(failed(error)),
+        }
+    }
+}
+
+/// Which side of a copy has failed. Only the source's errors say something about the database.
+enum Failure {
+    Source(Error),
+    Output(io::Error),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Failure::Source(error)
     }
 }
 
 impl PageCopy<'_> {
-    fn write_pages(&self, out: &mut Output<'_>) -> Result<io::Result<()>> {
+    fn write_pages(&self, out: &mut Output<'_>) -> Result<(), Failure> {
         let mut metas = Vec::new();
         self.meta.encode_for_copy(&mut metas);
-        if let Err(error) = out.write_at(0, &metas) {
-            return Ok(Err(error));
-        }
-        let swept = self.sweep.run(|page, _| {
-            match out.write_at(page.id() * self.meta.page_bytes, page.as_bytes()) {
-                Ok(()) => ControlFlow::Continue(()),
-                Err(error) => ControlFlow::Break(error),
+        out.write_at(0, &metas)?;
+
+        let (mut ids, mut others, mut next_id) = (Vec::new(), Vec::new(), 2);
+        let mut allocate = |page: u64, length: u64| {
+            ids.push((page, next_id));
+            next_id += length;
+            if next_id > self.meta.root {
+                return Err(Error::Page { page, problem: "both free and in use" });
             }
+            Ok(next_id - length)
+        };
+        let mut copy_leaf = |page: &Page| {
+            let id = allocate(page.id(), run_pages(page))?;
+            self.write_page(out, id, page.as_bytes())
+        };
+        let swept = self.sweep.run(|page, has_records| {
+            if has_records {
+                return copy_leaf(page).map_or_else(ControlFlow::Break, ControlFlow::Continue);
+            }
+            others.extend((page.id() != self.root.id()).then(|| (page.id(), run_pages(page))));
+            ControlFlow::Continue(())
         })?;
-        Ok(match swept {
-            ControlFlow::Break(error) => Err(error),
-            ControlFlow::Continue(()) => out.write_at(self.bytes(), &[]).and_then(|()| out.out.flush()),
-        })
+        if let ControlFlow::Break(failure) = swept {
+            return Err(failure);
+        }
+        others.iter().try_for_each(|&(page, length)| allocate(page, length).map(drop))?;
+        ids.sort_unstable();
+        let ids = Ids(ids);
+
+        let swept = self.sweep.run_without_records(|page| {
+            let copied = if page.id() == self.root.id() { Ok(()) } else { self.copy_other(out, page, &ids) };
+            copied.map_or_else(ControlFlow::Break, ControlFlow::Continue)
+        })?;
+        if let ControlFlow::Break(failure) = swept {
+            return Err(failure);
+        }
+        self.copy_root(out, &ids)?;
+        out.write_at(self.bytes(), &[])?;
+        out.out.flush().map_err(Failure::Output)
     }
+
+    /// Copies a branch, or a leaf of a small table.
+    fn copy_other(&self, out: &mut Output<'_>, page: &Page, ids: &Ids) -> Result<(), Failure> {
+        let mut bytes = page.as_bytes().to_vec();
+        for at in (0..page.count()).filter(|_| !page.is_leaf()) {
+            set_id(
+                &mut bytes,
+                HEADER_BYTES + (at + 1) * ELEMENT_BYTES - ID_BYTES,
+                ids.new_id(page.child(at))?,
+            );
+        }
+        self.write_page(out, ids.new_id(page.id())?, &bytes)
+    }
+
+    fn copy_root(&self, out: &mut Output<'_>, ids: &Ids) -> Result<(), Failure> {
+        let mut bytes = self.root.as_bytes().to_vec();
+        for at in 0..self.root.count() {
+            if let Root::Page(id) = bucket_root(&self.root, at)? {
+                set_id(&mut bytes, self.root.spans(at).1.start, ids.new_id(id)?);
+            }
+        }
+        self.write_page(out, self.meta.root, &bytes)
+    }
+
+    fn write_page(&self, out: &mut Output<'_>, id: u64, bytes: &[u8]) -> Result<(), Failure> {
+        let offset = id * self.meta.page_bytes;
+        out.write_at(offset, &id.to_le_bytes())?;
+        out.write_at(offset + ID_BYTES as u64, &bytes[ID_BYTES..])
+    }
+}
+
+fn run_pages(page: &Page) -> u64 {
+    u64::from(page.overflow()) + 1
+}
+
+fn set_id(bytes: &mut [u8], at: usize, id: u64) {
+    bytes[at..at + ID_BYTES].copy_from_slice(&id.to_le_bytes());
 }
 
 /// A stream whose gaps are filled with zeros.
@@ -75,13 +187,17 @@ struct Output<'a> {
 }
 
 impl Output<'_> {
-    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<(), Failure> {
+        // Only a page that another program has changed between two reads can be longer than its place.
+        if self.position > offset {
+            return Err(Error::Io(io::Error::other("the file has changed while it was copied")).into());
+        }
         while self.position < offset {
             let gap = (offset - self.position).min(ZEROS.len() as u64);
-            self.out.write_all(&ZEROS[..gap as usize])?;
+            self.out.write_all(&ZEROS[..gap as usize]).map_err(Failure::Output)?;
             self.position += gap;
         }
         self.position += bytes.len() as u64;
-        self.out.write_all(bytes)
+        self.out.write_all(bytes).map_err(Failure::Output)
     }
 }

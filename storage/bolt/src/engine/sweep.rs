@@ -163,6 +163,27 @@ impl<'a> Sweep<'a> {
             buffer = page.into_buffer();
         }
     }
+
+    /// As [`Sweep::run`], without the leaves of the key table.
+    pub(super) fn run_without_records<B>(
+        &self,
+        mut visit: impl FnMut(&Page) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>> {
+        let (source, bounds) = (self.reader.source(), self.reader.bounds());
+        let mut prefetch = Prefetch::new(bounds.page_bytes);
+        let mut unannounced = 0;
+        for (at, &id) in self.others.iter().enumerate() {
+            if at >= unannounced {
+                unannounced = at + prefetch.announce(source, self.others[at..].iter().copied());
+            }
+            let page = Page::load(source, bounds, id, Vec::new())?;
+            prefetch.note(page.overflow());
+            if let broken @ ControlFlow::Break(_) = visit(&page) {
+                return Ok(broken);
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
 }
 
 impl Leaf {

@@ -1,6 +1,8 @@
 //! Passes in the order of the file: snapshots as copies, and the search for free pages after a resumed open.
 
-use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Error, Result, Resumable, Table};
+use oxetcd_storage::{
+    Batch, Checkpoint, Durability, Engine, Error, Result, Resumable, Table, contract::Model,
+};
 use oxetcd_storage_bolt::{Bolt, Reader};
 use std::{fs, ops::ControlFlow, os::unix::fs::FileExt, path::Path};
 
@@ -65,13 +67,38 @@ fn a_copy_holds_its_commit_and_nothing_deleted() {
     assert!(has_secret(&original) && !has_secret(&copied));
     assert!(records(&copied) == records(&original));
     let reader = Reader::new(&copied).unwrap();
-    assert_eq!(reader.check().unwrap().depth, 3);
+    let report = reader.check().unwrap();
+    assert_eq!((report.depth, report.free_pages), (3, 0));
     assert!(!reader.is_last_commit_ours().unwrap());
     fs::write(file.path().join("copy"), &copied).unwrap();
     assert_eq!(Bolt::resume(file.path().join("copy")).unwrap().token(), None);
+}
 
-    write(&engine, 0..2500, None);
-    assert!(engine.checkpoint().unwrap().file_copy().unwrap().is_none(), "it is mostly free");
+#[test]
+fn a_copy_has_all_tables_and_no_free_page() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = aged(&dir.path().join("db"));
+    // Each step leaves the tables in another shape: with branches, as one leaf, inline, and empty.
+    for (step, kept) in [3000_u64, 1000, 5, 1, 0].into_iter().enumerate() {
+        let mut batch = Batch::new();
+        for (number, table) in
+            (0..3000_u64).flat_map(|n| [Table::Key, Table::Lease, Table::Alarm].map(|t| (n, t)))
+        {
+            let key = number.to_be_bytes().to_vec();
+            if number >= kept {
+                batch.delete(table, key);
+            } else if number % 5 == step as u64 {
+                batch.put(table, key, vec![step as u8; [300, 0, 9000, 40][number as usize % 4]]);
+            }
+        }
+        engine.commit(&batch, Durability::Buffered).unwrap();
+        let copied = copy(&*engine.checkpoint().unwrap()).unwrap();
+        assert_eq!(copied.len() as u64, engine.size().unwrap().in_use_bytes);
+        assert_eq!(Reader::new(&copied).unwrap().check().unwrap().free_pages, 0);
+        let path = dir.path().join(step.to_string());
+        fs::write(&path, copied).unwrap();
+        assert!(Model::read(&Bolt::open(path).unwrap()) == Model::read(&engine), "step {step}");
+    }
 }
 
 #[test]
@@ -194,7 +221,8 @@ fn an_adopted_file_is_visited_once_in_its_own_order() {
     let engine =
         Bolt::adopt_visiting(&received, &path, &mut |key, value| visited.push([key, value].concat()))
             .unwrap();
-    assert_eq!(engine.size().unwrap(), sender.size().unwrap());
+    let in_use_bytes = sender.size().unwrap().in_use_bytes;
+    assert_eq!(engine.size().unwrap(), oxetcd_storage::Size { total_bytes: in_use_bytes, in_use_bytes });
     let mut rest = &file[..];
     for record in &visited {
         let at = rest.windows(record.len()).position(|bytes| bytes == record).expect("no step backwards");
