@@ -19,6 +19,7 @@ pub struct Op {
 pub struct Batch {
     ops: Vec<Op>,
     forgoes_reserve: bool,
+    allows_pieces: bool,
 }
 
 impl Batch {
@@ -51,6 +52,17 @@ impl Batch {
         !self.forgoes_reserve && self.ops.iter().any(|op| op.value.is_none())
     }
 
+    /// Lets an engine commit a compaction's oldest deletions ahead of the rest, under the conditions of `commit_in_pieces`.
+    pub(crate) fn in_pieces(self) -> Self {
+        Batch { allows_pieces: true, ..self }
+    }
+
+    /// Whether the engine may commit the first deletions of the key table ahead of all other changes, in the order of their keys.
+    #[doc(hidden)]
+    pub fn allows_pieces(&self) -> bool {
+        self.allows_pieces
+    }
+
     /// The changes in order.
     pub fn ops(&self) -> &[Op] {
         &self.ops
@@ -64,6 +76,6 @@ impl Batch {
 
 impl FromIterator<Op> for Batch {
     fn from_iter<I: IntoIterator<Item = Op>>(ops: I) -> Self {
-        Batch { ops: ops.into_iter().collect(), forgoes_reserve: false }
+        Batch { ops: ops.into_iter().collect(), ..Batch::default() }
     }
 }

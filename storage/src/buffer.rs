@@ -263,7 +263,7 @@ impl Buffer {
         self.commit_locked(durability)
     }
 
-    /// Commits the marker of a scheduled compaction. From now on a full engine gets deletions of records
+    /// Commits the marker of a scheduled compaction. From now on the engine may get deletions of records
     /// [in pieces](commit_in_pieces), so the caller must call this before the first batch of every later compaction too.
     ///
     /// # Errors

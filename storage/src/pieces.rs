@@ -1,7 +1,8 @@
-//! Gets a compaction's deletions through a full engine.
+//! Commits a compaction's deletions in pieces, so that making room needs little of it.
 //!
 //! A tree copies each page that it deletes from, and frees the old page only afterwards. Engines keep a small reserve for that, which a
 //! batch of scattered deletions exceeds. In pieces it fits, because each piece reuses the pages that the previous one has freed.
+//! An engine may also divide the batch by itself, where the copied pages would take too much memory.
 
 use crate::{Batch, Error, Op, Result, Table};
 
@@ -21,14 +22,14 @@ pub fn is_compacted(op: &Op) -> bool {
 /// # Errors
 /// Those of `commit`. Some of the deletions may be committed then.
 pub fn commit_in_pieces(batch: &Batch, commit: &dyn Fn(&Batch) -> Result<()>) -> Result<()> {
-    let outcome = commit(batch);
+    if batch.ops().iter().filter(|op| is_compacted(op)).nth(1).is_none() {
+        return commit(batch);
+    }
+    let outcome = commit(&batch.clone().in_pieces());
     if !matches!(outcome, Err(Error::Full(_))) {
         return outcome;
     }
     let (mut older, rest): (Vec<_>, Vec<_>) = batch.ops().iter().cloned().partition(is_compacted);
-    if older.len() < 2 {
-        return outcome;
-    }
     let newer = older.split_off(older.len() / 2);
     commit_in_pieces(&older.into_iter().collect(), commit)?;
     commit_in_pieces(&newer.into_iter().chain(rest).collect(), commit)

@@ -31,6 +31,11 @@ impl Prefetch {
         Prefetch { page_bytes, runs_read: 0, run_bytes: page_bytes }
     }
 
+    /// For a caller who has asked for all the pages that it will announce.
+    pub(crate) fn without_warm_up(page_bytes: u64) -> Self {
+        Prefetch { runs_read: WINDOW_RUNS, ..Prefetch::new(page_bytes) }
+    }
+
     /// Notes that a page with `overflow` further ones was read.
     pub(crate) fn note(&mut self, overflow: u32) {
         self.runs_read += 1;

@@ -151,6 +151,8 @@ impl Commits {
     fn compact(&mut self, mut compaction: Compaction) -> Result<(), Error> {
         // Nobody compares the hash, which would read the whole store for each archived compaction.
         compaction.skip_hash();
+        self.wait()?;
+        self.buffer.prepare_compaction()?;
         while compaction.run_batch(COMPACTION_RECORDS)? != Progress::Done {
             self.start_if_full()?;
         }

@@ -3,7 +3,7 @@
 //! Every page on the path from the root to a change is copied; the old ones are freed once no reader can see them. A
 //! commit is thus a set of new pages and one meta page that points to them.
 //!
-//! Pages that deletions leave less than a quarter full are merged with a sibling. bbolt relies on three rules that its
+//! Pages that deletions leave less than a quarter full are merged with a sibling, and deletions never add leaves. bbolt relies on three rules that its
 //! own `check` does not verify, and panics or loses keys if they are broken:
 //!
 //! * a branch has two children at least;
@@ -18,10 +18,15 @@ use crate::{
     Error, ReadAt, Result,
     format::BUCKET_BYTES,
     page::{Bounds, Page},
+    prefetch::Prefetch,
     walk::{MAX_DEPTH, Root},
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A commit that may end early does so once it has copied this much. The old and the new pages are in memory until it is
+/// written, and both on disk until it is durable. Counting edits would not do: a tiny record may share its leaf with a megabyte.
+const COPIED_BYTES_MAX: usize = 8 << 20;
 
 /// A change of one key; `None` deletes it.
 pub(super) type Edit = (Bytes, Option<Content>);
@@ -49,6 +54,12 @@ pub(super) struct Change<'a, S> {
     lone: BTreeSet<u64>,
     fill: Fill,
     depth: usize,
+    prefetch: Prefetch,
+    /// Bytes of the old leaves that still have records after their edits.
+    copied_bytes: usize,
+    /// How many edits of the current tree are applied, and after how many at most the commit may end.
+    applied: usize,
+    separable: usize,
 }
 
 impl<'a, S: ReadAt> Change<'a, S> {
@@ -68,6 +79,10 @@ impl<'a, S: ReadAt> Change<'a, S> {
             lone: BTreeSet::new(),
             fill: Fill::Even,
             depth: 0,
+            prefetch: Prefetch::new(bounds.page_bytes),
+            copied_bytes: 0,
+            applied: 0,
+            separable: 0,
         }
     }
 
@@ -100,9 +115,16 @@ impl<'a, S: ReadAt> Change<'a, S> {
         self.taken.into_iter().for_each(|(first, length)| self.free.add(first, length));
     }
 
-    /// Applies the sorted `edits` to a bucket. Returns its new entry in the tree of buckets.
-    pub(super) fn bucket(&mut self, root: Root, edits: &[Edit], fill: Fill) -> Result<Content> {
-        let (is_leaf, elements) = self.top(root, edits, fill)?;
+    /// Applies the sorted `edits` to a bucket. A large commit may end after any of the first `separable` ones.
+    /// Returns the bucket's new entry in the tree of buckets, and the number of applied edits.
+    pub(super) fn bucket(
+        &mut self,
+        root: Root,
+        edits: &[Edit],
+        fill: Fill,
+        separable: usize,
+    ) -> Result<(Content, usize)> {
+        let (is_leaf, elements) = self.top(root, edits, fill, separable)?;
         // The root's id, then bbolt's sequence number, which etcd does not use.
         let mut entry = vec![0; BUCKET_BYTES];
         if is_leaf && node::page_bytes(&elements) <= self.page_bytes() / 4 {
@@ -110,21 +132,27 @@ impl<'a, S: ReadAt> Change<'a, S> {
         } else {
             entry[..8].copy_from_slice(&self.put(&elements, is_leaf)?.to_le_bytes());
         }
-        Ok(Content::Bucket(entry.into()))
+        Ok((Content::Bucket(entry.into()), self.applied))
     }
 
     /// Applies `edits` to the tree of buckets. Returns its new root.
     pub(super) fn buckets(&mut self, root: Root, edits: &[Edit]) -> Result<u64> {
-        let (is_leaf, elements) = self.top(root, edits, Fill::Even)?;
+        let (is_leaf, elements) = self.top(root, edits, Fill::Even, 0)?;
         self.put(&elements, is_leaf)
     }
 
     /// Edits a tree and writes all of it but its root, whose elements it returns.
-    fn top(&mut self, root: Root, edits: &[Edit], fill: Fill) -> Result<(bool, Vec<Element>)> {
-        self.fill = fill;
+    fn top(
+        &mut self,
+        root: Root,
+        edits: &[Edit],
+        fill: Fill,
+        separable: usize,
+    ) -> Result<(bool, Vec<Element>)> {
+        (self.fill, self.applied, self.separable) = (fill, 0, separable);
         let (mut is_leaf, mut elements) = match root {
             Root::Page(id) => self.edited(id, edits)?,
-            Root::Inline(leaf) => (true, merged(node::elements(Page::inline(leaf)?), edits)),
+            Root::Inline(leaf) => (true, self.edited_leaf(node::elements(Page::inline(leaf)?), edits)),
         };
         self.join_lone(&mut elements)?;
         while elements.len() > 1 && node::page_bytes(&elements) > self.page_bytes() {
@@ -157,6 +185,7 @@ impl<'a, S: ReadAt> Change<'a, S> {
             }
             None => {
                 let page = Page::load(self.source, self.bounds, id, Vec::new())?;
+                self.prefetch.note(page.overflow());
                 self.freed.push((id, u64::from(page.overflow()) + 1));
                 page
             }
@@ -168,23 +197,32 @@ impl<'a, S: ReadAt> Change<'a, S> {
     fn edited(&mut self, id: u64, edits: &[Edit]) -> Result<(bool, Vec<Element>)> {
         let (is_leaf, elements) = self.take(id)?;
         if is_leaf {
-            return Ok((true, merged(elements, edits)));
+            return Ok((true, self.edited_leaf(elements, edits)));
+        }
+        if elements.is_empty() {
+            return Err(Error::Page { page: id, problem: "a branch without children" });
         }
         self.depth += 1;
         if self.depth > MAX_DEPTH {
             return Err(Error::Page { page: id, problem: "pages nested too deep" });
         }
         let mut below = Below { is_leaf: false, elements: Vec::new(), children: Vec::new() };
-        let mut rest = edits;
+        let mut changed = changed_children(&elements, edits).into_iter();
+        let mut announced = 0;
         for (at, child) in elements.iter().enumerate() {
             let Content::Child(page) = child.content else {
                 return Err(Error::Page { page: id, problem: "a record in a branch" });
             };
-            let next = elements.get(at + 1);
-            let until = next.map_or(rest.len(), |next| rest.partition_point(|(key, _)| *key < next.key));
-            let (mine, others) = rest.split_at(until);
-            rest = others;
-            if mine.is_empty() && !self.is_small(&below.elements) {
+            let mut mine = &[][..];
+            if changed.as_slice().first().is_some_and(|(next, _)| *next == at) && !self.has_ended() {
+                if announced == 0 {
+                    let upcoming = changed.as_slice().iter().filter_map(|(at, _)| elements[*at].child());
+                    announced = self.prefetch.announce(self.source, upcoming);
+                }
+                announced = announced.saturating_sub(1);
+                mine = changed.next().map_or(mine, |(_, edits)| edits);
+            }
+            if mine.is_empty() && !self.merges_with(&below, page)? {
                 self.flush(&mut below)?;
                 below.children.push(child.clone());
                 continue;
@@ -200,16 +238,50 @@ impl<'a, S: ReadAt> Change<'a, S> {
             }
         }
         // The last child has only a left sibling.
-        if self.is_small(&below.elements)
-            && let Some(Content::Child(page)) = below.children.pop().map(|child| child.content)
+        if let Some(page) = below.children.last().and_then(Element::child)
+            && self.merges_with(&below, page)?
         {
-            let (_, mut elements) = self.take(page)?;
+            below.children.pop();
+            let (_, mut elements) = self.edited(page, &[])?;
             elements.append(&mut below.elements);
             below.elements = elements;
         }
         self.flush(&mut below)?;
         self.depth -= 1;
         Ok((false, below.children))
+    }
+
+    /// The elements of a leaf after its edits.
+    fn edited_leaf(&mut self, elements: Vec<Element>, edits: &[Edit]) -> Vec<Element> {
+        let old_bytes = node::page_bytes(&elements);
+        let mut elements = merged(elements, edits);
+        self.applied += edits.len();
+        // An element shares the memory of its whole page.
+        self.copied_bytes += if elements.is_empty() { 0 } else { old_bytes };
+        if edits.iter().all(|(_, content)| content.is_none()) {
+            node::keep_together(&mut elements, self.page_bytes());
+        }
+        elements
+    }
+
+    /// Whether the remaining edits are left to the next commit. Once true, it stays true for this tree.
+    fn has_ended(&self) -> bool {
+        self.copied_bytes >= COPIED_BYTES_MAX && (1..=self.separable).contains(&self.applied)
+    }
+
+    /// Whether the elements that wait in `below` are merged with their sibling. A leaf that is too long to take them would be copied
+    /// for nothing.
+    fn merges_with(&self, below: &Below, sibling: u64) -> Result<bool> {
+        if !self.is_small(&below.elements) {
+            return Ok(false);
+        }
+        if !below.is_leaf {
+            return Ok(true);
+        }
+        Ok(node::is_shared(match self.pages.get(&sibling) {
+            Some(bytes) => self.run_pages(bytes.len()),
+            None => u64::from(self.bounds.header(self.source, sibling)?.overflow) + 1,
+        }))
     }
 
     /// Whether the elements are too few for a page of their own.
@@ -233,7 +305,7 @@ impl<'a, S: ReadAt> Change<'a, S> {
         let pieces = node::split(elements, self.page_bytes(), is_leaf, self.fill);
         let put = |piece: Vec<Element>| {
             let content = Content::Child(self.put(&piece, is_leaf)?);
-            Ok(Element { key: piece[0].key.clone(), content })
+            Ok(Element::new(piece[0].key.clone(), content))
         };
         pieces.into_iter().map(put).collect()
     }
@@ -289,13 +361,26 @@ struct Below {
     children: Vec<Element>,
 }
 
+/// The positions of a branch's children that have edits, each with its own.
+fn changed_children<'e>(children: &[Element], mut edits: &'e [Edit]) -> Vec<(usize, &'e [Edit])> {
+    let mut changed = Vec::new();
+    while let Some((first, _)) = edits.first() {
+        let at = children.partition_point(|child| child.key <= *first).saturating_sub(1);
+        let next = children.get(at + 1);
+        let count = next.map_or(edits.len(), |next| edits.partition_point(|(key, _)| *key < next.key));
+        changed.push((at, &edits[..count]));
+        edits = &edits[count..];
+    }
+    changed
+}
+
 /// Merges sorted edits into the sorted elements of a leaf.
 fn merged(elements: Vec<Element>, edits: &[Edit]) -> Vec<Element> {
     let mut out = Vec::with_capacity(elements.len() + edits.len());
     let mut edits = edits.iter().peekable();
     let push = |out: &mut Vec<Element>, (key, content): &Edit| {
         let content = content.clone();
-        out.extend(content.map(|content| Element { key: key.clone(), content }));
+        out.extend(content.map(|content| Element::new(key.clone(), content)));
     };
     for element in elements {
         while let Some(edit) = edits.next_if(|(key, _)| *key < element.key) {

@@ -2,7 +2,7 @@
 
 use super::cache::Cache;
 use crate::{
-    LockedFile, Result,
+    LockedFile, ReadAt, Result,
     meta::Meta,
     page::{Bounds, Page},
 };
@@ -42,13 +42,20 @@ impl DbFile {
     }
 
     /// Page `id` of a commit that the caller holds a view of. A leaf of records may come as an outline.
-    pub(super) fn page(&self, bounds: Bounds, id: u64, holds: Holds) -> Result<Arc<Page>> {
+    /// `source` reads this file.
+    pub(super) fn page(
+        &self,
+        source: &impl ReadAt,
+        bounds: Bounds,
+        id: u64,
+        holds: Holds,
+    ) -> Result<Arc<Page>> {
         if let Some(page) = self.cache.get(id) {
             return Ok(page);
         }
         let page = Arc::new(match holds {
-            Holds::Buckets => Page::load(&self.locked, bounds, id, Vec::new())?,
-            Holds::Records => Page::load_for_lookup(&self.locked, bounds, id)?,
+            Holds::Buckets => Page::load(source, bounds, id, Vec::new())?,
+            Holds::Records => Page::load_for_lookup(source, bounds, id)?,
         });
         self.cache.insert(&page);
         Ok(page)

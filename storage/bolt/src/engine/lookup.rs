@@ -1,6 +1,9 @@
 //! Lookups of single keys in one tree, through the cache.
 
-use super::file::{DbFile, Holds};
+use super::{
+    cold::Timed,
+    file::{DbFile, Holds},
+};
 use crate::{
     Result,
     format::precedes,
@@ -12,6 +15,7 @@ use std::sync::Arc;
 /// Remembers the path to the last key: the records of a range often share a leaf, and nearly always a branch.
 pub(super) struct Lookup<'a> {
     file: &'a DbFile,
+    source: &'a Timed<'a>,
     bounds: Bounds,
     holds: Holds,
     /// From the root down, each with the result of its last search; never empty.
@@ -19,12 +23,18 @@ pub(super) struct Lookup<'a> {
 }
 
 impl<'a> Lookup<'a> {
-    pub(super) fn new(file: &'a DbFile, bounds: Bounds, root: Root, holds: Holds) -> Result<Self> {
+    pub(super) fn new(
+        file: &'a DbFile,
+        source: &'a Timed<'a>,
+        bounds: Bounds,
+        root: Root,
+        holds: Holds,
+    ) -> Result<Self> {
         let root = match root {
-            Root::Page(id) => file.page(bounds, id, holds)?,
+            Root::Page(id) => file.page(source, bounds, id, holds)?,
             Root::Inline(leaf) => Arc::new(Page::inline(leaf)?),
         };
-        Ok(Lookup { file, bounds, holds, path: vec![(root, 0)] })
+        Ok(Lookup { file, source, bounds, holds, path: vec![(root, 0)] })
     }
 
     /// The leaf that holds `key`, and the key's index in it.
@@ -34,6 +44,22 @@ impl<'a> Lookup<'a> {
         let (leaf, hint) = &mut self.path[depth];
         *hint = if is_next { *hint + 1 } else { leaf.up_to_from(key, *hint) };
         Ok(hint.checked_sub(1).filter(|at| is_next || leaf.key(*at) == key).map(|at| (&**leaf, at)))
+    }
+
+    /// The overflow pages of the last key's leaf.
+    pub(super) fn leaf_overflow(&self) -> u32 {
+        self.path[self.path.len() - 1].0.overflow()
+    }
+
+    /// The id of the leaf for `key`, which is not read. All leaves are as deep as that of the last key. `None` if the tree is a
+    /// single leaf, or a branch cannot be read.
+    pub(super) fn leaf_of(&self, key: &[u8]) -> Option<u64> {
+        let child = |page: &Page| {
+            (!page.is_leaf() && page.count() > 0).then(|| page.child(page.up_to(key).saturating_sub(1)))
+        };
+        (2..self.path.len()).try_fold(child(&self.path[0].0)?, |id, _| {
+            child(&*self.file.page(self.source, self.bounds, id, self.holds).ok()?)
+        })
     }
 
     /// Whether `key` directly follows the last one in its leaf, or begins a leaf that was just reached.
@@ -62,7 +88,7 @@ impl<'a> Lookup<'a> {
             depth += 1;
             if self.path.get(depth).is_none_or(|(page, _)| page.id() != id) {
                 self.path.truncate(depth);
-                self.path.push((self.file.page(self.bounds, id, self.holds)?, 0));
+                self.path.push((self.file.page(self.source, self.bounds, id, self.holds)?, 0));
             }
         }
         Ok(())

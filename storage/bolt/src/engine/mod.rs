@@ -8,8 +8,10 @@
 mod adopt;
 mod cache;
 mod change;
+mod cold;
 mod copy;
 mod dense;
+mod edits;
 mod error;
 mod file;
 mod free;
@@ -27,11 +29,11 @@ mod view;
 
 pub use read_only::ReadOnlyBolt;
 
-use crate::{Error, LockedFile, MAX_KEY_BYTES, MAX_VALUE_BYTES, ReadAt, Reader, meta::Meta};
+use crate::{LockedFile, ReadAt, Reader, meta::Meta};
 use bytes::Bytes;
+use edits::Edits;
 use error::{NAME, failed};
 use name::Name;
-use node::Content;
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::{
     Batch, Checkpoint, DefragBacklog, Durability, Engine, Op, Result, Resumable, Size, Table, Visit,
@@ -47,13 +49,13 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
-use store::{Edits, Store};
+use store::Store;
 use view::{Published, View};
 
 /// Maximum size of a batch that may use the space reserved for deletions.
 const SMALL_BYTES: usize = 64 << 10;
 /// Maximum deletions replayed on a copy per commit. Each may rewrite a page, and the old pages are freed only
-/// afterwards, so a whole compaction in one commit would double the new file.
+/// afterwards, so that a small file could double.
 const CATCH_UP_DELETIONS: usize = 500;
 /// Maximum bytes replayed on a copy per commit, because the backlog may not fit into memory.
 const CATCH_UP_BYTES: usize = 8 << 20;
@@ -251,10 +253,11 @@ impl CatchUp {
     fn flush(&mut self) -> Result<()> {
         self.deletions = 0;
         self.bytes = 0;
-        match edits(&self.missed.drain(..).collect())? {
-            edits if edits.is_empty() => self.store.sync().map_err(failed),
-            edits => self.store.commit(&edits, &[], true, true).map_err(failed),
+        let mut edits = Edits::of(&self.missed.drain(..).collect())?.in_any_pieces();
+        while !edits.is_empty() {
+            self.store.commit(&mut edits, &[], true, false).map_err(failed)?;
         }
+        self.store.sync().map_err(failed)
     }
 }
 
@@ -276,7 +279,7 @@ impl Engine for Bolt {
     }
 
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        let edits = edits(batch)?;
+        let mut edits = Edits::of(batch)?;
         // A synced commit allows the WAL to be trimmed, so it is worth another attempt.
         if durability == Durability::Synced || !self.is_restore_failing.load(Ordering::Relaxed) {
             self.restore_if_unlinked();
@@ -291,15 +294,18 @@ impl Engine for Bolt {
         }
         let current = self.current.read().clone();
         let frees_space = batch.may_use_reserve() && bytes(batch) <= SMALL_BYTES;
-        while let Err(error) =
-            writer.store.commit(&edits, &current.views(), frees_space, is_synced).map_err(failed)
-        {
-            let is_full = matches!(error, oxetcd_storage::Error::Full(_)) && !writer.store.is_failed;
-            if !(is_full && writer.store.make_room().map_err(failed)?) {
-                return Err(error);
+        while !edits.is_empty() {
+            match writer.store.commit(&mut edits, &current.views(), frees_space, is_synced).map_err(failed) {
+                // Each piece is published: later ones reuse the pages that it has replaced, so no new reader may get those.
+                Ok(()) => current.publish(&writer.store),
+                Err(error) => {
+                    let is_full = matches!(error, oxetcd_storage::Error::Full(_)) && !writer.store.is_failed;
+                    if !(is_full && writer.store.make_room().map_err(failed)?) {
+                        return Err(error);
+                    }
+                }
             }
         }
-        current.publish(&writer.store);
         if let Some(backlog) = &mut writer.backlog {
             backlog.note(batch);
         }
@@ -387,32 +393,4 @@ fn size(meta: Meta, unused_pages: u64) -> Size {
 
 fn bytes(batch: &Batch) -> usize {
     batch.ops().iter().map(|op| op.key.len() + op.value.as_ref().map_or(0, Bytes::len)).sum()
-}
-
-/// The changes of a batch by bucket. The last change of a key wins.
-fn edits(batch: &Batch) -> Result<Edits> {
-    let mut tables = Edits::new();
-    for op in batch.ops() {
-        let value_bytes = op.value.as_ref().map_or(0, Bytes::len);
-        let refused = match op.key.len() {
-            0 => Some(Error::EmptyKey),
-            length if length > MAX_KEY_BYTES => Some(Error::LargeKey(length)),
-            _ if value_bytes > MAX_VALUE_BYTES => Some(Error::LargeValue(value_bytes)),
-            _ => None,
-        };
-        if let Some(error) = refused {
-            return Err(failed(error));
-        }
-        tables
-            .entry(op.table.name())
-            .or_default()
-            .push((op.key.clone(), op.value.clone().map(Content::Value)));
-    }
-    // The write buffer delivers changes already sorted.
-    for edits in tables.values_mut().filter(|edits| !edits.is_sorted_by(|a, b| a.0 < b.0)) {
-        edits.reverse();
-        edits.sort_by(|a, b| a.0.cmp(&b.0));
-        edits.dedup_by(|a, b| a.0 == b.0);
-    }
-    Ok(tables)
 }

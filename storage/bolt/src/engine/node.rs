@@ -17,6 +17,8 @@ const SHARED_RUN_PAGES: usize = 5;
 pub(super) struct Element {
     pub(super) key: Bytes,
     pub(super) content: Content,
+    /// Whether a split must leave it on the page of the element before it.
+    is_attached: bool,
 }
 
 /// The payload of an element.
@@ -30,6 +32,10 @@ pub(super) enum Content {
 }
 
 impl Element {
+    pub(super) fn new(key: Bytes, content: Content) -> Self {
+        Element { key, content, is_attached: false }
+    }
+
     /// The child page, if this is a branch element.
     pub(super) fn child(&self) -> Option<u64> {
         if let Content::Child(id) = self.content { Some(id) } else { None }
@@ -61,15 +67,30 @@ pub(super) fn elements(page: Page) -> Vec<Element> {
         })
         .collect();
     let data = Bytes::from(page.into_buffer());
-    let element = |(key, value, is_bucket, child)| Element {
-        key: data.slice(key),
-        content: match (is_leaf, is_bucket) {
+    let element = |(key, value, is_bucket, child)| {
+        let content = match (is_leaf, is_bucket) {
             (false, _) => Content::Child(child),
             (true, false) => Content::Value(data.slice(value)),
             (true, true) => Content::Bucket(data.slice(value)),
-        },
+        };
+        Element::new(data.slice(key), content)
     };
     spans.into_iter().map(element).collect()
+}
+
+/// Keeps a [`split`] from dividing the records of a leaf that has gained nothing, so that deletions never add pages.
+///
+/// A defragmentation and etcd both pack runs that `split` would not: it gives each of seven records of 2 KiB a page, where they had
+/// four in all. Records that fit one page need no such care, since `split` fills single pages as tightly as their order allows.
+pub(super) fn keep_together(leaf: &mut [Element], size: usize) {
+    if page_bytes(leaf) > size {
+        leaf.iter_mut().skip(1).for_each(|element| element.is_attached = true);
+    }
+}
+
+/// Whether a run of this many pages can take another record.
+pub(super) fn is_shared(run_pages: u64) -> bool {
+    run_pages <= SHARED_RUN_PAGES as u64
 }
 
 /// How the last two pages of a split share their elements.
@@ -86,24 +107,29 @@ pub(super) enum Fill {
 pub(super) fn split(elements: Vec<Element>, size: usize, is_leaf: bool, fill: Fill) -> Vec<Vec<Element>> {
     let least = if is_leaf { 1 } else { 2 };
     let (mut pieces, mut piece, mut used_bytes) = (Vec::new(), Vec::new(), HEADER_BYTES);
-    for element in elements {
-        let bytes = element.bytes();
+    let mut elements = elements.into_iter();
+    while let Some(group) = elements.as_slice().chunk_by(|_, next| next.is_attached).next() {
+        let (count, bytes) = (group.len(), page_bytes(group) - HEADER_BYTES);
         let pages = (used_bytes + bytes).div_ceil(size);
         // Otherwise records slightly longer than a page would waste half of their space.
         let saves_a_page = pages < used_bytes.div_ceil(size) + (HEADER_BYTES + bytes).div_ceil(size);
-        let joins = saves_a_page && pages <= SHARED_RUN_PAGES && piece.len() < COUNT_MAX;
+        let joins = saves_a_page && pages <= SHARED_RUN_PAGES && piece.len() + count <= COUNT_MAX;
         if piece.len() >= least && !joins {
             pieces.push(std::mem::take(&mut piece));
             used_bytes = HEADER_BYTES;
         }
         used_bytes += bytes;
-        piece.push(element);
+        piece.extend(elements.by_ref().take(count));
     }
     if let Some(before) = pieces.last_mut() {
-        while before.len() > least && (piece.len() < least || fill == Fill::Even && used_bytes < size / 3) {
-            let moved = before.remove(before.len() - 1);
-            used_bytes += moved.bytes();
-            piece.insert(0, moved);
+        while before.len() > least {
+            let grown_bytes = used_bytes + before[before.len() - 1].bytes();
+            let evens_out = fill == Fill::Even && used_bytes < size / 3 && grown_bytes <= size;
+            if piece.len() >= least && !evens_out {
+                break;
+            }
+            used_bytes = grown_bytes;
+            piece.insert(0, before.remove(before.len() - 1));
         }
         if piece.len() < least {
             before.append(&mut piece);

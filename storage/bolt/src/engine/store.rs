@@ -10,7 +10,8 @@
 //! [saved](saved_free) at closing.
 
 use super::{
-    change::{Change, Edit},
+    change::Change,
+    edits::Edits,
     file::DbFile,
     free::FreePages,
     node::{self, Fill},
@@ -32,10 +33,7 @@ use crate::{
 use bytes::Bytes;
 use oxetcd_limits::CodePath;
 use oxetcd_storage::Table;
-use std::{collections::BTreeMap, io, ops::ControlFlow, sync::Arc};
-
-/// Changes by bucket, each in order of keys.
-pub(super) type Edits = BTreeMap<&'static str, Vec<Edit>>;
+use std::{io, ops::ControlFlow, sync::Arc};
 
 /// The writer's state for one file.
 pub(super) struct Store {
@@ -204,7 +202,7 @@ impl Store {
             .saturating_add(self.unswept.map_or(0, |unswept| unswept.free_pages))
     }
 
-    /// Commits `edits`. `views` are the commits that have readers, in ascending order. With `frees_space` the commit
+    /// Commits `edits`, or some of their separable ones, and removes those from them. `views` are the commits that have readers, in ascending order. With `frees_space` the commit
     /// may use the space reserved for deletions.
     ///
     /// # Errors
@@ -212,7 +210,7 @@ impl Store {
     /// written again.
     pub(super) fn commit(
         &mut self,
-        edits: &Edits,
+        edits: &mut Edits,
         views: &[u64],
         frees_space: bool,
         is_synced: bool,
@@ -225,7 +223,7 @@ impl Store {
         }
         let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
-        let written = change_buckets(&reader, &mut change, edits).and_then(|root| {
+        let written = change_buckets(&reader, &mut change, edits).and_then(|changed| {
             change.check_pages()?;
             // Unused pages within the file count towards the reserve. Deletions on a full disk turn the space at its end
             // into such pages, permanently.
@@ -237,10 +235,10 @@ impl Store {
             }
             self.space.take(self.file.locked.file(), end, spare_bytes)?;
             self.file.write(page_bytes, &change.pages)?;
-            Ok(root)
+            Ok(changed)
         });
-        let root = match written {
-            Ok(root) => root,
+        let (root, separated) = match written {
+            Ok(changed) => changed,
             Err(error) => {
                 change.undo();
                 return Err(error);
@@ -253,6 +251,10 @@ impl Store {
         self.replaced.record(transaction, freed, pages.into_keys());
         self.write_meta(meta).inspect_err(|_| self.is_failed = true)?;
         self.meta = meta;
+        match separated {
+            Some(count) => edits.remove_separable(count),
+            None => *edits = Edits::default(),
+        }
         if is_synced { self.sync() } else { Ok(()) }
     }
 
@@ -305,20 +307,28 @@ impl Store {
     }
 }
 
-/// Applies the edits to the buckets and to the tree of buckets, and returns its new root.
+/// Applies the edits to the buckets and to the tree of buckets, and returns its new root. If the commit has ended early,
+/// it has applied only the returned number of separable edits.
 fn change_buckets(
     reader: &Reader<&LockedFile>,
     change: &mut Change<'_, LockedFile>,
     edits: &Edits,
-) -> Result<u64> {
-    let mut buckets = Vec::new();
-    for (name, edits) in edits {
+) -> Result<(u64, Option<usize>)> {
+    let (mut buckets, mut separated) = (Vec::new(), None);
+    for (name, edits, separable) in edits.buckets() {
         let root = reader.find_bucket(name.as_bytes())?;
         let root = root.unwrap_or_else(|| Root::Inline(node::encode(0, &[], true, 0)));
-        let fill = if *name == Table::Key.name() { Fill::Packed } else { Fill::Even };
-        buckets.push((Bytes::from_static(name.as_bytes()), Some(change.bucket(root, edits, fill)?)));
+        let fill = if name == Table::Key.name() { Fill::Packed } else { Fill::Even };
+        let (entry, applied) = change.bucket(root, edits, fill, separable)?;
+        buckets.push((Bytes::from_static(name.as_bytes()), Some(entry)));
+        if applied < edits.len() {
+            assert!(applied <= separable, "a commit is divided only where its batch allows");
+            separated = Some(applied);
+            break;
+        }
     }
-    change.buckets(reader.root(), &buckets)
+    buckets.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+    Ok((change.buckets(reader.root(), &buckets)?, separated))
 }
 
 /// The pages of all trees. Each level is read in the file's order, and announced ahead; of leaves only

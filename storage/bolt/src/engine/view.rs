@@ -1,6 +1,7 @@
 //! Read views: the tree of one commit, in the file that was current at that time.
 
 use super::{
+    cold::{ColdReads, Timed},
     copy::PageCopy,
     error::failed,
     file::{DbFile, Holds},
@@ -113,7 +114,9 @@ impl View {
     /// Looks `keys` up in a table.
     pub(super) fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
         let (reader, name) = (self.reader(), table.name().as_bytes());
-        let lookup = |root, holds| Lookup::new(&self.of.file, reader.bounds(), root, holds);
+        let source = Timed::new(&self.of.file.locked);
+        let mut cold = ColdReads::new(&source, self.meta.page_bytes);
+        let lookup = |root, holds| Lookup::new(&self.of.file, &source, reader.bounds(), root, holds);
         let mut bucket = match lookup(reader.root(), Holds::Buckets)?.find(name)? {
             Some((page, at)) => Some(lookup(bucket_root(page, at)?, Holds::Records)?),
             None => None,
@@ -124,12 +127,15 @@ impl View {
             let value = match found {
                 Some((page, at)) => {
                     plain_record(page, at, name)?;
-                    Some(page.value(at, &self.of.file.locked, reader.bounds(), &mut buffer)?)
+                    Some(page.value(at, &source, reader.bounds(), &mut buffer)?)
                 }
                 None => None,
             };
             if visit(place, value).is_break() {
                 break;
+            }
+            if let Some(bucket) = &bucket {
+                cold.after_key(bucket, &keys[place + 1..]);
             }
         }
         Ok(())

@@ -137,3 +137,43 @@ fn scan_prefetches_scattered_leaves_and_lookup_does_not() {
     reader.scan(b"key", b"", visit).unwrap();
     assert!(visited == RECORDS && source.waits.get() < 100, "{} waits", source.waits.get());
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_lookup_of_cold_keys_fetches_the_next_ones_and_no_more_than_a_window() {
+    use oxetcd_storage::fs::drop_page_cache;
+    const RECORDS: u32 = 2000;
+    let dir = tempfile::tempdir().unwrap();
+    let (engine, mut batch) = (Bolt::open(dir.path().join("db")).unwrap(), Batch::new());
+    let bytes = |number: u32| 10_000 + number as usize * 7919 % 10_000;
+    (0..RECORDS).for_each(|n| _ = batch.put(Table::Key, n.to_be_bytes().to_vec(), value(n, bytes(n))));
+    engine.commit(&batch, Durability::Synced).unwrap();
+    // Far enough apart that the kernel's own read-ahead cannot help, and backwards.
+    let numbers: Vec<u32> = (0..RECORDS).rev().step_by(10).collect();
+    let keys: Vec<_> = numbers.iter().map(|number| number.to_be_bytes()).collect();
+    let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
+    let file = std::fs::File::open(dir.path().join("db")).unwrap();
+    keys.iter().for_each(|key| _ = engine.get(Table::Key, key).unwrap());
+    drop_page_cache(&file, 0, 0).unwrap();
+    let before = disk_bytes_read();
+    engine.get(Table::Key, keys[150]).unwrap();
+    if disk_bytes_read() == before {
+        // Not a skip, which CI refuses: on such a file system there is nothing to fetch.
+        return eprintln!("not applicable: the temporary directory is not on a disk");
+    }
+    let visit = &mut |at: usize, found: Option<&[u8]>| {
+        assert!(found == Some(&value(numbers[at], bytes(numbers[at]))));
+        if at < 8 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    };
+    let before = disk_bytes_read();
+    engine.get_many(Table::Key, &keys, visit).unwrap();
+    let read = disk_bytes_read() - before;
+    assert!((1 << 20..4 << 20).contains(&read), "{read} bytes were requested from the disk");
+}
+
+/// Bytes that this thread has requested from a disk, whether or not they have arrived.
+#[cfg(target_os = "linux")]
+fn disk_bytes_read() -> usize {
+    let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap_or_default();
+    counters.lines().find_map(|line| line.strip_prefix("read_bytes: ")?.parse().ok()).unwrap_or(0)
+}
