@@ -251,14 +251,20 @@ fn compare_urls(advertised: &[Url], initial: &[Url]) -> Result<(), UrlMismatch> 
     }
     let unknown = |url: &Url| UrlMismatch::Unresolved { host: url.host().to_owned() };
     let resolved = |urls: &[Url]| {
-        let urls: Result<Vec<Url>, _> =
-            urls.iter().map(|url| resolved(url).ok_or_else(|| unknown(url))).collect();
-        urls.map(|urls| sorted(&urls))
+        let mut pairs = Vec::new();
+        for url in urls {
+            let address = resolved(url).ok_or_else(|| unknown(url))?;
+            // etcd's message leaves `localhost` unresolved.
+            let shown = if url.host() == "localhost" { url.to_string() } else { address.to_string() };
+            pairs.push((address, shown));
+        }
+        pairs.sort_unstable();
+        Ok::<_, UrlMismatch>(pairs)
     };
     let (advertised, initial) = (resolved(advertised)?, resolved(initial)?);
-    match advertised.iter().zip(&initial).find(|(one, other)| one != other) {
-        Some((one, other)) => {
-            Err(UrlMismatch::Address { advertised: one.to_string(), initial: other.to_string() })
+    match advertised.iter().zip(&initial).find(|(one, other)| one.0 != other.0) {
+        Some(((_, one), (_, other))) => {
+            Err(UrlMismatch::Address { advertised: one.clone(), initial: other.clone() })
         }
         None => Ok(()),
     }
