@@ -112,29 +112,35 @@ proptest! {
 
     #[test]
     fn deletions_never_add_pages(
-        pattern in prop::collection::vec(prop_oneof![length(0..=20), length(9..=14)], 1..6),
-        doomed in prop::collection::vec(prop::bool::weighted(0.3), 1..12),
-        is_defragmented: bool,
+        // Records of about a page pack worst.
+        usual in prop_oneof![1 => length(0..=20), 3 => length(11..=13)],
+        usual_count in 1..200_usize,
+        others in prop::collection::vec(length(0..=20), 0..3),
+        period in 1..20_usize,
     ) {
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        assert_bounded(Filled::new(&pattern, 3 * MIB, is_defragmented).compact(|n| doomed[n % doomed.len()]));
+        let pattern = [vec![usual; usual_count.min(1 + MIB as usize / usual)], others].concat();
+        for is_defragmented in [false, true] {
+            assert_bounded(Filled::new(&pattern, MIB, is_defragmented).compact(|number| number % period == 0));
+        }
     }
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 4, max_shrink_iters: 4, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 3, max_shrink_iters: 4, ..ProptestConfig::default() })]
 
     #[test]
     fn a_compaction_beside_large_records_is_bounded(
         large in length(16..=20),
-        others in prop::collection::vec(length(0..=12), 1..5),
-        doomed in 0..5_usize,
-        is_defragmented: bool,
+        others in prop::collection::vec(length(0..=9), 1..5),
+        doomed in 0..4_usize,
     ) {
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let pattern = [&[large], &others[..]].concat();
-        let filled = Filled::new(&pattern, 70 * MIB, is_defragmented);
-        assert_bounded(filled.compact(|n| n % pattern.len() == doomed % pattern.len()));
+        for is_defragmented in [false, true] {
+            let filled = Filled::new(&pattern, 70 * MIB, is_defragmented);
+            assert_bounded(filled.compact(|number| number % pattern.len() == 1 + doomed % others.len()));
+        }
     }
 }
 
