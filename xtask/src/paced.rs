@@ -21,6 +21,23 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
+    pub(crate) fn record(&mut self, due: Instant, wait: Duration, answer: &Result<(), Status>) {
+        self.all.push((due, wait));
+        if let Err(status) = answer {
+            self.errors += 1;
+            self.first_error.get_or_insert_with(|| format!("{:?} {}", status.code(), status.message()));
+        }
+    }
+
+    pub(crate) fn merge(mut self, other: Waits) -> Waits {
+        self.all.extend(other.all);
+        Waits {
+            errors: self.errors + other.errors,
+            first_error: self.first_error.or(other.first_error),
+            ..self
+        }
+    }
+
     /// The waits in microseconds, shortest first.
     pub(crate) fn sorted_us(&self) -> Vec<u32> {
         let us = |(_, wait): &(Instant, Duration)| u32::try_from(wait.as_micros()).unwrap_or(u32::MAX);
@@ -63,12 +80,7 @@ where
         tasks.spawn(async move {
             let answer = answer.await;
             let wait = due.elapsed();
-            let mut waits = waits.lock().await;
-            waits.all.push((due, wait));
-            if let Err(status) = answer {
-                waits.errors += 1;
-                waits.first_error.get_or_insert_with(|| format!("{:?} {}", status.code(), status.message()));
-            }
+            waits.lock().await.record(due, wait, &answer);
         });
     }
     while tasks.join_next().await.is_some() {}

@@ -218,6 +218,38 @@ impl Target {
         Ok(began.elapsed())
     }
 
+    /// Kills the current leader and starts it again, without waiting for it. It becomes the first member.
+    pub(crate) async fn respawn_leader(&mut self) -> Result<()> {
+        let leader = leader(&self.servers).await?;
+        self.servers.swap(0, leader);
+        self.uri = self.servers[0].url();
+        self.servers[0].process().kill();
+        Ok(self.servers[0].spawn()?)
+    }
+
+    /// A further member with the settings of the first. Add it to the cluster, and then [`Target::spawn`] it.
+    pub(crate) fn next_member(&self) -> Result<Member> {
+        let (Some(first), Some(dir)) = (self.servers.first(), &self.dir) else {
+            bail!("the server was not started by this task")
+        };
+        let name = format!("m{}", self.servers.len() + 1);
+        let mut member = Member::new(&first.program, &name, dir.path()).with_flags(&first.flags);
+        member.initial = (initial_cluster(self.servers.iter().chain([&member])), "existing");
+        Ok(member)
+    }
+
+    /// Starts `member` as the last member, without waiting for it.
+    pub(crate) fn spawn(&mut self, mut member: Member) -> Result<()> {
+        member.spawn()?;
+        self.servers.push(member);
+        Ok(())
+    }
+
+    /// The members that were started here.
+    pub(crate) fn members(&self) -> &[Member] {
+        &self.servers
+    }
+
     /// The members' processes, the leader first.
     pub(crate) fn pids(&self) -> impl Iterator<Item = u32> {
         self.servers.iter().map(|server| server.process().pid()).chain(self.foreign_pid)

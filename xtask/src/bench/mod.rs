@@ -10,6 +10,7 @@ mod drive;
 pub(crate) mod engines;
 pub(crate) mod large;
 mod page;
+mod pods;
 mod report;
 mod sample;
 mod scenario;
@@ -76,6 +77,8 @@ pub(crate) struct Options {
     /// Does not rebuild the load generator with optimisation. It then limits the rates: for trying the task only.
     #[arg(long)]
     unoptimised: bool,
+    #[command(flatten)]
+    pods: pods::Options,
 }
 
 impl Options {
@@ -89,6 +92,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         return build::run_optimised();
     }
     let sources = sources(options)?;
+    if let Some(gigabytes) = options.pods.gigabytes {
+        return pods::print(&sources, options, gigabytes);
+    }
     if options.scale == Some(None) {
         return page::growth::print(&sources, options);
     }
@@ -156,6 +162,9 @@ fn sources(options: &Options) -> Result<Vec<Source>> {
 }
 
 fn usual_sources(options: &Options) -> Result<Vec<Source>> {
+    if options.pods.gigabytes.is_some() {
+        return options.pods.usual_sources(options.ours.as_deref());
+    }
     let ours = match &options.ours {
         Some(program) => program.clone(),
         None => build::dist()?.join("etcd"),

@@ -16,10 +16,14 @@ pub(in crate::bench) enum Figure {
     UntilHealthy,
     Seconds,
     Failed,
+    LostLeases,
+    WatchLag,
+    AnonymousMemory,
+    Database,
 }
 
 impl Figure {
-    fn label(self) -> &'static str {
+    pub(in crate::bench) fn label(self) -> &'static str {
         match self {
             Figure::Rate => "Requests/s",
             Figure::GreedyRate => "Greedy requests/s",
@@ -30,11 +34,19 @@ impl Figure {
             Figure::Failed => "Failed requests",
             Figure::Seconds => "Time (s)",
             Figure::UntilHealthy => "Restart (s)",
+            Figure::LostLeases => "Lost leases",
+            Figure::WatchLag => "Watch lag (s)",
+            Figure::AnonymousMemory => "Peak anonymous memory (MiB)",
+            Figure::Database => "Database (MiB)",
         }
     }
 
-    fn format(self, value: f64) -> String {
-        if self == Figure::Failed { format!("{value:.0}") } else { number(value) }
+    pub(in crate::bench) fn format(self, value: f64) -> String {
+        if matches!(self, Figure::Failed | Figure::LostLeases) {
+            format!("{value:.0}")
+        } else {
+            number(value)
+        }
     }
 }
 
@@ -49,6 +61,16 @@ impl Cells {
     /// Each server's median. Failure counts are recorded only when nonzero, so a missing value is 0.
     fn medians(&self) -> Vec<f64> {
         self.rounds.iter().map(|values| values.get(values.len() / 2).copied().unwrap_or(0.0)).collect()
+    }
+
+    /// The medians as text, which is empty for a server that has not reached this figure.
+    fn texts(&self) -> Vec<String> {
+        let text =
+            |(median, values): (f64, &Vec<f64>)| match values.is_empty() && self.figure != Figure::Failed {
+                true => String::new(),
+                false => self.figure.format(median),
+            };
+        self.medians().into_iter().zip(&self.rounds).map(text).collect()
     }
 }
 
@@ -114,7 +136,7 @@ impl Table {
         writeln!(out, "|{}|{}|\n|---|{}", self.first_head, heads.join("|"), "--:|".repeat(heads.len()))?;
         for load in self.distinct(|cells| &cells.load) {
             let cells = figures.iter().flat_map(|figure| match self.position(load, *figure) {
-                Some(at) => self.cells[at].medians().into_iter().map(|value| figure.format(value)).collect(),
+                Some(at) => self.cells[at].texts(),
                 None => vec![String::new(); self.servers.len()],
             });
             let cells: Vec<String> = cells.collect();
@@ -170,6 +192,13 @@ mod tests {
         table.add("put", Figure::Cpu, 0, 3.0);
         table.add("put", Figure::Cpu, 1, 2.0);
         assert!(table.where_last_is_worse().eq(["put. Requests/s: 0.25 against 1,234,567."]));
+    }
+
+    #[test]
+    fn figure_that_a_server_has_not_reached_is_empty() {
+        let mut table = Table::new("Phase", vec!["a".into(), "b".into()]);
+        table.add("join", Figure::Seconds, 1, 3.0);
+        assert_eq!(table.to_string().lines().last(), Some("|join||3.00|"));
     }
 
     #[test]
