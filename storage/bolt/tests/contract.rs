@@ -1,8 +1,9 @@
 //! bbolt's format keeps the contract, and stays bbolt's format.
 
 use oxetcd_storage::{
-    Batch, Durability, Engine, Error, Result, Table,
+    Batch, Durability, Engine, Error, Op, Result, Table,
     contract::{Model, Subject},
+    pieces::commit_in_pieces,
 };
 use oxetcd_storage_bolt::{Bolt, Reader};
 use std::{
@@ -97,4 +98,56 @@ fn a_bind_mounted_file_survives() {
     assert!(mounted(&[program.to_str().unwrap(), "--exact", "a_bind_mounted_file_survives"]));
     assert!(Bolt::open(&volume).unwrap().get(Table::Key, b"received").unwrap().is_some());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
+}
+
+/// Runs itself again on a small file system.
+#[test]
+fn a_packed_leaf_is_split_when_a_full_disk_has_no_adjacent_pages() {
+    const SMALL: &str = "OXETCD_SMALL_DISK";
+    if let Some(dir) = std::env::var_os(SMALL).map(PathBuf::from) {
+        let engine = Bolt::open(dir.join("db")).unwrap();
+        let put = |number: u64, bytes| Op {
+            table: Table::Key,
+            key: key(number),
+            value: Some(vec![1; bytes].into()),
+        };
+        let compact = |numbers: std::iter::StepBy<std::ops::Range<u64>>| {
+            let batch =
+                numbers.map(|number| Op { table: Table::Key, key: key(number), value: None }).collect();
+            commit_in_pieces(&batch, &|piece| engine.commit(piece, Durability::Synced)).unwrap();
+        };
+        // Leaves of four pages, and of one. Deleting every second of the latter leaves single free pages.
+        let records = (0..140).map(|n| put(n, 2100)).chain((1000..2600).map(|n| put(n, 3900)));
+        engine.commit(&records.collect(), Durability::Synced).unwrap();
+        engine.defragment().unwrap();
+        compact((1000..2600).step_by(2));
+        let fits = |number: &u64| {
+            engine.commit(&[put(*number, 12_000)].into_iter().collect(), Durability::Synced).is_ok()
+        };
+        let added = (10_000..).take_while(fits).count();
+        compact((0..140).step_by(7));
+        assert_eq!(Model::read(&engine).table(Table::Key).len(), 120 + 800 + added);
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let on_small_disk = |command: &[&str]| {
+        let mut unshare = Command::new("unshare");
+        unshare.args(["-rm", "sh", "-c", r#"mount -t tmpfs -o size=64m tmpfs "$0" && exec "$@""#]);
+        unshare
+            .arg(dir.path())
+            .args(command)
+            .env(SMALL, dir.path())
+            .status()
+            .is_ok_and(|status| status.success())
+    };
+    if !on_small_disk(&["true"]) {
+        return oxetcd_testkit::skip("cannot mount a small tmpfs in a user namespace");
+    }
+    let program = std::env::current_exe().unwrap();
+    let name = "a_packed_leaf_is_split_when_a_full_disk_has_no_adjacent_pages";
+    assert!(on_small_disk(&[program.to_str().unwrap(), "--exact", name]));
+}
+
+fn key(number: u64) -> bytes::Bytes {
+    number.to_be_bytes().to_vec().into()
 }

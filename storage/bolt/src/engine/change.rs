@@ -53,6 +53,8 @@ pub(super) struct Change<'a, S> {
     /// New branches with a single child. The parent merges them with a sibling before it is written.
     lone: BTreeSet<u64>,
     fill: Fill,
+    /// See [`Edits::splits_all`](super::edits::Edits::splits_all).
+    splits_all: bool,
     depth: usize,
     prefetch: Prefetch,
     /// Bytes of the old leaves that still have records after their edits.
@@ -64,7 +66,7 @@ pub(super) struct Change<'a, S> {
 
 impl<'a, S: ReadAt> Change<'a, S> {
     /// A commit on top of what `source` holds.
-    pub(super) fn new(source: &'a S, bounds: Bounds, free: &'a mut FreePages) -> Self {
+    pub(super) fn new(source: &'a S, bounds: Bounds, free: &'a mut FreePages, splits_all: bool) -> Self {
         let high_water = bounds.high_water;
         let (pages, freed, taken, unused) = (BTreeMap::new(), Vec::new(), BTreeMap::new(), Vec::new());
         Change {
@@ -78,6 +80,7 @@ impl<'a, S: ReadAt> Change<'a, S> {
             unused,
             lone: BTreeSet::new(),
             fill: Fill::Even,
+            splits_all,
             depth: 0,
             prefetch: Prefetch::new(bounds.page_bytes),
             copied_bytes: 0,
@@ -258,7 +261,7 @@ impl<'a, S: ReadAt> Change<'a, S> {
         self.applied += edits.len();
         // An element shares the memory of its whole page.
         self.copied_bytes += if elements.is_empty() { 0 } else { old_bytes };
-        if edits.iter().all(|(_, content)| content.is_none()) {
+        if !self.splits_all && edits.iter().all(|(_, content)| content.is_none()) {
             node::keep_together(&mut elements, self.page_bytes());
         }
         elements

@@ -15,6 +15,8 @@ pub(super) struct Edits {
     tables: BTreeMap<&'static str, Vec<Edit>>,
     /// How many of the key table's first changes may be committed ahead, in their order.
     separable: usize,
+    /// Whether leaves that only lose records may be split too, which takes more pages but no adjacent ones.
+    pub(super) splits_all: bool,
 }
 
 impl Edits {
@@ -45,7 +47,7 @@ impl Edits {
         }
         let records = tables.get(KEY_TABLE).filter(|_| batch.allows_pieces()).into_iter().flatten();
         let separable = records.take_while(|(_, content)| content.is_none()).count();
-        Ok(Edits { tables, separable })
+        Ok(Edits { tables, separable, splits_all: false })
     }
 
     /// Lets any change of the key table be committed ahead, for a file that is of no use before it has all of them.

@@ -300,8 +300,16 @@ impl Engine for Bolt {
                 Ok(()) => current.publish(&writer.store),
                 Err(error) => {
                     let is_full = matches!(error, oxetcd_storage::Error::Full(_)) && !writer.store.is_failed;
-                    if !(is_full && writer.store.make_room().map_err(failed)?) {
+                    if !is_full {
                         return Err(error);
+                    }
+                    if !writer.store.make_room().map_err(failed)? {
+                        // The reserve may consist of single pages, where a leaf of several has no place. Splitting it is the last
+                        // resort, after smaller pieces, because it adds pages.
+                        if !frees_space || batch.allows_pieces() || edits.splits_all {
+                            return Err(error);
+                        }
+                        edits.splits_all = true;
                     }
                 }
             }

@@ -222,7 +222,7 @@ impl Store {
             self.audit_pages()?;
         }
         let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
-        let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free);
+        let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free, edits.splits_all);
         let written = change_buckets(&reader, &mut change, edits).and_then(|changed| {
             change.check_pages()?;
             // Unused pages within the file count towards the reserve. Deletions on a full disk turn the space at its end
