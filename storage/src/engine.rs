@@ -73,6 +73,9 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Writes `batch` atomically, also across a crash. A batch with an empty key must be rejected.
     ///
+    /// The one exception is a batch that a compaction has marked: an engine may commit its first deletions ahead
+    /// of the rest, even if that then fails.
+    ///
     /// # Errors
     /// [`Error::Full`](crate::Error::Full) when there is no space: nothing was written, and the engine stays usable for
     /// reads and for commits that free space. After any other error the engine must not be written again.

@@ -60,7 +60,7 @@ fn a_backup_that_was_moved_while_open_is_not_written_again() -> Outcome {
     Ok(())
 }
 
-/// A cluster's snapshot has free pages, so that a write need not extend it.
+/// A snapshot of etcd has free pages, so that a write need not extend it.
 #[test]
 fn a_backup_that_was_written_is_not_replaced_by_the_next() -> Outcome {
     let file = tempfile::NamedTempFile::new()?;

@@ -100,22 +100,24 @@ async fn damage_stops_the_member_and_its_next_start_reads_everything() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn a_snapshot_has_no_free_pages_that_would_exceed_the_quota_of_etcd() {
+async fn a_snapshot_has_no_free_pages_and_is_repacked_near_the_quota() {
     if !require_ours() {
         return;
     }
     let mut cluster = Cluster::start(1).await;
     let url = cluster.member(0).url();
-    let value = "v".repeat(100_000);
-    for key in (0..100).map(|number| (number % 75).to_string()) {
+    // Each record gets a page of 4,096 bytes, but seven share four when they are repacked.
+    let value = "v".repeat(2100);
+    for key in (0..400).map(|number| (number % 300).to_string()) {
         ask_until(|| ask::put(&url, &key, &value)).await;
     }
     ask_until(|| ask::compact(&url)).await;
-    assert!(cluster.backup(0).await.metadata().unwrap().len() > 9_000_000);
+    let copied_bytes = cluster.backup(0).await.metadata().unwrap().len();
+    assert!((300 * 4096..330 * 4096).contains(&copied_bytes), "{copied_bytes}");
     cluster.member(0).terminate().await;
-    cluster.member(0).flags.push("--quota-backend-bytes=9000000".to_owned());
+    cluster.member(0).flags.push("--quota-backend-bytes=1500000".to_owned());
     cluster.restart(0).await;
-    assert!(cluster.backup(0).await.metadata().unwrap().len() < 9_000_000);
+    assert!(cluster.backup(0).await.metadata().unwrap().len() < 200 * 4096);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -59,6 +59,11 @@ impl<'a> Sweep<'a> {
         Ok(sweep)
     }
 
+    /// The number of branches and leaves.
+    pub(super) fn runs(&self) -> usize {
+        self.leaves.len() + self.others.len()
+    }
+
     /// Adds the tree of `bucket`, or that of the buckets.
     fn add_tree(&mut self, root: Root, bucket: Option<&[u8]>) -> Result<()> {
         let mut walk = self.reader.walk(root, b"");
