@@ -2,9 +2,12 @@
 
 use crate::{
     Options,
-    error::{NAME, engine, from_rocksdb},
+    checkpoint::RocksCheckpoint,
+    error::{NAME, engine},
     files::{self, Dir},
     open,
+    shared::{Shared, full_key},
+    size,
     space::Space,
 };
 use bytes::Bytes;
@@ -13,13 +16,13 @@ use oxetcd_storage::{
 };
 use parking_lot::Mutex;
 use rocksdb::{
-    BottommostLevelCompaction, CompactOptions, DB, DBRawIterator, DEFAULT_COLUMN_FAMILY_NAME, ReadOptions,
-    Snapshot, WaitForCompactOptions, WriteBatch, WriteOptions,
+    BottommostLevelCompaction, CompactOptions, DEFAULT_COLUMN_FAMILY_NAME, ReadOptions,
+    WaitForCompactOptions, WriteBatch, WriteOptions,
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     ops::ControlFlow,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -40,22 +43,6 @@ pub struct RocksDb {
     live_bytes: AtomicU64,
 }
 
-/// The database and the lock on its directory, kept as long as any reader exists.
-struct Shared {
-    // Before `_dir`: fields drop in order, and the database closes before the directory is unlocked.
-    db: DB,
-    path: PathBuf,
-    _dir: Dir,
-}
-
-/// A key with its table's byte in front.
-fn full_key(table: Table, key: &[u8]) -> Vec<u8> {
-    let mut full = Vec::with_capacity(key.len() + 1);
-    full.push(table as u8);
-    full.extend_from_slice(key);
-    full
-}
-
 impl RocksDb {
     /// Opens the engine in the directory `path`, creating it if necessary.
     ///
@@ -70,8 +57,8 @@ impl RocksDb {
         open::check(&path, &options)?;
         files::raise_format(&path)?;
         let (db, synced) = (open::open(&path, &options, false)?, SyncedMark::open(&path)?);
-        let shared = Arc::new(Shared { db, path, _dir: dir });
-        let live_bytes = AtomicU64::new(shared.read_live_bytes()?);
+        let shared = Arc::new(Shared::new(db, path, dir));
+        let live_bytes = AtomicU64::new(read_live_bytes(&shared)?);
         Ok(RocksDb { shared, options, writer: Mutex::new(synced), live_bytes })
     }
 
@@ -111,76 +98,25 @@ impl RocksDb {
     fn space(&self) -> Result<Space<'_>> {
         Ok(Space {
             path: &self.shared.path,
-            size_bytes: self.shared.size_bytes()?,
+            size_bytes: size::total_bytes(&self.shared)?,
             write_buffer_bytes: self.options.write_buffer_bytes as u64,
             max_bytes: self.options.max_bytes,
         })
     }
 }
 
-impl Shared {
-    fn failed(&self, error: rocksdb::Error) -> oxetcd_storage::Error {
-        from_rocksdb(&error, &self.path)
+/// The record [`LIVE`]. A database of format 1 lacks it, and is scanned.
+fn read_live_bytes(shared: &Shared) -> Result<u64> {
+    let stored = shared.db.get(LIVE).map_err(|error| shared.failed(error))?;
+    if let Some(stored) = stored.and_then(|stored| stored.try_into().ok()) {
+        return Ok(u64::from_be_bytes(stored));
     }
-
-    fn property(&self, name: &str) -> Result<u64> {
-        let value = self.db.property_int_value(name).map_err(|error| self.failed(error))?;
-        value.ok_or_else(|| engine(format!("does not know its {name}")))
-    }
-
-    /// Size of the SST files and the memtables.
-    fn size_bytes(&self) -> Result<u64> {
-        let sst_bytes = || self.property("rocksdb.total-sst-files-size");
-        loop {
-            let (files, memtables) = (sst_bytes()?, self.property("rocksdb.size-all-mem-tables")?);
-            // A memtable whose flush ends between the two reads is in neither.
-            if sst_bytes()? == files {
-                return Ok(files + memtables);
-            }
-        }
-    }
-
-    /// The record [`LIVE`]. A database of format 1 lacks it, and is scanned.
-    fn read_live_bytes(&self) -> Result<u64> {
-        let stored = self.db.get(LIVE).map_err(|error| self.failed(error))?;
-        if let Some(stored) = stored.and_then(|stored| stored.try_into().ok()) {
-            return Ok(u64::from_be_bytes(stored));
-        }
-        let mut bytes = 0;
-        self.visit(self.db.raw_iterator(), b"", &mut |key, value| {
-            bytes += (1 + key.len() + value.len()) as u64;
-            ControlFlow::Continue(())
-        })?;
-        Ok(bytes)
-    }
-
-    fn sst_files(&self) -> Result<BTreeSet<String>> {
-        Ok(self
-            .db
-            .live_files()
-            .map_err(|error| self.failed(error))?
-            .into_iter()
-            .map(|file| file.name)
-            .collect())
-    }
-
-    /// Read options for a range.
-    fn range(table: Table, to: Option<&[u8]>) -> ReadOptions {
-        let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(to.map_or_else(|| vec![table as u8 + 1], |to| full_key(table, to)));
-        options
-    }
-
-    fn visit(&self, mut records: DBRawIterator<'_>, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
-        records.seek(from);
-        while let Some((key, value)) = records.item() {
-            if visit(&key[1..], value).is_break() {
-                return Ok(());
-            }
-            records.next();
-        }
-        records.status().map_err(|error| self.failed(error))
-    }
+    let mut bytes = 0;
+    shared.visit(shared.db.raw_iterator(), b"", &mut |key, value| {
+        bytes += (1 + key.len() + value.len()) as u64;
+        ControlFlow::Continue(())
+    })?;
+    Ok(bytes)
 }
 
 impl Engine for RocksDb {
@@ -246,9 +182,7 @@ impl Engine for RocksDb {
     }
 
     fn size(&self) -> Result<Size> {
-        // Both are upper bounds: the files hold deleted records, and the records are counted uncompressed.
-        let total_bytes = self.shared.size_bytes()?;
-        Ok(Size { total_bytes, in_use_bytes: self.live_bytes.load(Ordering::Relaxed).min(total_bytes) })
+        size::measure(&self.shared, self.live_bytes.load(Ordering::Relaxed))
     }
 
     fn defragment(&self) -> Result<()> {
@@ -282,27 +216,6 @@ impl Engine for RocksDb {
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
-        Ok(Box::new(RocksCheckpoint(Held::new(self.shared.clone(), |shared| shared.db.snapshot()))))
-    }
-}
-
-self_cell::self_cell!(
-    /// A snapshot together with its database.
-    struct Held {
-        owner: Arc<Shared>,
-
-        #[not_covariant]
-        dependent: Snapshot,
-    }
-);
-
-struct RocksCheckpoint(Held);
-
-impl Checkpoint for RocksCheckpoint {
-    fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
-        self.0.with_dependent(|shared, snapshot| {
-            let records = snapshot.raw_iterator_opt(Shared::range(table, None));
-            shared.visit(records, &full_key(table, from), visit)
-        })
+        Ok(Box::new(RocksCheckpoint::of(&self.shared)))
     }
 }

@@ -17,7 +17,10 @@
 //!   up to 512 MiB.
 //! * **Defragmentation** compacts everything. Deletions free no space until then, or until RocksDB compacts by itself.
 //!   Records that a checkpoint still sees are kept.
+//! * **The bytes in use** are the live records' share of the compressed files; see `size`.
 
+#[cfg(feature = "engine")]
+mod checkpoint;
 #[cfg(feature = "engine")]
 mod engine;
 #[cfg(feature = "engine")]
@@ -28,6 +31,10 @@ mod files;
 mod malloc;
 #[cfg(feature = "engine")]
 mod open;
+#[cfg(feature = "engine")]
+mod shared;
+#[cfg(feature = "engine")]
+mod size;
 #[cfg(feature = "engine")]
 mod space;
 

@@ -7,6 +7,7 @@ use oxetcd_storage_rocksdb::{Options, RocksDb};
 use std::{
     collections::HashMap,
     fs,
+    ops::ControlFlow,
     path::{Path, PathBuf},
 };
 
@@ -44,6 +45,30 @@ fn compacted(dir: &Path) -> (RocksDb, PathBuf) {
 fn records_are_compressed() {
     let dir = tempfile::tempdir().expect("a folder");
     assert!(compacted(dir.path()).1.metadata().expect("a file").len() < 1_000_000);
+}
+
+#[test]
+fn a_long_scan_of_a_checkpoint_releases_replaced_files() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let engine = OnRocksDb.open(dir.path())?;
+    for number in 0..20 {
+        engine.commit(
+            Batch::new().put(Table::Key, vec![number], vec![number; 1 << 20]),
+            Durability::Buffered,
+        )?;
+    }
+    engine.defragment()?;
+    let before = engine.size()?.total_bytes;
+    let mut totals = Vec::new();
+    engine.checkpoint()?.scan(Table::Key, b"", &mut |key, _| {
+        if key == [0] {
+            engine.defragment().expect("defragmented");
+        }
+        totals.push(engine.size().expect("a size").total_bytes);
+        ControlFlow::Continue(())
+    })?;
+    assert!(totals[0] > before * 3 / 2 && totals[19] < before * 3 / 2, "{totals:?} after {before}");
+    Ok(())
 }
 
 #[test]

@@ -67,7 +67,10 @@ pub use reads::{
     scans_keep_their_bounds, visitors_may_read,
 };
 pub use recovery::recovery_keeps_what_it_recovers_from;
-pub use resources::{a_failed_defragmentation_says_so, deleted_records_are_not_in_use, few_files_are_open};
+pub use resources::{
+    a_backup_adds_nothing_to_the_bytes_in_use, a_failed_defragmentation_says_so,
+    deleted_records_are_not_in_use, few_files_are_open,
+};
 pub use sizes::{
     checkpoints_do_not_count_as_in_use, commits_beside_defragmenting_are_kept,
     commits_do_not_wait_for_a_defragmentation, defragmenting_keeps_and_shrinks, sizes_are_plausible,
@@ -170,6 +173,7 @@ macro_rules! engine_contract {
         $crate::engine_contract!(@tests $subject;
             recovery_keeps_what_it_recovers_from
             deleted_records_are_not_in_use
+            a_backup_adds_nothing_to_the_bytes_in_use
         );
         $crate::engine_contract!(@with_child $subject;
             few_files_are_open

@@ -5,6 +5,7 @@ use crate::{Batch, Durability, Engine, Table};
 use std::{
     fs::{self, File},
     io::Write,
+    ops::ControlFlow,
     path::Path,
     sync::atomic::{AtomicBool, Ordering},
 };
@@ -35,6 +36,55 @@ pub fn deleted_records_are_not_in_use<S: Subject>(subject: &S) {
     drop(engine);
     let reopened = in_use(&subject.open(dir.path()).expect("open again"));
     assert!(expected.contains(&reopened), "{reopened} of {full} bytes for a quarter, after reopening");
+}
+
+/// Writes records of 6 KB that compress to a third.
+fn fill_compressible(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
+    for first in numbers.step_by(256) {
+        let mut batch = Batch::new();
+        for number in first..first + 256 {
+            let mut value = vec![b'v'; 6000];
+            fastrand::Rng::with_seed(number).fill(&mut value[..2000]);
+            batch.put(Table::Key, number.to_be_bytes().to_vec(), value);
+        }
+        engine.commit(&batch, Durability::Buffered).expect("commit");
+    }
+}
+
+/// The files and the removed records that a backup still reads do not count against the quota, during it or after it.
+/// The records compress, so their own size is no useful bound for an engine that compresses them.
+pub fn a_backup_adds_nothing_to_the_bytes_in_use<S: Subject>(subject: &S) {
+    const RECORDS: u64 = 2048;
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let engine = subject.open(dir.path()).expect("an empty directory");
+    fill_compressible(&engine, 0..RECORDS);
+    engine.defragment().expect("defragment");
+    let before = engine.size().expect("size").in_use_bytes;
+    let assert_unchanged = |when: &str| {
+        let in_use = engine.size().expect("size").in_use_bytes;
+        assert!(in_use.abs_diff(before) < before / 5, "{in_use} bytes in use after {before}, {when}");
+    };
+    let churn = || {
+        engine.defragment().expect("defragment");
+        assert_unchanged("when the files were rewritten");
+        fill_compressible(&engine, RECORDS..2 * RECORDS);
+        delete(&engine, 0..RECORDS);
+        engine.defragment().expect("defragment");
+        assert_unchanged("when the records were replaced");
+    };
+    let checkpoint = engine.checkpoint().expect("checkpoint");
+    let mut numbers = Vec::new();
+    let scanned = checkpoint.scan(Table::Key, b"", &mut |key, _| {
+        if numbers.is_empty() {
+            std::thread::scope(|scope| _ = scope.spawn(churn));
+        }
+        numbers.push(u64::from_be_bytes(key.try_into().expect("a number")));
+        ControlFlow::Continue(())
+    });
+    scanned.expect("scan");
+    assert!(numbers.into_iter().eq(0..RECORDS), "the backup has other records than the engine had");
+    drop(checkpoint);
+    assert_unchanged("when the backup had ended");
 }
 
 /// Writing and defragmenting large values leaves descriptors for the rest of the process.

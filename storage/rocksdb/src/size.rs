@@ -1,0 +1,79 @@
+//! The size of the database, and the part of it that the quota counts.
+//!
+//! The disk holds two things that are not in use: replaced files that an iterator still reads, and, within the current
+//! files, removed records that no compaction has dropped yet or that a checkpoint still sees. RocksDB counts the former.
+//! The latter are taken to compress like the rest: if the live records are half of what the files hold, so are their bytes.
+
+use crate::shared::Shared;
+use oxetcd_storage::{Result, Size};
+use std::collections::BTreeMap;
+
+/// The sequence number and type that RocksDB stores with each key.
+const ENTRY_SUFFIX_BYTES: u64 = 8;
+
+/// The size of all SST files and memtables, also of those that only readers hold.
+pub(crate) fn total_bytes(shared: &Shared) -> Result<u64> {
+    consistently(shared, || {
+        Ok(shared.property("rocksdb.total-sst-files-size")?
+            + shared.property("rocksdb.size-all-mem-tables")?)
+    })
+}
+
+/// The size of a database whose keys and values have `live_bytes` uncompressed.
+pub(crate) fn measure(shared: &Shared, live_bytes: u64) -> Result<Size> {
+    let total_bytes = total_bytes(shared)?;
+    let stored_bytes = consistently(shared, || {
+        let files = CurrentFiles::of(shared)?;
+        Ok(files.share_of(live_bytes) + shared.property("rocksdb.cur-size-all-mem-tables")?)
+    })?;
+    Ok(Size { total_bytes, in_use_bytes: stored_bytes.min(live_bytes).min(total_bytes) })
+}
+
+/// Repeats `read` until no flush or compaction has ended during it, which would make it miss the bytes that moved.
+fn consistently(shared: &Shared, read: impl Fn() -> Result<u64>) -> Result<u64> {
+    let version = || shared.property("rocksdb.current-super-version-number");
+    loop {
+        let before = version()?;
+        let bytes = read()?;
+        if version()? == before {
+            return Ok(bytes);
+        }
+    }
+}
+
+/// The SST files that a new reader would see.
+struct CurrentFiles {
+    bytes: u64,
+    /// The uncompressed size of their keys and values.
+    record_bytes: u64,
+}
+
+impl CurrentFiles {
+    /// Reads no file. After an open, RocksDB knows the compression of a sample, and extends that with each flush.
+    fn of(shared: &Shared) -> Result<Self> {
+        let mut levels = BTreeMap::<i32, u64>::new();
+        let mut entries = 0;
+        for file in shared.db.live_files().map_err(|error| shared.failed(error))? {
+            *levels.entry(file.level).or_default() += file.size as u64;
+            entries += file.num_entries;
+        }
+        let mut raw_bytes = 0;
+        for (level, bytes) in &levels {
+            let name = format!("rocksdb.compression-ratio-at-level{level}");
+            let ratio = shared.db.property_value(name.as_str()).map_err(|error| shared.failed(error))?;
+            // The ratio is negative while it is unknown.
+            let ratio = ratio.and_then(|ratio| ratio.parse::<f64>().ok()).filter(|ratio| *ratio > 0.0);
+            raw_bytes += (*bytes as f64 * ratio.unwrap_or(1.0)) as u64;
+        }
+        let record_bytes = raw_bytes.saturating_sub(entries * ENTRY_SUFFIX_BYTES);
+        Ok(CurrentFiles { bytes: levels.values().sum(), record_bytes })
+    }
+
+    /// The bytes that hold records of `live_bytes`.
+    fn share_of(&self, live_bytes: u64) -> u64 {
+        if live_bytes >= self.record_bytes {
+            return self.bytes;
+        }
+        (self.bytes as f64 * live_bytes as f64 / self.record_bytes as f64) as u64
+    }
+}
