@@ -10,15 +10,16 @@ use std::{collections::HashMap, env, error::Error, fs, path::Path, process::Comm
 const ROOT_VARIABLE: &str = "TESTKIT_TRACED_ROOT";
 /// [`step`] reads a link whose name has this prefix, and so appears in the trace.
 const STEP_PREFIX: &str = "traced step: ";
-const CALLS: &str = "trace=/^(open|mkdir|rename|unlink|readlink|p?write|ftruncate|fsync|fdatasync)";
+const CALLS: &str =
+    "trace=/^(open|mkdir|rename|unlink|readlink|p?write|ftruncate|fsync|fdatasync|statx|newfstatat)";
 
 /// Begins the step `name` of a [`Trace`], and ends the previous one.
 pub fn step(name: &str) {
     let _ = fs::read_link(format!("{STEP_PREFIX}{name}"));
 }
 
-/// The events of each step: `create PATH`, `write PATH`, `sync PATH`, `remove PATH` and `rename FROM TO`. Paths are relative to
-/// the traced directory, which is `.` itself.
+/// The events of each step: `create PATH`, `write PATH`, `sync PATH`, `remove PATH`, `stat PATH` and `rename FROM TO`. Paths are
+/// relative to the traced directory, which is `.` itself.
 pub struct Trace(HashMap<String, Vec<String>>);
 
 impl Trace {
@@ -105,6 +106,7 @@ impl Trace {
                 "rename" | "renameat" | "renameat2" => &["rename"],
                 "unlink" | "unlinkat" => &["remove"],
                 "fsync" | "fdatasync" => &["sync"],
+                "statx" | "newfstatat" => &["stat"],
                 "readlink" | "readlinkat" => &[],
                 _ if writes_through.get(&arguments.split('<').next()) == Some(&true) => &["write", "sync"],
                 _ => &["write"],
@@ -128,6 +130,12 @@ impl Trace {
     pub fn assert_starts_with(&self, step: &str, expected: &[&str]) {
         let found = self.matching(step, expected);
         assert!(found.starts_with(expected), "{step}: {expected:?} do not start {:#?}", self.0.get(step));
+    }
+
+    /// Counts the events of `step` that match `pattern`.
+    #[doc(hidden)]
+    pub fn count(&self, step: &str, pattern: &str) -> usize {
+        self.0.get(step).into_iter().flatten().filter(|event| matches(pattern, event)).count()
     }
 
     fn matching<'a>(&self, step: &str, patterns: &[&'a str]) -> Vec<&'a str> {

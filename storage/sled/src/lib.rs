@@ -18,6 +18,7 @@
 //! sled keeps what it read in memory, up to [`Options::cache_bytes`]. Large values and an index of all its pages do not
 //! count, so it needs more memory than the other engines. While a batch is applied, readers wait (sled's own rule).
 
+mod blobs;
 mod copy;
 mod durable;
 mod engine;

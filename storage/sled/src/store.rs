@@ -2,6 +2,7 @@
 
 use crate::{
     Options,
+    blobs::Blobs,
     durable::{self, Closing, Found},
     error::{catch, from_io, from_sled},
     files::{Cleanup, Dir, set_has_journal},
@@ -50,6 +51,7 @@ pub(crate) struct Store {
     /// Cached value of the record [`LIVE`].
     live: AtomicU64,
     path: PathBuf,
+    blobs: Blobs,
     journal: Mutex<Journal>,
     synced: SyncedMark,
     /// Length of the journal after the last attempt to rewrite it.
@@ -103,6 +105,7 @@ impl Store {
             gate: RwLock::new(()),
             live: AtomicU64::new(live),
             path: path.to_owned(),
+            blobs: Blobs::measure(path.join("blobs")).map_err(|error| from_io(&error, path))?,
             journal: Mutex::new(Journal::open(path.join(JOURNAL))?),
             synced: SyncedMark::open(path)?,
             rewritten_bytes: AtomicU64::new(0),
@@ -218,10 +221,12 @@ impl Store {
             }
         }
         batch.insert(LIVE, &live.to_be_bytes());
-        let _gate = self.gate.write();
+        let gate = self.gate.write();
         self.undo.begin(changes.into_iter().map(|change| (change.key, change.old)));
         self.db.apply_batch(batch).map_err(|error| self.failed(error))?;
         self.live.store(live, Ordering::Relaxed);
+        drop(gate);
+        self.blobs.follow(ops);
         Ok(())
     }
 
@@ -310,7 +315,8 @@ impl Store {
 
     /// Bytes of the files.
     pub(crate) fn size_bytes(&self) -> Result<u64> {
-        Ok(self.db.size_on_disk().map_err(|error| self.failed(error))? + self.journal.lock().bytes())
+        let log = self.path.join("db").metadata().map_err(|error| from_io(&error, &self.path))?;
+        Ok(log.len() + self.blobs.bytes() + self.journal.lock().bytes())
     }
 
     /// Bytes of all keys and values.

@@ -84,3 +84,39 @@ fn a_recovery_syncs_the_journal_first_and_the_cut_of_a_torn_end_before_it_append
     trace.assert_starts_with("recover", &["sync db.1/journal", "remove db.1/db"]);
     trace.assert_starts_with("append", &["write db.1/journal", "sync db.1/journal"].repeat(2));
 }
+
+#[test]
+fn a_tiny_commit_visits_few_files_and_the_size_follows_them_all() {
+    const VALUES: u8 = 100;
+    let trace = Trace::of(|root| {
+        let engine = Sled::open(root, Options::default())?;
+        for number in 0..VALUES {
+            // Large enough for a file of its own.
+            let value = vec![number; 140_000];
+            engine.commit(Batch::new().put(Table::Key, vec![number], value), Durability::Buffered)?;
+        }
+        step("tiny");
+        for _ in 0..5 {
+            engine.commit(Batch::new().put(Table::Meta, "key", "value"), Durability::Buffered)?;
+            engine.size()?;
+        }
+        step("settle");
+        for _ in 0..VALUES {
+            engine.commit(Batch::new().put(Table::Meta, "key", "value"), Durability::Buffered)?;
+        }
+        let assert_measured = |engine: &Sled| {
+            let files = ["db.1", "db.1/blobs"].into_iter().flat_map(|dir| fs::read_dir(root.join(dir)));
+            let bytes: u64 =
+                files.flatten().flatten().flat_map(|file| file.metadata()).map(|file| file.len()).sum();
+            let total_bytes = engine.size().expect("a size").total_bytes;
+            assert!(total_bytes.abs_diff(bytes) < bytes / 10, "{total_bytes} for files of {bytes}");
+        };
+        assert_measured(&engine);
+        drop(engine);
+        assert_measured(&Sled::open(root, Options::default())?);
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    let visits = trace.count("tiny", "stat db.1/blobs");
+    assert!((1..75).contains(&visits), "five commits have visited {visits} files");
+}
