@@ -165,7 +165,7 @@ pub trait FileCopy {
 
 /// An engine that can vouch for a cache of the key index, and open without reading its records.
 ///
-/// The engine stores a token with each commit. Any other writer of its files erases the token.
+/// The engine stores a token with each commit. Any other writer of its files erases the token, or makes it invalid.
 pub trait Resumable {
     /// The token of the newest commit.
     fn token(&self) -> Option<u128>;
@@ -176,7 +176,7 @@ pub trait Resumable {
     /// As [`Engine::commit`].
     fn set_token(&self, token: Option<u128>) -> Result<()>;
 
-    /// Does what opening has left out: checks all pages, and finds the free ones. `visit` gets the records that the key table had
+    /// Does what opening has left out: checks all records, and finds the free pages. `visit` gets the records that the key table had
     /// at opening, in any order. Returns whether it has seen them all; after a break, the next call begins anew.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! The table of built-in storage engines. Cargo features decide which of them are compiled in.
 
 use oxetcd_storage::{Engine, Memory, Result};
+use oxetcd_storage_bolt::Bolt;
 use std::{path::Path, sync::Arc};
 
 /// Selects the engine of an existing data directory, or [`BOLT`] for a new one.
@@ -20,6 +21,21 @@ pub struct EngineOptions {
     pub max_bytes: Option<u64>,
 }
 
+/// What a member, unlike an offline command, tells its engine.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tuning {
+    /// The most memory for the engine's cache.
+    pub(crate) cache_limit_bytes: usize,
+    /// Whether the engine keeps the token of the index cache, and leaves reading its records until later.
+    pub(crate) is_resuming: bool,
+}
+
+impl Default for Tuning {
+    fn default() -> Self {
+        Tuning { cache_limit_bytes: usize::MAX, is_resuming: false }
+    }
+}
+
 /// A row of [`ENGINES`].
 struct BuiltIn {
     /// The value of `--backend`. An optional engine's cargo feature has the same name.
@@ -33,7 +49,7 @@ struct BuiltIn {
     reserve_bytes: fn(data_bytes: u64) -> u64,
 }
 
-type Open = fn(path: &Path, options: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>>;
+type Open = fn(path: &Path, options: EngineOptions, tuning: Tuning) -> Result<Arc<dyn Engine>>;
 
 /// Where an engine keeps its data.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -139,27 +155,28 @@ pub(crate) fn reserve_bytes(name: &str, data_bytes: u64) -> u64 {
     find(name).map_or(0, |engine| (engine.reserve_bytes)(data_bytes))
 }
 
-/// Opens the engine `name` at `path`; `None` when it was not compiled in. Its cache has the default size, up to `cache_limit_bytes`.
+/// Opens the engine `name` at `path`; `None` when it was not compiled in.
 pub(crate) fn open_compiled(
     name: &str,
     path: &Path,
     options: EngineOptions,
-    cache_limit_bytes: usize,
+    tuning: Tuning,
 ) -> Option<Result<Arc<dyn Engine>>> {
     let open = find(name)?.open?;
-    Some(open(path, options, cache_limit_bytes))
+    Some(open(path, options, tuning))
 }
 
-fn open_bolt(path: &Path, _: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
-    Ok(Arc::new(oxetcd_storage_bolt::Bolt::open(path)?.with_cache_limit(cache_limit_bytes as u64)))
+fn open_bolt(path: &Path, _: EngineOptions, tuning: Tuning) -> Result<Arc<dyn Engine>> {
+    let engine = if tuning.is_resuming { Bolt::resume(path) } else { Bolt::open(path) }?;
+    Ok(Arc::new(engine.with_cache_limit(tuning.cache_limit_bytes as u64)))
 }
 
-fn open_memory(_: &Path, _: EngineOptions, _cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+fn open_memory(_: &Path, _: EngineOptions, _: Tuning) -> Result<Arc<dyn Engine>> {
     Ok(Arc::new(Memory::new()))
 }
 
 #[cfg(feature = "lmdb")]
-fn open_lmdb(path: &Path, options: EngineOptions, _cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+fn open_lmdb(path: &Path, options: EngineOptions, _: Tuning) -> Result<Arc<dyn Engine>> {
     // Little of the map stays resident, because commits mostly revisit the end of the file.
     let resident_bytes = 8 << 20;
     let max_bytes = options.max_bytes;
@@ -178,19 +195,20 @@ fn lmdb_footprint(bytes: u64) -> u64 {
 }
 
 #[cfg(feature = "sled")]
-fn open_sled(path: &Path, _: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+fn open_sled(path: &Path, _: EngineOptions, tuning: Tuning) -> Result<Arc<dyn Engine>> {
     let mut options = oxetcd_storage_sled::Options::default();
-    options.cache_bytes = options.cache_bytes.min(cache_limit_bytes as u64);
+    options.cache_bytes = options.cache_bytes.min(tuning.cache_limit_bytes as u64);
     Ok(Arc::new(oxetcd_storage_sled::Sled::open(path, options)?))
 }
 
 #[cfg(feature = "rocksdb")]
-fn open_rocksdb(path: &Path, _: EngineOptions, cache_limit_bytes: usize) -> Result<Arc<dyn Engine>> {
+fn open_rocksdb(path: &Path, _: EngineOptions, tuning: Tuning) -> Result<Arc<dyn Engine>> {
     let mut options = oxetcd_storage_rocksdb::Options::default();
     // A quarter each for the block cache, two memtables, and the buffers of compactions.
-    options.cache_bytes = options.cache_bytes.min(cache_limit_bytes / 4);
-    options.write_buffer_bytes = options.write_buffer_bytes.min(cache_limit_bytes / 4);
-    Ok(Arc::new(oxetcd_storage_rocksdb::RocksDb::open(path, options)?))
+    options.cache_bytes = options.cache_bytes.min(tuning.cache_limit_bytes / 4);
+    options.write_buffer_bytes = options.write_buffer_bytes.min(tuning.cache_limit_bytes / 4);
+    let member = oxetcd_storage_rocksdb::MemberOptions { keeps_token: tuning.is_resuming };
+    Ok(Arc::new(oxetcd_storage_rocksdb::RocksDb::open_for_member(path, options, member)?))
 }
 
 #[cfg(test)]

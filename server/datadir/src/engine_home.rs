@@ -13,7 +13,7 @@
 use crate::{
     DatadirError,
     dirs::is_mount_point,
-    engine::{AUTO, BOLT, EngineOptions, MEMORY, folder_engines, open_compiled},
+    engine::{AUTO, BOLT, EngineOptions, MEMORY, Tuning, folder_engines, open_compiled},
     engine_name::check_known,
     index_cache::IndexCache,
     scratch::Scratch,
@@ -46,8 +46,7 @@ pub struct EngineHome {
     name: String,
     snap_dir: PathBuf,
     options: EngineOptions,
-    cache_limit_bytes: usize,
-    is_resuming: bool,
+    tuning: Tuning,
     factory: Option<Factory>,
 }
 
@@ -73,8 +72,7 @@ impl EngineHome {
             name: name.to_owned(),
             snap_dir: snap_dir.to_owned(),
             options,
-            cache_limit_bytes: usize::MAX,
-            is_resuming: false,
+            tuning: Tuning::default(),
             factory: None,
         }
     }
@@ -101,17 +99,19 @@ impl EngineHome {
     #[doc(hidden)]
     #[must_use]
     pub fn with_cache_limit(self, cache_limit_bytes: usize) -> Self {
-        EngineHome { cache_limit_bytes, ..self }
+        EngineHome { tuning: Tuning { cache_limit_bytes, ..self.tuning }, ..self }
     }
 
-    /// Opens `bolt` without reading its file, if `cache` may spare the store that too. The store must then be opened through `cache`.
+    /// Opens bolt or RocksDB without reading its records, if `cache` may spare the store that too. The store must then be opened through `cache`.
     #[doc(hidden)]
     #[must_use]
     pub fn with_index_cache(self, cache: &IndexCache) -> Self {
-        EngineHome {
-            is_resuming: self.is_in_place() && cache.allows_resuming(&self.snap_dir.join(DATABASE)),
-            ..self
-        }
+        let is_resuming = if self.is_in_place() {
+            cache.allows_resuming(&self.snap_dir.join(DATABASE))
+        } else {
+            cache.exists()
+        };
+        EngineHome { tuning: Tuning { is_resuming, ..self.tuning }, ..self }
     }
 
     /// The engine that has a data directory in `snap_dir`, if any. Never `bolt`, which has only a file.
@@ -213,7 +213,10 @@ impl EngineHome {
 
     fn installed(&self, path: &Path, adopted: oxetcd_storage::Result<Bolt>) -> Result<Opened, DatadirError> {
         let engine = adopted.map_err(|source| DatadirError::Install { path: path.to_owned(), source })?;
-        Ok(Opened { engine: Arc::new(engine.with_cache_limit(self.cache_limit_bytes as u64)), dir: None })
+        Ok(Opened {
+            engine: Arc::new(engine.with_cache_limit(self.tuning.cache_limit_bytes as u64)),
+            dir: None,
+        })
     }
 
     /// Removes a generation. It is renamed first, so that a partly deleted one is never taken for data.
@@ -293,9 +296,7 @@ impl EngineHome {
         let name = &self.name;
         let opened = match &self.factory {
             Some(factory) => crate::make_dir(path).map_err(Into::into).and_then(|()| factory.open(path)),
-            None if self.is_resuming => Bolt::resume(path)
-                .map(|engine| Arc::new(engine.with_cache_limit(self.cache_limit_bytes as u64)) as _),
-            None => open_compiled(name, path, self.options, self.cache_limit_bytes)
+            None => open_compiled(name, path, self.options, self.tuning)
                 .ok_or_else(|| DatadirError::EngineNotCompiled { name: name.clone() })?,
         };
         let dir = (!self.is_volatile() && !self.is_in_place()).then(|| path.to_owned());

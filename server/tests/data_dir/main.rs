@@ -9,6 +9,7 @@ mod engine_damage;
 mod engines;
 mod file_faults;
 mod go_dir;
+mod index_cache;
 mod locks;
 mod log_end;
 mod mixed;

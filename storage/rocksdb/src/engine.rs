@@ -1,7 +1,7 @@
 //! The `Engine` implementation.
 
 use crate::{
-    Options,
+    MemberOptions, Options,
     checkpoint::RocksCheckpoint,
     error::{NAME, engine},
     files::{self, Dir},
@@ -9,10 +9,12 @@ use crate::{
     shared::{Shared, full_key},
     size,
     space::Space,
+    token::Session,
 };
 use bytes::Bytes;
 use oxetcd_storage::{
-    Batch, Checkpoint, Durability, Engine, Error, Result, Size, SyncedMark, Table, Visit, VisitFound,
+    Batch, Checkpoint, Durability, Engine, Error, Result, Resumable, Size, SyncedMark, Table, Visit,
+    VisitFound,
 };
 use parking_lot::Mutex;
 use rocksdb::{
@@ -38,9 +40,19 @@ const LOOKUP_KEYS: usize = 64;
 pub struct RocksDb {
     shared: Arc<Shared>,
     options: Options,
-    writer: Mutex<SyncedMark>,
+    writer: Mutex<Writer>,
+    /// The state at an open that found a token, until [`Resumable::finish_open`] has read it.
+    unchecked: Mutex<Option<RocksCheckpoint>>,
     /// Cached value of the record [`LIVE`].
     live_bytes: AtomicU64,
+}
+
+/// The writer's state.
+struct Writer {
+    synced: SyncedMark,
+    session: Option<Session>,
+    /// Stored with each write.
+    token: Option<u128>,
 }
 
 impl RocksDb {
@@ -52,14 +64,50 @@ impl RocksDb {
     /// damaged.
     /// It creates no database in a directory that holds another engine's.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
-        let dir = Dir::lock(path.as_ref())?;
+        RocksDb::open_for_member(path.as_ref(), options, MemberOptions::default())
+    }
+
+    /// As [`RocksDb::open`], with the settings of a member.
+    ///
+    /// # Errors
+    /// As [`RocksDb::open`].
+    #[doc(hidden)]
+    pub fn open_for_member(path: &Path, options: Options, member: MemberOptions) -> Result<Self> {
+        let dir = Dir::lock(path)?;
         let path = dir.database(|path| open::open(path, &options, true).map(drop))?;
         open::check(&path, &options)?;
         files::raise_format(&path)?;
-        let (db, synced) = (open::open(&path, &options, false)?, SyncedMark::open(&path)?);
+        let previous = Session::latest(&path)?.filter(|_| member.keeps_token);
+        let db = open::open(&path, &options, false)?;
+        let token = previous.map_or(Ok(None), |previous| previous.read_token(&db))?;
+        let writer =
+            Writer { synced: SyncedMark::open(&path)?, session: Session::latest(&path)?, token: None };
         let shared = Arc::new(Shared::new(db, path, dir));
-        let live_bytes = AtomicU64::new(read_live_bytes(&shared)?);
-        Ok(RocksDb { shared, options, writer: Mutex::new(synced), live_bytes })
+        let engine = RocksDb {
+            options,
+            writer: Mutex::new(writer),
+            unchecked: Mutex::new(token.map(|_| RocksCheckpoint::of(&shared))),
+            live_bytes: AtomicU64::new(read_live_bytes(&shared)?),
+            shared,
+        };
+        if token.is_some() {
+            engine.set_token(token)?;
+        }
+        Ok(engine)
+    }
+
+    /// Writes `batch`, and the token with it. Every write must go through here.
+    fn write(&self, writer: &Writer, batch: &Batch, durability: Durability) -> Result<()> {
+        let shared = &self.shared;
+        let (mut changes, live_bytes) = self.encode(batch)?;
+        if let (Some(session), Some(token)) = (writer.session, writer.token) {
+            session.append_token(token, &shared.db, &mut changes);
+        }
+        let mut options = WriteOptions::default();
+        options.set_sync(durability == Durability::Synced);
+        shared.db.write_opt(changes, &options).map_err(|error| shared.failed(error))?;
+        self.live_bytes.store(live_bytes, Ordering::Relaxed);
+        Ok(())
     }
 
     /// The changes of `batch`, and the size of all records after them.
@@ -164,19 +212,15 @@ impl Engine for RocksDb {
             return Err(engine("a key must not be empty"));
         }
         let shared = &self.shared;
-        let (synced, is_synced) = (self.writer.lock(), durability == Durability::Synced);
+        let (writer, is_synced) = (self.writer.lock(), durability == Durability::Synced);
         if batch.is_empty() {
             shared.db.flush_wal(is_synced).map_err(|error| shared.failed(error))?;
         } else {
             self.check_space(batch)?;
-            let (changes, live_bytes) = self.encode(batch)?;
-            let mut options = WriteOptions::default();
-            options.set_sync(is_synced);
-            shared.db.write_opt(changes, &options).map_err(|error| shared.failed(error))?;
-            self.live_bytes.store(live_bytes, Ordering::Relaxed);
+            self.write(&writer, batch, durability)?;
         }
         if is_synced {
-            synced.raise(shared.db.latest_sequence_number());
+            writer.synced.raise(shared.db.latest_sequence_number());
         }
         Ok(())
     }
@@ -217,5 +261,40 @@ impl Engine for RocksDb {
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
         Ok(Box::new(RocksCheckpoint::of(&self.shared)))
+    }
+
+    fn resumable(&self) -> Option<&dyn Resumable> {
+        Some(self)
+    }
+}
+
+impl Resumable for RocksDb {
+    fn token(&self) -> Option<u128> {
+        self.writer.lock().token
+    }
+
+    /// One synced write suffices: the WAL is replayed in order, so the token cannot outlast an earlier commit. Without a token, the
+    /// write still takes a sequence number, which voids the stored one. Its few bytes fit in the reserve for deletions.
+    fn set_token(&self, token: Option<u128>) -> Result<()> {
+        let mut writer = self.writer.lock();
+        writer.token = token;
+        self.write(&writer, &Batch::new(), Durability::Synced).inspect_err(|_| writer.token = None)?;
+        writer.synced.raise(self.shared.db.latest_sequence_number());
+        Ok(())
+    }
+
+    fn finish_open(&self, visit: &mut Visit<'_>) -> Result<bool> {
+        let mut unchecked = self.unchecked.lock();
+        let Some(checkpoint) = &*unchecked else { return Ok(false) };
+        let mut is_complete = true;
+        checkpoint.scan(Table::Key, b"", &mut |key, value| {
+            let flow = visit(key, value);
+            is_complete = flow.is_continue();
+            flow
+        })?;
+        if is_complete {
+            *unchecked = None;
+        }
+        Ok(is_complete)
     }
 }

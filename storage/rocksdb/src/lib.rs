@@ -18,6 +18,7 @@
 //! * **Defragmentation** compacts everything. Deletions free no space until then, or until RocksDB compacts by itself.
 //!   Records that a checkpoint still sees are kept.
 //! * **The bytes in use** are the live records' share of the compressed files; see `size`.
+//! * **A member's index cache** is valid until another program opens the database for writing; see `token`.
 
 #[cfg(feature = "engine")]
 mod checkpoint;
@@ -37,6 +38,8 @@ mod shared;
 mod size;
 #[cfg(feature = "engine")]
 mod space;
+#[cfg(feature = "engine")]
+mod token;
 
 #[cfg(feature = "engine")]
 pub use engine::RocksDb;
@@ -61,4 +64,14 @@ impl Default for Options {
     fn default() -> Self {
         Options { cache_bytes: 32 << 20, write_buffer_bytes: 16 << 20, max_bytes: None }
     }
+}
+
+/// What only a member sets.
+#[cfg(feature = "engine")]
+#[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
+pub struct MemberOptions {
+    /// Whether the token of the index cache stays valid. The caller must then follow the cache's rules, and call
+    /// [`finish_open`](oxetcd_storage::Resumable::finish_open) soon: until then, removed records keep their space.
+    pub keeps_token: bool,
 }

@@ -1,6 +1,7 @@
 //! RocksDB keeps the contract.
 
 mod syncs;
+mod token;
 
 use oxetcd_storage::{Batch, Durability, Engine, Error, Result, Table, contract::Subject};
 use oxetcd_storage_rocksdb::{Options, RocksDb};

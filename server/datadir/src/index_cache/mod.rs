@@ -1,7 +1,7 @@
 //! `member/index-cache`: the key index and the lease attachments, so that a start reads only the newer records.
 //!
 //! The file is only a cache. It is valid up to the segment whose random token the database holds, and any
-//! other program's commit erases that token. In any doubt the start reads all records.
+//! other program's commit voids that token. In any doubt the start reads all records.
 //! [`oxetcd_mvcc::index_cache`] has the rules for compactions.
 
 mod file;
@@ -59,15 +59,18 @@ impl IndexCache {
         snap_dir.with_file_name("index-cache")
     }
 
-    /// Whether a start may use the cache: the file exists, and the disk has room for `database` to grow until
+    pub(crate) fn exists(&self) -> bool {
+        self.path.is_file()
+    }
+
+    /// Whether a start on bolt may use the cache: the file exists, and the disk has room for `database` to grow until
     /// the background check has found its free pages.
     pub(crate) fn allows_resuming(&self, database: &Path) -> bool {
         let has_room = |file: File| {
             let needed_bytes = SPARE_BYTES + file.metadata()?.len() / 16;
             Ok(oxetcd_space::free_bytes_of(&file).is_none_or(|free| free >= needed_bytes))
         };
-        self.path.is_file()
-            && (self.is_evidence() || File::open(database).and_then(has_room).unwrap_or(false))
+        self.exists() && (self.is_evidence() || File::open(database).and_then(has_room).unwrap_or(false))
     }
 
     /// Whether the records were found to differ from this cache. It is then the only means to check them again.
@@ -89,7 +92,7 @@ impl IndexCache {
         let engine = buffer.engine().resumable();
         let reason = match engine.and_then(|engine| engine.token()).map(|token| file::read(&self.path, token))
         {
-            None if !self.path.is_file() => "it is missing".to_owned(),
+            None if !self.exists() => "it is missing".to_owned(),
             None if self.is_evidence() => "another program or engine has written the data since".to_owned(),
             None => "another program wrote the database last, or the disk is nearly full".to_owned(),
             Some(Err(error)) => error.to_string(),
@@ -117,7 +120,7 @@ impl IndexCache {
                 "its records were found to differ from those that the index cache lists, and the cache cannot confirm them now: {reason}"
             )));
         }
-        if self.path.is_file() {
+        if self.exists() {
             tracing::info!(path = %self.path.display(), reason, "cannot use the index cache; reading all records");
         }
         self.remove();
