@@ -24,15 +24,18 @@ pub struct EngineOptions {
 /// What a member, unlike an offline command, tells its engine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tuning {
-    /// The most memory for the engine's cache.
+    /// The most memory for the engine's cache; `usize::MAX` if there is no budget.
     pub(crate) cache_limit_bytes: usize,
+    /// The file descriptors that it may use beyond its share of a member's fixed reserve.
+    #[cfg_attr(not(feature = "rocksdb"), allow(dead_code))]
+    pub(crate) extra_files: u16,
     /// Whether the engine keeps the token of the index cache, and leaves reading its records until later.
     pub(crate) is_resuming: bool,
 }
 
 impl Default for Tuning {
     fn default() -> Self {
-        Tuning { cache_limit_bytes: usize::MAX, is_resuming: false }
+        Tuning { cache_limit_bytes: usize::MAX, extra_files: 0, is_resuming: false }
     }
 }
 
@@ -203,12 +206,28 @@ fn open_sled(path: &Path, _: EngineOptions, tuning: Tuning) -> Result<Arc<dyn En
 
 #[cfg(feature = "rocksdb")]
 fn open_rocksdb(path: &Path, _: EngineOptions, tuning: Tuning) -> Result<Arc<dyn Engine>> {
-    let mut options = oxetcd_storage_rocksdb::Options::default();
-    // A quarter each for the block cache, two memtables, and the buffers of compactions.
-    options.cache_bytes = options.cache_bytes.min(tuning.cache_limit_bytes / 4);
-    options.write_buffer_bytes = options.write_buffer_bytes.min(tuning.cache_limit_bytes / 4);
-    let member = oxetcd_storage_rocksdb::MemberOptions { keeps_token: tuning.is_resuming };
+    let (options, member) = rocksdb_options(tuning);
     Ok(Arc::new(oxetcd_storage_rocksdb::RocksDb::open_for_member(path, options, member)?))
+}
+
+#[cfg(feature = "rocksdb")]
+fn rocksdb_options(
+    tuning: Tuning,
+) -> (oxetcd_storage_rocksdb::Options, oxetcd_storage_rocksdb::MemberOptions) {
+    /// An open file keeps its index and filter in memory: about half of this, if it holds 64 MiB of pods.
+    const BYTES_PER_FILE: usize = 1 << 20;
+    let mut options = oxetcd_storage_rocksdb::Options::default();
+    let limit_bytes = tuning.cache_limit_bytes;
+    // The block cache grows slowly with a large budget, because the page cache holds the same data compressed.
+    if limit_bytes != usize::MAX {
+        options.cache_bytes = options.cache_bytes.max(limit_bytes / 32);
+    }
+    // A quarter each for the block cache, two memtables, and the buffers of compactions.
+    options.cache_bytes = options.cache_bytes.min(limit_bytes / 4);
+    options.write_buffer_bytes = options.write_buffer_bytes.min(limit_bytes / 4);
+    let spare_bytes = limit_bytes - options.cache_bytes - 3 * options.write_buffer_bytes;
+    let extra_files = tuning.extra_files.min(u16::try_from(spare_bytes / BYTES_PER_FILE).unwrap_or(u16::MAX));
+    (options, oxetcd_storage_rocksdb::MemberOptions { keeps_token: tuning.is_resuming, extra_files })
 }
 
 #[cfg(test)]

@@ -102,6 +102,13 @@ impl EngineHome {
         EngineHome { tuning: Tuning { cache_limit_bytes, ..self.tuning }, ..self }
     }
 
+    /// Lets the built-in engines keep this many more files open.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_extra_files(self, extra_files: u16) -> Self {
+        EngineHome { tuning: Tuning { extra_files, ..self.tuning }, ..self }
+    }
+
     /// Opens bolt or RocksDB without reading its records, if `cache` may spare the store that too. The store must then be opened through `cache`.
     #[doc(hidden)]
     #[must_use]

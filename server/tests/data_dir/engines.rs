@@ -105,3 +105,24 @@ async fn nospace_ends_after_delete_compact_defrag_and_disarm() -> Result<(), Box
     }
     Ok(())
 }
+
+#[test]
+#[cfg(feature = "rocksdb")]
+#[ignore = "full tier"]
+fn rocksdb_follows_the_memory_budget_and_the_limit_on_open_files() {
+    for (budget_mib, file_limit, cache_mib, open_files) in
+        [(16_u64, 2624, 2, 64), (256, 2624, 32, 112), (2048, 1024, 32, 64), (6144, 2624, 96, 164)]
+    {
+        let dir = tempfile::tempdir().expect("a folder");
+        let flags = ["--backend=rocksdb", &format!("--memory-budget-bytes={}", budget_mib << 20)];
+        let server = Server::start_after(&format!("ulimit -n {file_limit}"), dir.path(), &flags);
+        assert!(server.terminate().success());
+        // RocksDB logs its settings.
+        let log = std::fs::read_to_string(dir.path().join("member/snap/rocksdb/db/LOG")).expect("read");
+        for setting in
+            [format!("capacity : {}\n", cache_mib << 20), format!("max_open_files: {open_files}\n")]
+        {
+            assert!(log.contains(&setting), "{budget_mib} MiB, {file_limit} files: no {setting}");
+        }
+    }
+}

@@ -74,11 +74,11 @@ impl RocksDb {
     #[doc(hidden)]
     pub fn open_for_member(path: &Path, options: Options, member: MemberOptions) -> Result<Self> {
         let dir = Dir::lock(path)?;
-        let path = dir.database(|path| open::open(path, &options, true).map(drop))?;
+        let path = dir.database(|path| open::open(path, &options, 0, true).map(drop))?;
         open::check(&path, &options)?;
         files::raise_format(&path)?;
         let previous = Session::latest(&path)?.filter(|_| member.keeps_token);
-        let db = open::open(&path, &options, false)?;
+        let db = open::open(&path, &options, member.extra_files, false)?;
         let token = previous.map_or(Ok(None), |previous| previous.read_token(&db))?;
         let writer =
             Writer { synced: SyncedMark::open(&path)?, session: Session::latest(&path)?, token: None };

@@ -74,4 +74,6 @@ pub struct MemberOptions {
     /// Whether the token of the index cache stays valid. The caller must then follow the cache's rules, and call
     /// [`finish_open`](oxetcd_storage::Resumable::finish_open) soon: until then, removed records keep their space.
     pub keeps_token: bool,
+    /// How many files may stay open beyond the usual 64.
+    pub extra_files: u16,
 }

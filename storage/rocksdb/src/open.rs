@@ -18,7 +18,7 @@ use std::{fs, io, path::Path};
 
 /// Holds the name, length and checksum of the manifest as of the last open.
 const MANIFEST_SUM: &str = "manifest-sum";
-/// A member reserves 150 descriptors for its log, its peers and its engine.
+/// A member reserves at least 150 descriptors for its log, its peers and its engine.
 const OPEN_FILES: i32 = 64;
 /// The block size. A block holds several Kubernetes objects, which compress much better together than alone.
 const BLOCK_BYTES: usize = 16 << 10;
@@ -69,8 +69,9 @@ fn with_short_compactions(
     config.get_options_from_string("sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}")
 }
 
-pub(crate) fn open(path: &Path, options: &Options, is_new: bool) -> Result<DB> {
+pub(crate) fn open(path: &Path, options: &Options, extra_files: u16, is_new: bool) -> Result<DB> {
     let (mut config, families) = settings(path, options)?;
+    config.set_max_open_files(OPEN_FILES + i32::from(extra_files));
     config.create_if_missing(is_new);
     let db = DB::open_cf_descriptors(&config, path, families).map_err(|error| from_rocksdb(&error, path))?;
     // A manifest that RocksDB has just replaced has no sum.

@@ -123,7 +123,7 @@ fn files_of_another_engine_block_creation() -> Result<()> {
 
 /// The number of SST files that stay open after a read from each of `files`.
 #[cfg(target_os = "linux")]
-fn open_after_reading(files: u8) -> usize {
+fn open_after_reading(files: u8, extra_files: u16) -> usize {
     let dir = tempfile::tempdir().expect("a folder");
     drop(OnRocksDb.open(dir.path()).expect("it opens"));
     let db = rocksdb::DB::open_default(dir.path().join("db")).expect("it opens");
@@ -133,7 +133,8 @@ fn open_after_reading(files: u8) -> usize {
     }
     assert_eq!(db.live_files().expect("listed").len(), usize::from(files));
     drop(db);
-    let engine = OnRocksDb.open(dir.path()).expect("it opens");
+    let member = oxetcd_storage_rocksdb::MemberOptions { extra_files, keeps_token: false };
+    let engine = RocksDb::open_for_member(dir.path(), Options::default(), member).expect("it opens");
     (0..files).for_each(|key| assert!(engine.get(Table::Key, &[key]).expect("read").is_some()));
     let descriptors = fs::read_dir("/proc/self/fd").expect("listed").flatten();
     let open = descriptors.flat_map(|descriptor| fs::read_link(descriptor.path()));
@@ -143,8 +144,9 @@ fn open_after_reading(files: u8) -> usize {
 #[test]
 #[cfg(target_os = "linux")]
 fn files_stay_open_up_to_the_limit() {
-    assert_eq!(open_after_reading(50), 50);
-    assert_eq!(open_after_reading(80), 54, "RocksDB keeps 10 of the 64 for other files");
+    assert_eq!(open_after_reading(50, 0), 50);
+    assert_eq!(open_after_reading(80, 0), 54, "RocksDB keeps 10 of the 64 for other files");
+    assert_eq!(open_after_reading(80, 20), 74);
 }
 
 /// Like a member, each commit appends records and updates the applied index. If compactions rewrite the older records

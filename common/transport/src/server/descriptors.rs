@@ -17,6 +17,9 @@ const RESERVED: u64 = 150;
 /// The parts of that for the peer listeners and the metrics listeners.
 const PEER_RESERVE: usize = 40;
 const METRICS_RESERVE: usize = 4;
+/// A sixteenth of the limit above [`LOW_LIMIT`] is reserved too, for an engine with many files, up to [`MAX_ENGINE_FILES`].
+const LOW_LIMIT: u64 = 1024;
+const MAX_ENGINE_FILES: u16 = 1024;
 /// How long a connection must be silent before it may be evicted: `IDLE_AFTER` without a complete request in progress,
 /// `STALLED_AFTER` with one. Raft's streams are never silent for that long.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
@@ -41,13 +44,27 @@ pub fn raise_limit() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }
 
+/// The descriptors beyond the fixed reserve that connections leave to the storage engine.
+#[doc(hidden)]
+pub fn extra_engine_files() -> u16 {
+    engine_share_of(soft_limit())
+}
+
+fn soft_limit() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
+fn engine_share_of(limit: u64) -> u16 {
+    u16::try_from(limit.saturating_sub(LOW_LIMIT) / 16).unwrap_or(u16::MAX).min(MAX_ENGINE_FILES)
+}
+
 /// A semaphore with one permit for each file descriptor that client connections may use.
 ///
 /// # Errors
 /// When the limit on open files leaves none.
 pub fn connection_permits() -> Result<Arc<Semaphore>, FileLimitError> {
-    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    match limit.saturating_sub(RESERVED) {
+    let limit = soft_limit();
+    match limit.saturating_sub(RESERVED + u64::from(engine_share_of(limit))) {
         0 => Err(FileLimitError { limit }),
         permits => Ok(Arc::new(Semaphore::new(
             usize::try_from(permits).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS),
@@ -151,5 +168,17 @@ impl Drop for Permit {
         if let Some((evictable, key)) = &self.entry {
             evictable.lock().remove(*key);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_leave_the_engine_its_share_of_a_high_limit() {
+        assert_eq!([0, 1024, 4096, 17_408, u64::MAX].map(engine_share_of), [0, 0, 192, 1024, 1024]);
+        let connections = connection_permits().expect("a usual limit").available_permits() as u64;
+        assert!(connections + RESERVED + u64::from(extra_engine_files()) <= soft_limit());
     }
 }

@@ -37,7 +37,9 @@ pub use accept::{ConnectionLimits, Handler, ResponseFuture, boxed, serve};
 pub use bind_error::BindError;
 pub use burst::Burst;
 pub use connection::Connection;
-pub use descriptors::{FileLimitError, connection_permits, raise_limit, share_descriptors};
+pub use descriptors::{
+    FileLimitError, connection_permits, extra_engine_files, raise_limit, share_descriptors,
+};
 pub use drained::Drained;
 pub use inflated::{inflated, inflated_unary, is_compressed};
 pub use listener::{Listener, bind_all};

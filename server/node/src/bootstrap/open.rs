@@ -144,8 +144,10 @@ pub(crate) fn boot(
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let has_wal = exists(&*disk, &wal_dir, &options.data_dir)?;
     let mut index_cache = IndexCache::of(&options.data_dir);
-    let home =
-        engine_home(options, &snap_dir)?.with_cache_limit(cache_limit_bytes).with_index_cache(&index_cache);
+    let home = engine_home(options, &snap_dir)?
+        .with_cache_limit(cache_limit_bytes)
+        .with_extra_files(oxetcd_transport::server::extra_engine_files())
+        .with_index_cache(&index_cache);
     // Variables are dropped in reverse order. After a failure the engine must close before the rollback runs, and the WAL
     // must stay locked until then. So `log` is declared here, ahead of its value.
     let reopened = if has_wal { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };

@@ -15,7 +15,7 @@ const TOKEN: u128 = u128::MAX - 7;
 const KEY: u8 = Table::Key as u8;
 
 fn resume(dir: &Path) -> RocksDb {
-    let member = MemberOptions { keeps_token: true };
+    let member = MemberOptions { keeps_token: true, ..MemberOptions::default() };
     RocksDb::open_for_member(dir, Options::default(), member).unwrap()
 }
 
