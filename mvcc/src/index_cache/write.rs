@@ -22,6 +22,16 @@ impl Store {
         self.shared.index.versions()
     }
 
+    /// Adds up the lengths of the records that the index lists, without reading them. A copy of the store has at least as many bytes.
+    #[doc(hidden)]
+    pub fn indexed_bytes(&self) -> u64 {
+        let mut bytes = 0;
+        self.shared.index.all_histories(|_, history| {
+            bytes += history.after(0).map(|(_, entry)| u64::from(entry.record.len())).sum::<u64>();
+        });
+        bytes
+    }
+
     /// Passes the blocks of the segment that follows `previous`, or of a first one, to `emit`. Returns `None` if a compaction
     /// forbids that segment; blocks that were emitted are void then.
     ///

@@ -129,6 +129,14 @@ impl Shutdown {
     }
 }
 
+impl crate::bootstrap::StopExport {
+    #[deprecated(note = "use `RunningNode::finish`")]
+    #[doc(hidden)]
+    pub fn write(&self, buffer: &oxetcd_storage::Buffer) {
+        self.write_if_feasible(buffer, || 0);
+    }
+}
+
 impl Secure {
     #[deprecated(note = "use `PreparedNode`")]
     #[doc(hidden)]

@@ -102,6 +102,27 @@ async fn every_clean_stop_leaves_a_database_unless_told_not_to() {
     assert_eq!(state_of(&Server::start(dir.path(), &[])).await, state);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[cfg(feature = "lmdb")]
+#[ignore = "full tier"]
+async fn an_export_that_is_too_large_for_its_timeout_does_not_begin() {
+    use oxetcd_api::etcdserverpb::PutRequest;
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = Server::start(dir.path(), &[LMDB, "--stop-export-timeout=50ms"]);
+    let mut kv = oxetcd_grpc::etcdserverpb::kv_client::KvClient::new(connect(&server.url()).await);
+    // The history counts too.
+    for _ in 0..11 {
+        let put = PutRequest { key: "key".into(), value: vec![7; 1_000_000].into(), ..Default::default() };
+        kv.put(put).await.expect("written");
+    }
+    let said = server.terminate_and_read();
+    assert!(
+        said.contains(r#""error":"there was not enough time"#) && said.contains(r#"bytes":11000"#),
+        "{said}"
+    );
+    assert!(!snap(dir.path()).join("db").exists());
+}
+
 #[test]
 fn a_data_dir_that_was_never_finished_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");

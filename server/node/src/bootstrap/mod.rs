@@ -12,6 +12,7 @@
 //! Begin with `open`, which has the order of a start and calls most other modules.
 
 pub(crate) mod datastore;
+mod export_pace;
 mod force_new_cluster;
 mod held_dir;
 pub(crate) mod install;

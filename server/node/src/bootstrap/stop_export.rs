@@ -4,18 +4,19 @@
 //! every clean stop rewrites the file with this member's state; the log needs no record for it, and keeps the entries that
 //! peers may still need. The engine's files stay: at the next start, whichever has the higher index is used.
 //!
-//! The export copies all data, so it takes time and disk space. It is abandoned on timeout, because a supervisor kills a
-//! server whose shutdown is slow, and it is skipped if it would fill the disk. No data is lost then. But the start has
-//! removed the previous export, so once the log has a snapshot record, the official etcd refuses the data dir until a later
-//! shutdown completes an export.
+//! The export copies all data, so it takes time and disk space. It is limited by a timeout, because a supervisor kills a
+//! server whose shutdown is slow. It is skipped, or abandoned early, if it would [take longer](super::export_pace) or fill
+//! the disk. No data is lost then. But the start has removed the previous export, so once the log has a snapshot record,
+//! the official etcd refuses the data dir until a later shutdown completes an export.
 
-use super::{HeldDir, install};
+use super::{HeldDir, export_pace::ExportPace, install};
 use crate::{DataError, FatalError};
 use oxetcd_consensus::{Disk, Wal, WalOptions};
 use oxetcd_datadir::{Database, Export, FileAccess, replace_file};
 use oxetcd_machine::meta;
 use oxetcd_storage::{Buffer, Checkpoint, Error, Result as Stored, Table, Visit};
 use std::{
+    cell::RefCell,
     fs::File,
     io::{self, Write},
     ops::ControlFlow,
@@ -57,8 +58,8 @@ impl StopExport {
     }
 
     /// Exports the state for the official etcd. A failure is logged, and leaves the engine's data intact. Everything in
-    /// `buffer` must have been applied from a durable log.
-    pub fn write(&self, buffer: &Buffer) {
+    /// `buffer` must have been applied from a durable log. `record_bytes` returns a lower bound of its key table's size.
+    pub(crate) fn write_if_feasible(&self, buffer: &Buffer, record_bytes: impl FnOnce() -> u64) {
         let path = install::etcd_db_path(self.snap_dir.path());
         let is_disabled = self.timeout.is_zero();
         // A volatile engine takes no snapshots, so the log and any received snapshot hold all of the data.
@@ -67,7 +68,8 @@ impl StopExport {
             return;
         }
         let began = Instant::now();
-        match self.export(&path, buffer, began + self.timeout) {
+        let record_bytes = record_bytes();
+        match self.export(&path, buffer, record_bytes) {
             Ok(None) => {}
             Ok(Some(index)) => {
                 let took = began.elapsed();
@@ -75,24 +77,28 @@ impl StopExport {
             }
             Err(error) => tracing::warn!(
                 %error,
+                "record-bytes" = record_bytes,
                 "the official etcd may refuse this data dir until a later stop has written its database: see \
-                 --stop-export-timeout"
+                 --stop-export-timeout, or run `etcdutl convert --backend bolt`"
             ),
         }
     }
 
     /// Writes the database and returns its applied index; `None` if the file is already current.
-    fn export(&self, path: &Path, buffer: &Buffer, deadline: Instant) -> Result<Option<u64>, FatalError> {
+    fn export(&self, path: &Path, buffer: &Buffer, record_bytes: u64) -> Result<Option<u64>, FatalError> {
         self.snap_dir.check()?;
-        let view = DeadlineView { view: buffer.checkpoint()?, deadline };
-        let export = Export::new(Box::new(view))?;
         let index = meta::applied(buffer)?.index;
         if is_current(path, index) {
             return Ok(None);
         }
+        self.check_space(path, record_bytes)?;
+        let pace = ExportPace::new(record_bytes, self.timeout).ok_or(DataError::ExportTimeout)?;
+        let began = Instant::now();
+        let view = PacedView { view: buffer.checkpoint()?, began, pace: RefCell::new(pace) };
+        let export = Export::new(Box::new(view))?;
         // Hold the WAL's lock: the official etcd may be waiting for this process to exit.
         let (log, ..) = Wal::open_indexed(self.disk.clone(), &self.wal_dir, self.wal_options)?;
-        let written = self.write_file(path, &export, deadline);
+        let written = self.write_file(path, &export, began + self.timeout);
         log.seal()?;
         written.map(|()| Some(index))
     }
@@ -100,10 +106,7 @@ impl StopExport {
     /// Replaces the database at `path` by `export`, if the disk has room for both.
     fn write_file(&self, path: &Path, export: &Export, deadline: Instant) -> Result<(), FatalError> {
         let layout = export.plan()?;
-        let needed = layout.bytes() + SPARE_BYTES;
-        if let Some(free) = oxetcd_space::free_bytes(self.snap_dir.path()).filter(|free| *free < needed) {
-            return Err(DataError::ExportNoSpace { path: path.to_owned(), needed, free }.into());
-        }
+        self.check_space(path, layout.bytes())?;
         replace_file(path, |file| {
             if let Some(access) = self.access.as_ref().filter(|_| !path.exists()) {
                 access.apply(file);
@@ -112,6 +115,14 @@ impl StopExport {
             Export::sign(file)
         })?;
         Ok(())
+    }
+
+    fn check_space(&self, path: &Path, bytes: u64) -> Result<(), FatalError> {
+        let needed = bytes + SPARE_BYTES;
+        match oxetcd_space::free_bytes(self.snap_dir.path()).filter(|free| *free < needed) {
+            Some(free) => Err(DataError::ExportNoSpace { path: path.to_owned(), needed, free }.into()),
+            None => Ok(()),
+        }
     }
 }
 
@@ -125,20 +136,28 @@ fn check_deadline(deadline: Instant) -> Result<(), FatalError> {
     if Instant::now() < deadline { Ok(()) } else { Err(DataError::ExportTimeout.into()) }
 }
 
-/// A view whose scans fail after the deadline.
-struct DeadlineView {
+/// A view whose scans fail once the export cannot finish in time.
+struct PacedView {
     view: Box<dyn Checkpoint>,
-    deadline: Instant,
+    began: Instant,
+    pace: RefCell<ExportPace>,
 }
 
-impl Checkpoint for DeadlineView {
+impl Checkpoint for PacedView {
     fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Stored<()> {
-        let mut in_time = Ok(());
+        let mut is_in_time = true;
+        if table == Table::Key {
+            self.pace.borrow_mut().begin_pass(self.began.elapsed());
+        }
         self.view.scan(table, from, &mut |key, value| {
-            in_time = check_deadline(self.deadline);
-            if in_time.is_ok() { visit(key, value) } else { ControlFlow::Break(()) }
+            let record_bytes = if table == Table::Key { value.len() as u64 } else { 0 };
+            is_in_time = self.pace.borrow_mut().advance(record_bytes, self.began.elapsed());
+            if is_in_time { visit(key, value) } else { ControlFlow::Break(()) }
         })?;
-        in_time.map_err(|error| Error::Engine { engine: "view", message: error.to_string() })
+        if is_in_time {
+            return Ok(());
+        }
+        Err(Error::Engine { engine: "view", message: DataError::ExportTimeout.to_string() })
     }
 }
 

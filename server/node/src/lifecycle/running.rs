@@ -202,7 +202,9 @@ impl RunningNode {
             && let Some(export) = self.stop_export.clone()
         {
             let machine = self.shared.machine.load_full();
-            self.panic = spawn_blocking(move || export.write(machine.buffer())).await.err().map(Into::into);
+            let write =
+                move || export.write_if_feasible(machine.buffer(), || machine.store().indexed_bytes());
+            self.panic = spawn_blocking(write).await.err().map(Into::into);
         }
         shutdown.failure().map(FatalError::Failed).or(self.panic.take()).map_or(Ok(()), Err)
     }
