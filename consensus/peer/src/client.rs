@@ -18,6 +18,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use oxetcd_dns::Proxies;
 use std::{io, sync::Arc, time::Duration};
+use tokio::task::AbortHandle;
 
 /// A body to be sent.
 pub(crate) type Outgoing = UnsyncBoxBody<Bytes, io::Error>;
@@ -67,7 +68,7 @@ impl From<Unanswered> for PeerError {
     }
 }
 
-/// One connection to a peer.
+/// One connection to a peer. Dropping it closes the socket, frees the body of a request, and ends that of a response.
 pub(crate) struct Connection {
     sender: SendRequest<Outgoing>,
     host: HeaderValue,
@@ -77,6 +78,15 @@ pub(crate) struct Connection {
     redial: Arc<Redial>,
     /// Whether a request on it was answered.
     answered: bool,
+    /// The task that owns the socket and the request's body.
+    task: AbortHandle,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        // hyper would first finish its write, which a frozen peer can block for good.
+        self.task.abort();
+    }
 }
 
 impl Connection {
@@ -147,8 +157,7 @@ impl Connection {
 async fn dial(peer: &Peer, url: PeerUrl) -> Result<Connection, PeerError> {
     let socket = peer.common.connector.connect(&url).await?;
     let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
-    // Ends when the sender and the response body are dropped.
-    tokio::spawn(async move {
+    let task = tokio::spawn(async move {
         if let Err(error) = connection.await {
             tracing::trace!(error = %error, "a connection to a peer ended");
         }
@@ -156,7 +165,8 @@ async fn dial(peer: &Peer, url: PeerUrl) -> Result<Connection, PeerError> {
     let host = url.address().unwrap_or("localhost");
     let host = HeaderValue::from_str(host).unwrap_or(HeaderValue::from_static("localhost"));
     let proxies = peer.common.connector.proxies().filter(|_| !url.is_tls());
-    Ok(Connection { sender, host, url, proxies, redial: peer.redial.clone(), answered: false })
+    let redial = peer.redial.clone();
+    Ok(Connection { sender, host, url, proxies, redial, answered: false, task: task.abort_handle() })
 }
 
 /// Converts an unexpected response to an error.

@@ -93,7 +93,7 @@ pub struct OutgoingSnapshot {
     pub snapshot: raftpb::Snapshot,
     /// Bytes of the database.
     pub length_bytes: u64,
-    /// The database. An error in it ends the transfer.
+    /// The database. An error in it ends the transfer. It is dropped when the transfer ends, for whatever reason.
     pub chunks: BoxStream<'static, io::Result<Bytes>>,
 }
 

@@ -83,10 +83,7 @@ impl Peer {
         }
         let peer = self.clone();
         self.runtime.spawn(async move {
-            let arrived = tokio::select! {
-                () = peer.stopped.cancelled() => false,
-                arrived = snapshot::send(&peer, message) => arrived,
-            };
+            let arrived = snapshot::send(&peer, message).await;
             peer.sending_snapshot.store(false, Ordering::Release);
             peer.common.host.snapshot_sent(peer.id, arrived);
         });

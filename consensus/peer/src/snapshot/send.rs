@@ -1,4 +1,7 @@
 //! Sending a database.
+//!
+//! The chunks hold a view of the host's database, which keeps it from reusing space. So every wait during a transfer has a limit,
+//! and all that holds the chunks is dropped when the transfer ends.
 
 use super::STALL_TIMEOUT;
 use crate::{
@@ -38,7 +41,9 @@ pub(crate) async fn send(peer: &Peer, message: Message) -> bool {
         message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref()).map(|it| it.index());
     tracing::info!(peer = %Id(peer.id), index, "sending a snapshot");
     peer.observer.snapshot_sending();
-    let sent = transfer(peer, message).await;
+    let sent = peer.stopped.run_until_cancelled(transfer(peer, message)).await;
+    let sent =
+        sent.unwrap_or_else(|| Err(io::Error::other("the peer was removed, or this member stops").into()));
     peer.observer.snapshot_send_ended(sent.is_ok().then(|| begun.elapsed()));
     match sent {
         Ok(bytes) => {
@@ -59,6 +64,8 @@ pub(crate) async fn send(peer: &Peer, message: Message) -> bool {
 }
 
 async fn transfer(peer: &Peer, mut message: Message) -> Result<u64, PeerError> {
+    // This wait has no limit, so it comes before the view is opened.
+    peer.redial.turn().await;
     let opened = peer.common.host.open_snapshot(&message).await?;
     message.snapshot = Some(opened.snapshot.clone());
     let length = message.encoded_len() as u64;
@@ -68,7 +75,7 @@ async fn transfer(peer: &Peer, mut message: Message) -> Result<u64, PeerError> {
         return Err(io::Error::new(io::ErrorKind::InvalidData, text).into());
     }
     let moved = Arc::new(AtomicU64::new(0));
-    let mut connection = Connection::open(peer).await?;
+    let mut connection = Connection::dial(peer).await?;
     let url = connection.url.clone();
     let (body, total_bytes) = body(&message, opened, moved.clone());
     let content_type = Some("application/octet-stream");

@@ -36,7 +36,7 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
         };
         has_lost_stream = dialed.is_ok();
         let error = match dialed {
-            Ok(body) => {
+            Ok((_connection, body)) => {
                 if let Some(timed_out_at) = timed_out_at.take() {
                     unread::close_after(peer, timed_out_at.elapsed());
                 }
@@ -95,7 +95,7 @@ fn log_cluster_mismatch(peer: &Peer, cluster: &str) {
 ///
 /// A dying process closes its sockets one by one, so its port may still accept a connection, and reset it a moment later.
 /// A second dial is then refused.
-async fn dial_after_loss(peer: &Peer, kind: Kind) -> Result<Incoming, PeerError> {
+async fn dial_after_loss(peer: &Peer, kind: Kind) -> Result<(Connection, Incoming), PeerError> {
     match dial(peer, kind).await {
         Err(error @ (PeerError::Io(_) | PeerError::Http(_))) if !error.is_port_closed() => {
             dial(peer, kind).await
@@ -104,7 +104,8 @@ async fn dial_after_loss(peer: &Peer, kind: Kind) -> Result<Incoming, PeerError>
     }
 }
 
-async fn dial(peer: &Peer, kind: Kind) -> Result<Incoming, PeerError> {
+/// Requests a stream. Its body lasts only as long as the connection is kept.
+async fn dial(peer: &Peer, kind: Kind) -> Result<(Connection, Incoming), PeerError> {
     let mut connection = Connection::dial(peer).await?;
     let path = format!("{}{:x}", kind.prefix(), peer.common.id);
     let mut request = client::request(&peer.common, Method::GET, &path, None, client::empty());
@@ -125,7 +126,7 @@ async fn dial(peer: &Peer, kind: Kind) -> Result<Incoming, PeerError> {
         return Err(PeerError::CannotReadV2);
     }
     if response.status() == StatusCode::OK {
-        return Ok(response.into_body());
+        return Ok((connection, response.into_body()));
     }
     peer.urls.failed(&connection.url);
     Err(client::refusal(response).await)
