@@ -117,6 +117,13 @@ impl Simulation {
         Simulation { drill: Some(World::replacement_drill), ..self }
     }
 
+    /// Replaces the random faults by a follower without room for entries, and checks that it is not sent them again and again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn busy_drill(self) -> Self {
+        Simulation { drill: Some(World::busy_drill), ..self }
+    }
+
     /// Calls `prepare` with every replica that starts, for example to sabotage it.
     #[must_use]
     pub fn with_replicas(mut self, prepare: impl Fn(&mut Replica<u64>) + 'static) -> Self {

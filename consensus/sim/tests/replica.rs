@@ -112,6 +112,13 @@ fn promotion_seeds_elect_a_successor_of_a_lost_leader() {
 }
 
 #[test]
+fn busy_seeds_resend_no_entries_and_resume_promptly() {
+    let seeds = seeds::selected(200);
+    let failures: Vec<_> = seeds.filter_map(|seed| cluster().busy_drill().run(seed).err()).take(20).collect();
+    assert_eq!(failures, []);
+}
+
+#[test]
 fn replacement_seeds_lose_nothing_and_end_with_a_leader() {
     let runs = seeds::map(seeds::selected(3000), |seed| cluster().replacement_drill().run(seed).err());
     let failures: Vec<_> = runs.into_iter().flatten().map(|violation| violation.to_string()).collect();

@@ -22,6 +22,8 @@ pub(super) struct AppendResponse {
     acknowledged: Option<u64>,
     previous_next: u64,
     was_paused: bool,
+    /// Whether it accepts a probe without acknowledging any of its entries.
+    accepts_empty_probe: bool,
 }
 
 impl Node {
@@ -31,19 +33,22 @@ impl Node {
             return None;
         }
         let progress = self.follower(message.from)?;
+        let acknowledged = (!message.reject).then_some(message.index);
         Some(AppendResponse {
             from: message.from,
-            acknowledged: (!message.reject).then_some(message.index),
+            acknowledged,
             previous_next: progress.next_idx,
             was_paused: self.is_window_full(progress),
+            accepts_empty_probe: progress.state == ProgressState::Probe
+                && acknowledged == Some(progress.next_idx - 1),
         })
     }
 
-    /// Sends a lagging follower what its response calls for. Reads no file.
+    /// Sends a lagging or [busy](super::shedding) follower what its response calls for. Reads no file.
     pub(super) fn continue_catch_up(&mut self, response: AppendResponse) {
-        let AppendResponse { from, acknowledged, previous_next, was_paused } = response;
+        let AppendResponse { from, acknowledged, previous_next, was_paused, accepts_empty_probe } = response;
         let Some(next) = self.follower(from).map(|progress| progress.next_idx) else { return };
-        if !was_paused && !self.is_evicted(next) {
+        if !was_paused && !accepts_empty_probe && !self.is_evicted(next) {
             return;
         }
         let Some(acknowledged) = acknowledged else {

@@ -33,6 +33,7 @@ mod loss_guard;
 mod reads;
 mod ready;
 mod restart;
+mod shedding;
 mod sole_voter;
 mod start;
 mod status;
@@ -50,6 +51,8 @@ pub use error::NodeError;
 use loss_guard::LossGuard;
 pub use loss_guard::LostEntries;
 pub use ready::{ReadState, Ready, Role, SoftState};
+#[doc(hidden)]
+pub use shedding::shed;
 #[doc(hidden)]
 pub use sole_voter::Witness;
 pub use status::{PeerProgress, Status};
@@ -84,6 +87,8 @@ pub struct Node {
     changes: changes::Changes,
     /// The most bytes that one lagging follower may have unacknowledged.
     pub(crate) catch_up_window_bytes: u64,
+    /// The last term in which a shed append has matched the log; see `shedding`.
+    shed_matched_in: Option<u64>,
 }
 
 impl Node {
@@ -204,7 +209,9 @@ impl Node {
             false => self.loss_guard.defer_vote(message),
         };
         if let Some(message) = message.and_then(|message| self.guard(message)) {
-            self.raw.step(message).map_err(|error| match error {
+            let stepped =
+                if shedding::is_shed(&message) { self.step_shed(message) } else { self.raw.step(message) };
+            stepped.map_err(|error| match error {
                 raft::Error::StepPeerNotFound => NodeError::UnknownSender(from),
                 other => other.into(),
             })?;

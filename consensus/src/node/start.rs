@@ -69,6 +69,7 @@ impl Node {
             deferred_reads: Vec::new(),
             changes: Default::default(),
             catch_up_window_bytes: u64::MAX,
+            shed_matched_in: None,
         })
     }
 }

@@ -150,6 +150,10 @@ async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
     }
     assert!(held_mib() < before + MEGABYTES / 2, "{before} MiB have grown to {}", held_mib());
     assert!(follower.log().contains("dropping appends from the leader"));
+    // The backlog and one window, and then at most a window for each entry that has made room.
+    let received_mib = (follower.metric("etcd_network_peer_received_bytes_total", "") as u64) >> 20;
+    let applied = hits(&control, &POINT[1..]);
+    assert!(received_mib < 40 + 4 * applied, "{received_mib} MiB were sent for {applied} applied entries");
     oxetcd_testkit::http::http(&control, "DELETE", POINT, "");
     let caught_up = async {
         loop {

@@ -3,6 +3,7 @@
 //! Events wait in a queue ordered by simulated time. A step takes the next event, runs the member
 //! concerned, and queues the resulting events.
 
+mod busy_drill;
 mod drill;
 mod faults;
 mod finish;
@@ -84,6 +85,8 @@ pub(crate) struct World {
     pub(crate) cut: BTreeSet<(u64, u64)>,
     /// Loses certain messages, in the drill of a promotion.
     promotion: Option<promotion::Promotion>,
+    /// Sheds its appends, in the drill of a busy follower.
+    busy_follower: Option<busy_drill::BusyFollower>,
     /// When the last message over a link arrives.
     pub(crate) arrivals: BTreeMap<(u64, u64), u64>,
     /// The answers to ReadIndex requests, by receiver and request id.
@@ -119,6 +122,7 @@ impl World {
             fates: BTreeMap::new(),
             cut: BTreeSet::new(),
             promotion: None,
+            busy_follower: None,
             arrivals: BTreeMap::new(),
             read_answers: BTreeMap::new(),
             read_rounds: BTreeMap::new(),

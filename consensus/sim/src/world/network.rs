@@ -99,6 +99,9 @@ impl World {
         } else if message.r#type() == MessageType::MsgSnap {
             self.notify(from, Input::SnapshotSent { id: to, arrived: true });
         }
+        if let Some(busy) = &mut self.busy_follower {
+            busy.receive(&mut message);
+        }
         self.exchange_headers(from, to);
         self.remember_read_round(&message);
         self.tell(to, Input::Step(Box::new(message)))

@@ -3,6 +3,7 @@
 mod order;
 mod read_rounds;
 mod repeats;
+mod shedding;
 mod sole_voter;
 mod succession;
 mod support;

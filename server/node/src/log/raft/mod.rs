@@ -2,6 +2,7 @@
 //!
 //! [`RaftLog`] passes each call to the [`RaftLoop`], the thread that owns the replica and the write-ahead log.
 
+mod backlog;
 pub(crate) mod conf_change;
 #[cfg(feature = "failpoints")]
 mod failpoints;
@@ -17,9 +18,10 @@ mod snapshots;
 mod transfer_mark;
 mod wal_space;
 
+pub(crate) use backlog::BacklogLimit;
 pub(crate) use inbox::Inbox;
 pub(crate) use peer_gate::PeerGate;
-pub(crate) use peer_host::{BacklogLimit, MemberHost};
+pub(crate) use peer_host::MemberHost;
 pub(crate) use pending_reads::ReadsUpTo;
 pub(crate) use purge_status::PurgeStatus;
 pub(crate) use raft_loop::RaftLoop;

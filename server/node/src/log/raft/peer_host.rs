@@ -1,23 +1,25 @@
 //! Implements the peer transport's host interface for the member.
 
 use super::{
-    PeerGate,
+    BacklogLimit, PeerGate,
     inbox::{Inbox, Input, Mail},
     send_snapshot::{Outgoing, open_snapshot},
 };
 use crate::log::{Event, Sink};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
-use oxetcd_consensus::raftpb::{self, MessageType};
+use oxetcd_consensus::{
+    node::shed,
+    raftpb::{self, MessageType},
+};
 use oxetcd_machine::v2_is_for_tree;
 use oxetcd_metrics::{Metrics, PeerMetrics};
 use oxetcd_peer::{OutgoingSnapshot, PeerHost, PeerObserver};
-use parking_lot::Mutex;
 use prost::Message as _;
 use std::{
     io,
     path::PathBuf,
     sync::{Arc, Weak},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// Connects the transport to the raft loop and the member. After the member has stopped, messages are dropped.
@@ -37,48 +39,19 @@ pub(crate) struct MemberHost {
     pub(crate) backlog: BacklogLimit,
 }
 
-/// Bounds the entries that a slow follower has received but not applied. Beyond it appends are dropped, and raft sends them again.
-pub(crate) struct BacklogLimit {
-    bytes: usize,
-    logged_at: Mutex<Option<Instant>>,
-}
-
-impl BacklogLimit {
-    const LOG_INTERVAL: Duration = Duration::from_secs(10);
-
-    pub(crate) fn new(bytes: usize) -> Self {
-        BacklogLimit { bytes, logged_at: Mutex::new(None) }
-    }
-
-    fn is_exceeded_by(&self, bytes: usize) -> bool {
-        if bytes <= self.bytes {
-            return false;
-        }
-        let mut logged_at = self.logged_at.lock();
-        if logged_at.is_none_or(|at| at.elapsed() >= Self::LOG_INTERVAL) {
-            *logged_at = Some(Instant::now());
-            tracing::warn!(
-                "backlog-bytes" = bytes,
-                "dropping appends from the leader until the backlog is applied"
-            );
-        }
-        true
-    }
-}
-
 impl MemberHost {
     fn is_backlogged(&self) -> bool {
         let unapplied_bytes = self.sink.upgrade().map_or(0, |sink| sink.unapplied_bytes());
-        self.backlog.is_exceeded_by(unapplied_bytes + self.inbox.append_bytes())
+        self.backlog.must_shed(unapplied_bytes + self.inbox.append_bytes())
     }
 }
 
 impl PeerHost for MemberHost {
-    fn step(&self, message: raftpb::Message) {
+    fn step(&self, mut message: raftpb::Message) {
         match message.r#type() {
             #[cfg(feature = "failpoints")]
             MessageType::MsgHeartbeat if oxetcd_failpoints::returned("raftDropHeartbeat").is_some() => return,
-            MessageType::MsgApp if !message.entries.is_empty() && self.is_backlogged() => return,
+            MessageType::MsgApp if self.is_backlogged() => shed(&mut message),
             MessageType::MsgApp => self.metrics.appends.received(message.encoded_len() as u64),
             MessageType::MsgAppResp => self.metrics.appends.confirmed(message.from()),
             _ => {}
