@@ -144,7 +144,8 @@ impl Buffer {
         self.engine.get(table, key)
     }
 
-    /// As [`Engine::get_many`], pending changes included; visited in the order of `keys`.
+    /// As [`Engine::get_many`], pending changes included; visited in the order of `keys`. The engine gets all other
+    /// keys in one call, so that it can read them concurrently.
     ///
     /// # Errors
     /// As [`Engine::get`].
@@ -154,37 +155,26 @@ impl Buffer {
             let change = |(at, key): (usize, &&[u8])| Some((at, layers.get(table, key)?.clone()));
             keys.iter().enumerate().filter_map(change).collect()
         };
-        let mut next = 0;
-        for (at, change) in changes {
-            if at > next && self.get_run(table, keys, next..at, visit)?.is_break() {
-                return Ok(());
-            }
-            if visit(at, change.as_deref()).is_break() {
-                return Ok(());
-            }
-            next = at + 1;
+        if changes.is_empty() {
+            return self.engine.get_many(table, keys, visit);
         }
-        if next < keys.len() {
-            let _ = self.get_run(table, keys, next..keys.len(), visit)?;
+        let mut changed = changes.iter().map(|(at, _)| *at).peekable();
+        let (places, stored): (Vec<usize>, Vec<&[u8]>) =
+            keys.iter().copied().enumerate().filter(|(at, _)| changed.next_if_eq(at).is_none()).unzip();
+        let mut changes = changes.iter().peekable();
+        // Visits the changes that precede stored key number `number`, or all that are left.
+        let mut visit_changes = |number: usize, visit: &mut VisitFound<'_>| {
+            let end = places.get(number).copied().unwrap_or(keys.len());
+            std::iter::from_fn(|| changes.next_if(|(at, _)| *at < end))
+                .try_for_each(|(at, change)| visit(*at, change.as_deref()))
+        };
+        if visit_changes(0, visit).is_break() || stored.is_empty() {
+            return Ok(());
         }
-        Ok(())
-    }
-
-    /// Looks up a run of keys that are in no layer.
-    fn get_run(
-        &self,
-        table: Table,
-        keys: &[&[u8]],
-        run: std::ops::Range<usize>,
-        visit: &mut VisitFound<'_>,
-    ) -> Result<ControlFlow<()>> {
-        let base = run.start;
-        let mut flow = ControlFlow::Continue(());
-        self.engine.get_many(table, &keys[run], &mut |at, value| {
-            flow = visit(base + at, value);
-            flow
-        })?;
-        Ok(flow)
+        self.engine.get_many(table, &stored, &mut |number, value| {
+            visit(places[number], value)?;
+            visit_changes(number + 1, visit)
+        })
     }
 
     /// As [`Engine::scan`], pending changes included.

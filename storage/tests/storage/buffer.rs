@@ -18,6 +18,7 @@ struct Scripted {
     before_scan: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     before_commit: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     refusals: Mutex<usize>,
+    lookups: Mutex<usize>,
 }
 
 impl Engine for Scripted {
@@ -30,6 +31,7 @@ impl Engine for Scripted {
     }
 
     fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
+        *self.lookups.lock().unwrap() += 1;
         self.engine.get_many(table, keys, visit)
     }
 
@@ -173,6 +175,27 @@ proptest! {
                 }
             }
         }
+    }
+}
+
+#[test]
+fn pending_keys_do_not_split_a_lookup() {
+    let engine = Arc::new(Scripted::default());
+    let buffer = Buffer::new(engine.clone());
+    put(&buffer, &[("b", "b"), ("e", "e"), ("f", "f")]);
+    buffer.commit(Durability::Synced).unwrap();
+    put(&buffer, &[("a", "a"), ("c", "c"), ("d", "d"), ("g", "g")]);
+    let keys: Vec<&[u8]> = b"abcdefg".chunks(1).collect();
+    for wanted in 1..=keys.len() {
+        let mut found = Vec::new();
+        let visit = &mut |at: usize, value: Option<&[u8]>| {
+            assert_eq!(value, Some(keys[at]));
+            found.push(at);
+            if found.len() == wanted { Break(()) } else { Continue(()) }
+        };
+        buffer.get_many(Table::Key, &keys, visit).unwrap();
+        assert!(found.into_iter().eq(0..wanted));
+        assert_eq!(std::mem::take(&mut *engine.lookups.lock().unwrap()), usize::from(wanted > 1));
     }
 }
 
