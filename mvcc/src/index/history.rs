@@ -127,6 +127,18 @@ impl History {
         }
     }
 
+    /// The revision from which on readers agree whether the key exists: that of its deletion, or else of the oldest put
+    /// since then. Unless the history [is normal](History::is_normal), it is that of any version.
+    pub(crate) fn settled_from(&self) -> i64 {
+        match self {
+            History::One(one) => one.main.get(),
+            History::Many(log) => {
+                let puts = usize::try_from(log.newest().version).unwrap_or(0);
+                log.get(log.len().saturating_sub(puts.max(1))).main
+            }
+        }
+    }
+
     /// Adds a put, and returns the new version. `record` is called with the put's `create_revision` and `version`, on
     /// which the record's length depends.
     pub(crate) fn put(

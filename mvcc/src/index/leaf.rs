@@ -2,10 +2,10 @@
 //!
 //! Adjacent keys usually share a prefix, which a leaf stores once. The next eight bytes of each key are kept as
 //! integers in their own array, so a search touches few cache lines and compares whole keys only on ties. The leaf also
-//! tracks its number of live keys and its last change, so that counting can usually skip its contents.
+//! tracks its number of live keys and its last creation or deletion, so that counting can usually skip its contents.
 
 use super::{
-    history::{History, KeyVersion},
+    history::{At, History, KeyVersion},
     summary::Summary,
     version_log::{Garbage, RecordInfo},
 };
@@ -59,6 +59,8 @@ pub(crate) struct Leaf {
     histories: Vec<History>,
     /// An upper bound of the revisions of all changes in this leaf.
     newest: i64,
+    /// An upper bound of [`History::settled_from`] over all keys. An update does not raise it.
+    settled_from: i64,
     /// A lower bound of [`History::compactable_from`] over all keys. Every change lowers it as needed, and only
     /// [`Leaf::is_compactable`] raises it. It is atomic because that runs under the index's read lock.
     compactable_from: AtomicI64,
@@ -106,7 +108,12 @@ impl Leaf {
         self.live
     }
 
-    /// An upper bound of the revision of the leaf's last change. [`Leaf::live`] is exact for readers at or above it.
+    /// Number of keys that are live at `at`; `None` if a key may have been created or deleted since.
+    pub(crate) fn live_at(&self, at: At) -> Option<u32> {
+        (self.settled_from <= at.complete()).then_some(self.live)
+    }
+
+    /// An upper bound of the revision of the leaf's last change.
     pub(crate) fn newest(&self) -> i64 {
         self.newest
     }
@@ -199,6 +206,7 @@ impl Leaf {
         self.summary.take();
         self.live += u32::from(history.newest().is_some());
         self.newest = self.newest.max(history.modified().main);
+        self.settled_from = self.settled_from.max(history.settled_from());
         self.note_compactable_from(history.compactable_from());
         let start = self.start(at);
         grow(&mut self.heads, GROWTH_KEYS);
@@ -257,6 +265,7 @@ impl Leaf {
             suffixes: self.suffixes.split_off(cut),
             histories: self.histories.split_off(middle),
             newest: self.newest,
+            settled_from: self.settled_from,
             compactable_from: self.compactable_from.load(Relaxed).into(),
             live: 0,
             summary: OnceLock::new(),
@@ -315,7 +324,10 @@ impl Leaf {
         let before = self.histories[at].newest();
         let key_version = self.histories[at].put(main, sub, record);
         self.summary.take();
-        self.live += u32::from(before.is_none());
+        if before.is_none() {
+            self.live += 1;
+            self.settled_from = self.settled_from.max(main);
+        }
         self.newest = self.newest.max(main);
         self.note_compactable_from(main);
         (before, key_version)
@@ -327,6 +339,7 @@ impl Leaf {
         self.histories[at].delete(main, sub);
         self.summary.take();
         self.live -= 1;
+        self.settled_from = self.settled_from.max(main);
         self.newest = self.newest.max(main);
         self.note_compactable_from(main);
         Some(before)
@@ -339,6 +352,7 @@ impl Leaf {
         change(history);
         self.live += u32::from(history.newest().is_some());
         self.newest = self.newest.max(history.modified().main);
+        self.settled_from = self.settled_from.max(history.settled_from());
         // The versions may be out of order, so the bound is unknown.
         self.note_compactable_from(0);
         self.summary.take();

@@ -1,7 +1,7 @@
 //! Walks over a range of the index.
 //!
-//! A leaf knows its number of live keys and its last change. So a walk passes over leaves of deleted or unchanged keys,
-//! and counts whole leaves, without looking at their contents.
+//! A leaf knows its number of live keys, its last change, and its last creation or deletion. So a walk passes over leaves
+//! of deleted or unchanged keys, and counts whole leaves that were at most updated, without looking at their contents.
 
 use super::{
     Index,
@@ -76,7 +76,7 @@ impl<'a> Walk<'a> {
         let Walk { at, descending, modified_from, skips, .. } = *self;
         let mut visited = 0;
         let has_more = self.next_leaves(keys_max, &mut |leaf, inside| {
-            if leaf.newest() < modified_from || leaf.live() == 0 && leaf.newest() <= at.complete() {
+            if leaf.newest() < modified_from || leaf.live_at(at) == Some(0) {
                 return ControlFlow::Continue(0);
             }
             if let Some(skips) = skips
@@ -104,8 +104,8 @@ impl<'a> Walk<'a> {
         let (at, mut count) = (self.at, 0);
         loop {
             let has_more = self.next_leaves(COUNT_STEPS, &mut |leaf, inside| {
-                if inside.len() == leaf.len() && leaf.newest() <= at.complete() {
-                    count += i64::from(leaf.live());
+                if let Some(live) = leaf.live_at(at).filter(|_| inside.len() == leaf.len()) {
+                    count += i64::from(live);
                     return ControlFlow::Continue(0);
                 }
                 count +=

@@ -2,6 +2,7 @@
 
 mod common;
 mod concurrent;
+mod counts;
 mod damage;
 mod golden;
 mod hash;
