@@ -6,7 +6,8 @@ use crate::{
     Error, Result, Store,
     index::{history::History, span::Span, version_log::Entry},
     record::{
-        self, Fields, fetch,
+        self, Fields,
+        fetch::{self, FETCH_RECORDS},
         scan::{Scan, Scanned},
     },
     store::bump,
@@ -25,8 +26,6 @@ const CALL_RECORDS: usize = 16_384;
 const LOOKUP_WORK: usize = 4096;
 /// Changes of one key per lookup.
 const LOOKUP_CHANGES: usize = 1000;
-/// Changes per round trip to a remote engine.
-const PREFETCH_CHANGES: usize = 128;
 
 /// How much of history one call may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,19 +81,13 @@ impl Store {
         let Some((changes, end)) = self.changes(range, from, current + 1) else { return Ok(None) };
         let mut found = Found { range, limit, batches: Vec::new(), bytes: 0, looked_at: 0, next: None };
         let mut rest = &changes[..];
-        for revision in changes.chunk_by(|a, b| a.main == b.main) {
-            if found.is_full() {
-                return Ok(Some((found.batches, revision[0].main)));
-            }
-            for change in revision {
-                if (changes.len() - rest.len()) % PREFETCH_CHANGES == 0 {
-                    self.prefetch_changes(&rest[..rest.len().min(PREFETCH_CHANGES)])?;
-                }
-                rest = &rest[1..];
-                self.read_change(change, &mut found)?;
-            }
+        while let Some(next) = rest.first()
+            && !found.ends_before(next)
+        {
+            let read = self.read_changes(&rest[..found.room_for(rest)], &mut found)?;
+            rest = &rest[read..];
         }
-        Ok(Some((found.batches, end)))
+        Ok(Some((found.batches, rest.first().map_or(end, |next| next.main))))
     }
 
     /// The changes in `range` from revision `from` on, in order, and the revision before which they are complete, which
@@ -136,21 +129,28 @@ impl Store {
         Some((changes, end))
     }
 
-    fn read_change(&self, change: &Entry, found: &mut Found<'_>) -> Result<()> {
-        let (revision, tombstone) = (change.revision(), change.is_tombstone());
-        let (put_key, tombstone_key) = (revision.to_bytes(), revision.to_tombstone_bytes());
-        let rev_key: &[u8] = if tombstone { &tombstone_key } else { &put_key };
-        let mut outcome = None;
-        self.shared.buffer.get_many(Table::Key, &[rev_key], &mut |_, record| {
-            outcome = record.map(|record| found.add(&Scanned { revision, tombstone, rev_key, record }));
-            ControlFlow::Break(())
+    /// Reads `changes` in one lookup, until `found` is full. Returns how many it has read.
+    fn read_changes(&self, changes: &[Entry], found: &mut Found<'_>) -> Result<usize> {
+        let rev_key = |change: &Entry| match change.is_tombstone() {
+            true => change.revision().to_tombstone_bytes().to_vec(),
+            false => change.revision().to_bytes().to_vec(),
+        };
+        let keys: Vec<_> = changes.iter().map(rev_key).collect();
+        let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
+        let (mut read, mut outcome) = (0, Ok(()));
+        self.shared.buffer.get_many(Table::Key, &keys, &mut |at, record| {
+            let (revision, tombstone) = (changes[at].revision(), changes[at].is_tombstone());
+            outcome = match record {
+                Some(record) => found.add(&Scanned { revision, tombstone, rev_key: keys[at], record }),
+                // A compaction at this revision keeps only the last change of a key, and may be running.
+                None if revision.main <= self.compacted() => Ok(()),
+                None => Err(fetch::missing(revision)),
+            };
+            read += 1;
+            let is_done = outcome.is_err() || changes.get(read).is_some_and(|next| found.ends_before(next));
+            if is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
-        match outcome {
-            Some(outcome) => outcome,
-            // A compaction at this revision keeps only the last change of a key, and may be running.
-            None if revision.main <= self.compacted() => Ok(()),
-            None => Err(fetch::missing(revision)),
-        }
+        outcome.map(|()| read)
     }
 }
 
@@ -170,6 +170,26 @@ impl Found<'_> {
         self.batches.len() >= self.limit.revisions
             || self.bytes >= self.limit.bytes && !self.batches.is_empty()
             || self.looked_at >= CALL_RECORDS
+    }
+
+    /// Whether the call is full, and `change` is the first of its revision.
+    fn ends_before(&self, change: &Entry) -> bool {
+        self.is_full() && self.batches.last().is_none_or(|batch| batch.revision < change.main)
+    }
+
+    /// How many of `changes` to read in one lookup: by the lengths in the index, those up to the limits; at least one.
+    fn room_for(&self, changes: &[Entry]) -> usize {
+        let changes = &changes[..changes.len().min(FETCH_RECORDS)];
+        let (mut count, mut revisions, mut bytes) = (0, self.batches.len(), self.bytes);
+        for revision in changes.chunk_by(|a, b| a.main == b.main) {
+            count += revision.len();
+            revisions += 1;
+            bytes += revision.iter().map(|change| change.record.len() as usize).sum::<usize>();
+            if revisions >= self.limit.revisions || bytes >= self.limit.bytes {
+                break;
+            }
+        }
+        count
     }
 
     fn look_at(&mut self, scanned: &Scanned<'_>) -> Result<ControlFlow<()>> {

@@ -5,14 +5,12 @@
 
 use super::{
     encoded::{self, CHUNK_BYTES, framed_len},
-    fetch::{self, FETCH_RECORDS},
+    fetch::{self, FETCH_BYTES, FETCH_RECORDS},
 };
 use crate::{EncodedKvs, Error, Result, index::history::KeyVersion, work::Work};
 use oxetcd_api::Revision;
 use oxetcd_storage::Buffer;
 
-/// Bytes of records between two pauses.
-const FETCH_BYTES: usize = 1 << 20;
 /// More records than this are distributed over buckets before they are sorted.
 const SORT_RECORDS: usize = 4096;
 /// The base-2 logarithm of the number of buckets. The write positions of that many buckets stay in the CPU's cache.

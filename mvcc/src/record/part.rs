@@ -2,9 +2,10 @@
 //!
 //! A small part stays in the CPU's cache and holds little memory. But scattered records share the engine's pages only
 //! if many are read together. So a part of scattered records may grow, and the shorter the records, the larger the
-//! part.
+//! part. Long ones share no pages, but still fill one lookup, whose seeks an engine can overlap.
 
 use super::{
+    fetch::{FETCH_BYTES, FETCH_RECORDS},
     gather::{self, Location},
     keys_only::{self, KeysOnly},
 };
@@ -15,7 +16,7 @@ use crate::{
 };
 use oxetcd_storage::Buffer;
 
-/// Size of a part whose records are long, or were written in order.
+/// Size of a part whose records were written in order.
 pub(crate) const SMALL_BYTES: usize = 1 << 20;
 /// Size of a part of short, scattered records, unless the store has another limit.
 pub(crate) const LARGE_BYTES: usize = 16 << 20;
@@ -57,7 +58,7 @@ impl Part {
     pub(crate) fn is_full(&self) -> bool {
         let is_enough = match self.records {
             Some(records) => self.len >= records,
-            None => self.bytes >= SMALL_BYTES && self.bytes >= self.wanted_bytes(),
+            None => self.bytes >= SMALL_BYTES && self.bytes >= self.wanted_bytes() && !self.wants_seeks(),
         };
         is_enough || self.bytes >= self.large_bytes || self.len >= records_max(self.large_bytes)
     }
@@ -65,6 +66,11 @@ impl Part {
     /// The part's target size, in proportion to the seeks per byte so far.
     fn wanted_bytes(&self) -> usize {
         self.large_bytes.saturating_mul(self.seeks) / (self.bytes / BYTES_PER_SEEK).max(1)
+    }
+
+    /// Whether most records are scattered, and one lookup has room for more.
+    fn wants_seeks(&self) -> bool {
+        2 * self.seeks > self.len && self.len < FETCH_RECORDS && self.bytes < FETCH_BYTES
     }
 
     /// Adds a stored record.

@@ -36,7 +36,8 @@ impl Store {
     }
 
     /// Sets how many bytes of short, scattered records a large read fetches in one pass over the engine: 16 MiB by default, and
-    /// at least 1 MiB. Sorting them takes up to as much again. Records above 1 KiB get less, in inverse proportion to their length.
+    /// at least 1 MiB. Sorting them takes up to as much again. Records above 1 KiB get less, in inverse proportion to their length,
+    /// but 256 records or 4 MiB if `bytes` allows that.
     pub fn set_part_bytes(&self, bytes: usize) {
         self.shared.set_part_bytes(bytes.max(crate::record::part::SMALL_BYTES));
     }

@@ -5,7 +5,7 @@
 use super::compare;
 use crate::{
     Ranges, Result, Store,
-    index::{WALK_KEYS, Walk, span::Target, version_log::Entry},
+    index::{WALK_KEYS, Walk, span::Target},
     range::{options::Shape, view::View},
     store::shared::Shared,
     work::Work,
@@ -48,12 +48,6 @@ impl Store {
         for event in events.filter(|event| !event.created).take(RECORDS_MAX) {
             prefetch.add(&event.key, &[], event.revision.main - 1, 1);
         }
-        prefetch.run()
-    }
-
-    pub(crate) fn prefetch_changes(&self, changes: &[Entry]) -> Result<()> {
-        let Some(mut prefetch) = self.prefetch() else { return Ok(()) };
-        prefetch.revisions.extend(changes.iter().map(Entry::revision));
         prefetch.run()
     }
 }

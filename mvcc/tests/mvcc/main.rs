@@ -10,6 +10,7 @@ mod large;
 mod large_sorts;
 mod large_writes;
 mod long_history;
+mod lookups;
 mod model;
 mod races;
 mod unhashed_compaction;

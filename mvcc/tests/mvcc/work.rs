@@ -69,15 +69,15 @@ impl Engine for Counting {
     }
 }
 
-struct Filled {
+pub(crate) struct Filled {
     engine: Arc<Counting>,
-    store: Store,
+    pub(crate) store: Store,
     leases: Leases,
 }
 
 impl Filled {
     /// Keys with a lease, written in scattered order, one per revision.
-    fn new(keys: usize, value_bytes: usize) -> Result<Self> {
+    pub(crate) fn new(keys: usize, value_bytes: usize) -> Result<Self> {
         let engine = Arc::new(Counting::default());
         let (store, _) = Store::open(Arc::new(Buffer::new(engine.clone())), &mut |_, _| {})?;
         let mut leases = Leases { granted: [7].into(), ..Leases::default() };
@@ -93,7 +93,7 @@ impl Filled {
     }
 
     /// The lookups since the last call.
-    fn lookups(&self) -> Vec<Vec<Vec<u8>>> {
+    pub(crate) fn lookups(&self) -> Vec<Vec<Vec<u8>>> {
         std::mem::take(&mut self.engine.lookups.lock().unwrap())
     }
 
@@ -367,8 +367,8 @@ fn scattered_records_take_one_pass_per_part() -> Result<()> {
 }
 
 #[test]
-fn longer_scattered_records_take_smaller_parts() -> Result<()> {
-    for (value_bytes, expected_mib) in [(500, 8), (2000, 4), (4000, 2), (50_000, 1)] {
+fn longer_scattered_records_take_smaller_parts_down_to_one_lookup() -> Result<()> {
+    for (value_bytes, expected_mib) in [(500, 8), (2000, 4), (4000, 2), (50_000, 4)] {
         let filled = Filled::new(10_000_000 / value_bytes, value_bytes)?;
         filled.store.set_part_bytes(8 << 20);
         let part = filled.store.open_range(&all(), &|| {})?.next_part(&|| {})?.unwrap_or_default();
