@@ -7,9 +7,12 @@
 use crate::{History, HistoryError, budget::Budget};
 use bytes::Bytes;
 use oxetcd_api::{Event, EventKind};
-use std::sync::{
-    Arc, OnceLock,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    collections::HashSet,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 /// Maximum wire overhead of an event besides its record: tags, lengths and type.
@@ -199,6 +202,37 @@ impl EventSet {
             }
         }
         Ok(())
+    }
+}
+
+/// An event whose previous value is wanted, and was not looked up yet.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct MissingPrevious<'a> {
+    chunk: &'a Chunk,
+    at: usize,
+}
+
+impl<'a> MissingPrevious<'a> {
+    /// Those of `sets` in order, each with the position of its set. An event that several sets share comes once.
+    pub fn among(sets: &'a [EventSet]) -> impl Iterator<Item = (usize, Self)> {
+        let mut seen = HashSet::new();
+        let all = sets.iter().enumerate().flat_map(|(number, set)| {
+            set.lacking_previous().map(move |at| (number, MissingPrevious { chunk: &set.chunk, at }))
+        });
+        all.filter(move |(_, missing)| {
+            sets.len() == 1 || seen.insert(std::ptr::from_ref(missing.event()).addr())
+        })
+    }
+
+    /// The event.
+    pub fn event(self) -> &'a Event {
+        &self.chunk.events[self.at]
+    }
+
+    /// Keeps the previous value until the slowest watcher has sent the event.
+    pub fn share(self, record: Option<Bytes>) {
+        self.chunk.set_previous(self.at, record);
     }
 }
 

@@ -79,6 +79,8 @@ mod watcher;
 mod writer;
 
 pub use chunk::EventSet;
+#[doc(hidden)]
+pub use chunk::MissingPrevious;
 pub use frame::{Frame, Frames, Header};
 pub use history::{History, HistoryError, ReadLimit};
 pub use hub::{CatchUp, Hub, Stats};

@@ -78,18 +78,19 @@ impl PreviousReader {
     /// As [`Store::previous`].
     pub fn read(&self, events: &[&Event], pause: &dyn Fn()) -> Result<Vec<Option<Bytes>>> {
         let work = Work::paced(pause);
-        let (mut locations, mut exists) =
-            (Vec::with_capacity(events.len()), Vec::with_capacity(events.len()));
-        for some in events.chunks(FETCH_RECORDS) {
-            for event in some {
-                let found = self.locate(event);
-                exists.push(found.is_some());
-                locations.extend(found);
+        let mut wanted = Vec::with_capacity(events.len());
+        for (at, event) in events.iter().enumerate() {
+            wanted.extend(self.locate(event).map(|location| (location, at)));
+            if (at + 1) % FETCH_RECORDS == 0 {
+                work.pause();
             }
-            work.pause();
         }
-        let kvs = gather::encode(&self.store.shared.buffer, &locations, &work)?;
-        let mut records = kvs.records();
-        Ok(exists.into_iter().map(|exists| if exists { records.next() } else { None }).collect())
+        // Each record gets its own allocation: an event that a slow watcher holds must not keep the values of others.
+        let mut records = vec![None; events.len()];
+        gather::visit(&self.store.shared.buffer, wanted, &work, |at, record| {
+            records[at] = Some(Bytes::copy_from_slice(record));
+            Ok(())
+        })?;
+        Ok(records)
     }
 }

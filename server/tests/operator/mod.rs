@@ -50,6 +50,7 @@ mod third_party_client;
 mod traces;
 mod upkeep;
 mod v2;
+mod watch_batches;
 mod watch_consumers;
 mod watch_memory;
 mod watch_previous;

@@ -12,13 +12,14 @@ use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, watch_client::WatchClient};
 use oxetcd_server::{Member, config::Config};
 use oxetcd_storage::{
     Batch, Checkpoint, Durability, Engine, EngineFactory, FileReads, Memory, Result, Size, Table, Visit,
+    VisitFound,
 };
 use std::{
     fs::File,
     io::ErrorKind,
     path::Path,
     sync::{
-        Arc, OnceLock,
+        Arc, Mutex, OnceLock,
         atomic::{AtomicUsize, Ordering::SeqCst},
     },
     time::Duration,
@@ -34,14 +35,16 @@ const LARGE_BYTES: usize = 200_000;
 
 /// No record is in the page cache, and reading one with the value `hangs` blocks until `resumed` is set.
 #[derive(Default)]
-struct Disk {
+pub(super) struct Disk {
     tables: Memory,
-    hanging: AtomicUsize,
-    resumed: OnceLock<()>,
+    pub(super) hanging: AtomicUsize,
+    pub(super) resumed: OnceLock<()>,
+    /// The number of keys of each lookup that has succeeded.
+    pub(super) lookups: Mutex<Vec<usize>>,
 }
 
 #[derive(Clone, Default)]
-struct Cold(Arc<Disk>);
+pub(super) struct Cold(pub(super) Arc<Disk>);
 
 impl Engine for Cold {
     fn name(&self) -> &'static str {
@@ -61,6 +64,13 @@ impl Engine for Cold {
             self.0.resumed.wait();
         }
         Ok(record)
+    }
+
+    fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
+        let records = keys.iter().map(|key| self.get(table, key)).collect::<Result<Vec<_>>>()?;
+        self.0.lookups.lock().unwrap().push(keys.len());
+        let _ = records.iter().enumerate().try_for_each(|(at, record)| visit(at, record.as_deref()));
+        Ok(())
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
@@ -90,13 +100,13 @@ impl EngineFactory for Cold {
     }
 }
 
-async fn launch(dir: &Path, engine: &Cold) -> (Member, Channel) {
+pub(super) async fn launch(dir: &Path, engine: &Cold, budget_mib: usize) -> (Member, Channel) {
     let config = Config::parse_flags([
         format!("--data-dir={}", dir.display()).as_str(),
         "--listen-client-urls=http://127.0.0.1:0",
         "--advertise-client-urls=http://127.0.0.1:0",
         "--listen-peer-urls=http://127.0.0.1:0",
-        "--memory-budget-bytes=16777216",
+        &format!("--memory-budget-bytes={}", budget_mib << 20),
         "--unsafe-no-fsync",
     ]);
     let member = Member::launch_with(config.unwrap(), Arc::new(engine.clone())).await.unwrap();
@@ -116,7 +126,7 @@ impl Busy {
     async fn start() -> Busy {
         let dir = tempfile::tempdir().unwrap();
         let engine = Cold::default();
-        let (member, channel) = launch(dir.path(), &engine).await;
+        let (member, channel) = launch(dir.path(), &engine, 16).await;
         let mut fill = TxnRequest::default().and_then(PutRequest::new("large", vec![0; LARGE_BYTES]));
         for number in 0..40 {
             fill = fill.and_then(PutRequest::new(format!("h{number}"), "hangs"));
@@ -125,7 +135,7 @@ impl Busy {
         KvClient::new(channel).txn(fill).await.unwrap();
         // The restart empties the write buffer.
         member.shutdown().await.unwrap();
-        let (member, channel) = launch(dir.path(), &engine).await;
+        let (member, channel) = launch(dir.path(), &engine, 16).await;
         let busy = Busy { engine, channel, _member: member, _dir: dir };
         for _ in 0..10 {
             busy.read(RangeRequest::prefix("h"));
@@ -198,6 +208,29 @@ async fn a_watchers_previous_value_overtakes_lists() {
         let mut response = timeout(PATIENCE, responses.message()).await.unwrap().unwrap().unwrap();
         assert_eq!(response.events.remove(0).prev_kv.unwrap().value.len(), len);
     }
+}
+
+#[tokio::test]
+async fn a_backlog_of_previous_values_overtakes_lists() {
+    let busy = Busy::start().await;
+    let mut client = WatchClient::new(busy.channel.clone());
+    let create = |number| {
+        let create = WatchCreateRequest { prev_kv: true, ..WatchCreateRequest::key(format!("k{number}")) };
+        WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
+    };
+    let mut responses = client.watch(stream::iter((0..40).map(create))).await.unwrap().into_inner();
+    let mut txn = TxnRequest::default();
+    for number in 0..40 {
+        assert!(responses.message().await.unwrap().unwrap().created);
+        txn = txn.and_then(PutRequest::new(format!("k{number}"), "new"));
+    }
+    // One revision queues a reply for each watcher.
+    busy.kv().txn(txn).await.unwrap();
+    for _ in 0..40 {
+        let mut response = timeout(PATIENCE, responses.message()).await.unwrap().unwrap().unwrap();
+        assert_eq!(response.events.remove(0).prev_kv.unwrap().value, "value");
+    }
+    assert!(busy.engine.0.lookups.lock().unwrap().iter().all(|keys| *keys <= 16));
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ use crate::{
     overload::{Client, background},
     shared::Shared,
 };
+use oxetcd_admission::Turn;
 use oxetcd_api::etcdserverpb::{
     RangeRequest, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
@@ -70,8 +71,17 @@ pub(super) async fn in_background<T: Send + 'static>(
     client: &Client,
     work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
+    in_turn(shared, shared.admission().thread_for(client).await, work).await
+}
+
+/// As [`in_background`], for a caller that has its turn.
+pub(super) async fn in_turn<T: Send + 'static>(
+    shared: &Arc<Shared>,
+    turn: Turn,
+    work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
+) -> Result<T, Error> {
     CodePath::LongRead.taken();
-    let (turn, shared) = (RefCell::new(shared.admission().thread_for(client).await), shared.clone());
+    let (turn, shared) = (RefCell::new(turn), shared.clone());
     let done = background::cancellable(move |end_if_cancelled| {
         let pause = || {
             end_if_cancelled();

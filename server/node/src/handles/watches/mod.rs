@@ -36,8 +36,8 @@ use std::{
 use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The most replies taken from the queue at once.
-const BATCH: usize = 64;
+/// The most replies taken from the queue at once, and so the most whose previous values are read together.
+const BATCH: usize = 256;
 
 /// Watches keys. Each watcher needs read permission on its range, and is cancelled when its user loses that.
 #[derive(Clone, Copy)]
@@ -208,6 +208,8 @@ impl WatchStream {
                 }
                 continue;
             }
+            // Frees the last batch's slots, which an idle stream would keep.
+            self.replies = VecDeque::new();
             let mut batch = Vec::new();
             let taken = self.session.queue.poll_take(context, BATCH, &mut batch);
             self.session.stream.drained();
@@ -253,7 +255,6 @@ impl WatchStream {
             allowed
         });
         self.replies = batch.into();
-        self.lookups.begin_batch();
     }
 }
 

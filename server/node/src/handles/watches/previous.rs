@@ -2,6 +2,9 @@
 //!
 //! * **Shared.** If they are few and the hub has room, they are read once and kept with the events, for all watchers.
 //! * **Private.** Otherwise the stream reads them for itself: a small reply at once, any other as it is sent, like a large range.
+//!
+//! A reply usually has one event, and its previous value may cost a wait for the disk or the network. So a shared lookup also reads
+//! those of the replies behind it, in the same pass over the engine. The further a stream is behind, the larger its batches get.
 
 use super::later::{Feed, Message};
 use crate::{
@@ -21,7 +24,7 @@ use oxetcd_admission::Account;
 use oxetcd_api::Event;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::PreviousReader;
-use oxetcd_watch::{EventSet, Frames, WatchReply};
+use oxetcd_watch::{EventSet, Frames, MissingPrevious, WatchReply};
 use std::{collections::VecDeque, sync::Arc};
 
 /// Previous values that a stream reads before it yields its worker.
@@ -33,6 +36,20 @@ const SHORT_BYTES: usize = 64 << 10;
 const SHARED_EVENTS: usize = 1024;
 const SHARED_BYTES: usize = 2 << 20;
 
+/// The size up to which a lookup adds the previous values of later replies.
+#[derive(Clone, Copy)]
+struct BatchLimit {
+    events: usize,
+    bytes: usize,
+}
+
+/// On an async worker.
+const SHORT_BATCH: BatchLimit = BatchLimit { events: LOOKUPS_PER_TURN, bytes: SHORT_BYTES };
+/// On a thread for small reads.
+const SMALL_BATCH: BatchLimit = BatchLimit { events: read::SMALL_RECORDS, bytes: SHARED_BYTES };
+/// On a thread for long reads: as many bytes as a stream's queue holds of events.
+const LONG_BATCH: BatchLimit = BatchLimit { events: SHARED_EVENTS, bytes: 4 << 20 };
+
 /// The messages of a reply, once its previous values are read or measured.
 pub(super) type Pending = BoxFuture<'static, Result<Vec<Message>, Error>>;
 
@@ -43,28 +60,15 @@ pub(super) struct Lookups {
     account: Option<Arc<Account>>,
     /// Whether the consumer takes [`LaterEvents`](super::LaterEvents). Otherwise all values are shared.
     pub(super) is_in_parts: bool,
+    /// The events with previous values since the stream last yielded.
     done_in_turn: usize,
-    /// How many of the next lookups were prefetched.
-    prefetched: usize,
 }
 
 impl Lookups {
     pub(super) fn new(shared: Arc<Shared>, context: &Context) -> Self {
         // A separate fair-queue identity, so that events do not queue behind the connection's reads.
         let client = Client::named("watch", context.client);
-        Lookups {
-            shared,
-            client,
-            account: context.account.clone(),
-            is_in_parts: false,
-            done_in_turn: 0,
-            prefetched: 0,
-        }
-    }
-
-    /// Reports that the stream has taken new replies from its queue.
-    pub(super) fn begin_batch(&mut self) {
-        self.prefetched = 0;
+        Lookups { shared, client, account: context.account.clone(), is_in_parts: false, done_in_turn: 0 }
     }
 
     /// Makes the messages of the first of `replies`; `None` if it lacks no previous value. If the engine cannot reach one, the
@@ -74,22 +78,24 @@ impl Lookups {
         replies: &VecDeque<WatchReply>,
         frames: impl FnOnce(WatchReply) -> Frames,
     ) -> Option<Pending> {
-        let reply = replies.front().filter(|reply| reply.lacks_previous())?.clone();
-        let events = reply.events()?.clone();
-        let revision = events.iter().next()?.0.revision.main;
+        let reply = replies.front().filter(|reply| reply.wants_previous())?;
+        self.done_in_turn += reply.event_count();
+        if !reply.lacks_previous() {
+            return None;
+        }
+        let (reply, events) = (reply.clone(), reply.events()?.clone());
+        let wanting = replies.iter().filter(|reply| reply.wants_previous());
+        let sets: Vec<EventSet> = wanting.filter_map(WatchReply::events).cloned().collect();
+        let revision = first_revision(&events)?;
+        // The watchers of one stream may be at different revisions.
+        let oldest = sets.iter().filter_map(first_revision).min()?;
         let machine = self.shared.machine().clone();
-        let ahead = if machine.store().prefetch().is_some() {
-            self.plan_prefetch(replies, events.len())
-        } else {
-            Vec::new()
-        };
-        self.done_in_turn += events.len();
         let must_yield = self.done_in_turn >= LOOKUPS_PER_TURN;
         self.done_in_turn %= LOOKUPS_PER_TURN;
         let frames = frames(reply.clone());
         let (client, account, is_in_parts) = (self.client.clone(), self.account.clone(), self.is_in_parts);
         let lookup = move || {
-            let previous = Arc::new(machine.store().open_previous(revision));
+            let previous = Arc::new(machine.store().open_previous(oldest));
             Arc::new(Lookup {
                 client,
                 account,
@@ -100,7 +106,7 @@ impl Lookups {
                 events,
                 frames,
                 revision,
-                ahead,
+                sets,
             })
         };
         let shared = self.shared.clone();
@@ -111,20 +117,10 @@ impl Lookups {
             detached_if_pending(Box::pin(async move { lookup().run(&shared).await })).await
         }))
     }
+}
 
-    /// The events whose previous values a remote engine should fetch in one round trip, before the next `count` lookups.
-    fn plan_prefetch(&mut self, replies: &VecDeque<WatchReply>, count: usize) -> Vec<Event> {
-        let mut ahead = Vec::new();
-        if self.prefetched < count {
-            let wanted = replies.iter().filter(|reply| reply.lacks_previous()).filter_map(WatchReply::events);
-            ahead.extend(
-                wanted.flat_map(EventSet::iter).take(LOOKUPS_PER_TURN).map(|(event, _)| event.clone()),
-            );
-            self.prefetched = ahead.len();
-        }
-        self.prefetched = self.prefetched.saturating_sub(count);
-        ahead
-    }
+fn first_revision(events: &EventSet) -> Option<i64> {
+    Some(events.iter().next()?.0.revision.main)
 }
 
 /// Moves a lookup that has to wait to a task, which ends with this future. A stream is polled only as its client reads, and must
@@ -138,7 +134,7 @@ async fn detached_if_pending(mut lookup: Pending) -> Result<Vec<Message>, Error>
     task.join_next().await.and_then(Result::ok).ok_or(Error::Stopped)?
 }
 
-/// The previous values of one reply.
+/// The previous values of one reply, and of those behind it if they are shared.
 struct Lookup {
     client: Client,
     account: Option<Arc<Account>>,
@@ -150,14 +146,21 @@ struct Lookup {
     frames: Frames,
     /// The revision of the first event.
     revision: i64,
-    /// See [`Lookups::plan_prefetch`].
-    ahead: Vec<Event>,
+    /// `events`, and then those of the later replies that want previous values.
+    sets: Vec<EventSet>,
 }
 
 impl Lookup {
     async fn run(self: Arc<Self>, shared: &Arc<Shared>) -> Result<Vec<Message>, Error> {
         let bytes = if self.events.len() <= SHARED_EVENTS { self.lengths().sum() } else { usize::MAX };
-        let is_short = self.events.len() <= LOOKUPS_PER_TURN && bytes <= SHORT_BYTES;
+        let (batch_events, batch_bytes) = match self.sets.len() > 1 && self.may_share(bytes) {
+            true => {
+                let (batch, bytes) = self.batch(bytes, BatchLimit { events: LOOKUPS_PER_TURN, ..LONG_BATCH });
+                (batch.len(), bytes)
+            }
+            false => (0, bytes),
+        };
+        let is_short = self.events.len() <= LOOKUPS_PER_TURN && batch_bytes <= SHORT_BYTES;
         // Watchers of the same events wait for the first one's lookup.
         let _exclusive = match !is_short && self.may_share(bytes) {
             true => Some(shared.admission().exclusive(("previous", self.revision)).await),
@@ -166,19 +169,11 @@ impl Lookup {
         if !self.reply.lacks_previous() {
             return Ok(self.complete_frames());
         }
-        let this = self.clone();
-        let work = move |pause: &dyn Fn()| {
-            if is_short {
-                this.machine.store().prefetch_previous(&mut this.ahead.iter())?;
-            }
-            this.read(bytes, pause)
-        };
-        let outcome = if is_short && let Some(done) = oxetcd_storage::without_blocking(|| work(&|| {})) {
+        let read_here = || oxetcd_storage::without_blocking(|| self.read(bytes, SHORT_BATCH, &|| {}));
+        let outcome = if is_short && let Some(done) = read_here() {
             done.map_err(|error| shared.read_failed(error))
-        } else if bytes <= SHARED_BYTES && self.lengths().count() <= read::SMALL_RECORDS {
-            Box::pin(read::as_small_read(shared, &self.client, move |_| work(&|| {}))).await
         } else {
-            Box::pin(read::in_background(shared, &self.client, move |_, pause| work(pause))).await
+            Box::pin(self.clone().read_on_thread(shared, bytes, batch_events)).await
         };
         Ok(match outcome? {
             Outcome::Read(messages) => messages,
@@ -192,6 +187,53 @@ impl Lookup {
         })
     }
 
+    /// A reply that is a small read never waits behind long reads: unless a thread for those is idle, its batch stays small too.
+    async fn read_on_thread(
+        self: Arc<Self>,
+        shared: &Arc<Shared>,
+        bytes: usize,
+        batch_events: usize,
+    ) -> Result<Outcome, Error> {
+        let client = self.client.clone();
+        let is_small = bytes <= SMALL_BATCH.bytes && self.lengths().count() <= SMALL_BATCH.events;
+        let turn = if !is_small {
+            Some(shared.admission().thread_for(&client).await)
+        } else if batch_events > SMALL_BATCH.events {
+            shared.admission().thread_for(&client).now_or_never()
+        } else {
+            None
+        };
+        match turn {
+            Some(turn) => {
+                read::in_turn(shared, turn, move |_, pause| self.read(bytes, LONG_BATCH, pause)).await
+            }
+            None => {
+                read::as_small_read(shared, &client, move |_| self.read(bytes, SMALL_BATCH, &|| {})).await
+            }
+        }
+    }
+
+    /// The values to share, and their size: all of the first reply, which has `bytes`, and later ones up to `limit`.
+    fn batch(&self, mut bytes: usize, limit: BatchLimit) -> (Vec<MissingPrevious<'_>>, usize) {
+        let mut batch = Vec::new();
+        for (number, missing) in MissingPrevious::among(&self.sets) {
+            if number > 0 {
+                let len = previous_len(&self.previous, missing.event()).unwrap_or(0);
+                let grown = bytes.saturating_add(len);
+                // Reading ahead is optional, so it leaves half of the hub's spare memory to other streams.
+                if batch.len() >= limit.events
+                    || grown > limit.bytes
+                    || !self.events.can_keep_previous(2 * grown)
+                {
+                    break;
+                }
+                bytes = grown;
+            }
+            batch.push(missing);
+        }
+        (batch, bytes)
+    }
+
     /// The length of each previous record.
     fn lengths(&self) -> impl Iterator<Item = usize> {
         self.events.iter().filter_map(|(event, _)| previous_len(&self.previous, event))
@@ -203,9 +245,13 @@ impl Lookup {
 
     /// Reads the previous values, or only measures them if they are private and large. Sharing is decided
     /// only now, because other streams may have filled the hub while this one waited for a thread.
-    fn read(&self, bytes: usize, pause: &dyn Fn()) -> oxetcd_mvcc::Result<Outcome> {
+    fn read(&self, bytes: usize, limit: BatchLimit, pause: &dyn Fn()) -> oxetcd_mvcc::Result<Outcome> {
         if self.may_share(bytes) {
-            self.reply.look_up_previous_with(|events| self.previous.read(events, pause))?;
+            let (batch, _) = self.batch(bytes, limit);
+            let events: Vec<&Event> = batch.iter().map(|missing| missing.event()).collect();
+            for (missing, record) in batch.into_iter().zip(self.previous.read(&events, pause)?) {
+                missing.share(record);
+            }
             return Ok(Outcome::Read(self.complete_frames()));
         }
         let (mut reader, frames) =
