@@ -144,10 +144,7 @@ pub(crate) fn boot(
     let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
     let has_wal = exists(&*disk, &wal_dir, &options.data_dir)?;
     let mut index_cache = IndexCache::of(&options.data_dir);
-    let home = engine_home(options, &snap_dir)?
-        .with_cache_limit(cache_limit_bytes)
-        .with_extra_files(oxetcd_transport::server::extra_engine_files())
-        .with_index_cache(&index_cache);
+    let home = engine_home(options, &snap_dir, cache_limit_bytes)?.with_index_cache(&index_cache);
     // Variables are dropped in reverse order. After a failure the engine must close before the rollback runs, and the WAL
     // must stay locked until then. So `log` is declared here, ahead of its value.
     let reopened = if has_wal { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
@@ -305,12 +302,18 @@ fn is_unreadable_data(error: &FatalError) -> bool {
     }
 }
 
-fn engine_home(options: &BootOptions, snap_dir: &Path) -> Result<EngineHome, FatalError> {
-    match &options.factory {
+fn engine_home(
+    options: &BootOptions,
+    snap_dir: &Path,
+    cache_limit_bytes: usize,
+) -> Result<EngineHome, FatalError> {
+    let home = match &options.factory {
         Some(factory) => EngineHome::for_factory(factory.clone(), snap_dir),
         None => EngineHome::for_engine(&options.backend, snap_dir, options.engine),
-    }
-    .map_err(FatalError::from)
+    }?;
+    Ok(home
+        .with_cache_limit(cache_limit_bytes)
+        .with_extra_files(oxetcd_transport::server::extra_engine_files()))
 }
 
 /// Defragments before any request is served, if that frees at least `threshold_mb`.
