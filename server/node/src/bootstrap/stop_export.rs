@@ -146,9 +146,6 @@ struct PacedView {
 impl Checkpoint for PacedView {
     fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Stored<()> {
         let mut is_in_time = true;
-        if table == Table::Key {
-            self.pace.borrow_mut().begin_pass(self.began.elapsed());
-        }
         self.view.scan(table, from, &mut |key, value| {
             let record_bytes = if table == Table::Key { value.len() as u64 } else { 0 };
             is_in_time = self.pace.borrow_mut().advance(record_bytes, self.began.elapsed());
