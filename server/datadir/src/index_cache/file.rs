@@ -133,9 +133,12 @@ impl SegmentWriter {
         Ok(SegmentWriter { file, position: end.position, pace: SyncPace::default() })
     }
 
-    pub(super) fn block(&mut self, block: &[u8]) -> io::Result<()> {
-        if oxetcd_space::free_bytes_of(&self.file).is_some_and(|free| free < SPARE_BYTES) {
-            return Err(io::Error::new(ErrorKind::StorageFull, "the disk has less than 256 MiB free"));
+    /// Writes a block, unless that would eat into the engine's reserve, below which the engine stops the member.
+    pub(super) fn block(&mut self, block: &[u8], engine_reserve_bytes: u64) -> io::Result<()> {
+        let spare_bytes = SPARE_BYTES + engine_reserve_bytes;
+        if oxetcd_space::free_bytes_of(&self.file).is_some_and(|free| free < spare_bytes) {
+            let message = format!("the disk has less than {} MiB free", spare_bytes >> 20);
+            return Err(io::Error::new(ErrorKind::StorageFull, message));
         }
         self.frame(BLOCK, block)
     }
@@ -160,5 +163,19 @@ impl SegmentWriter {
         let frame = [&header, payload, &self.position.crc.to_le_bytes()].concat();
         self.file.write_all_at(&frame, offset)?;
         self.pace.sync_if_due(frame.len(), || self.file.sync_data()).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_segment_leaves_the_engine_its_reserve() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut writer = SegmentWriter::create(&dir.path().join("cache")).unwrap();
+        writer.block(b"fits", 0).unwrap();
+        let free_bytes = oxetcd_space::free_bytes_of(&writer.file).unwrap();
+        assert_eq!(writer.block(b"does not", 2 * free_bytes).unwrap_err().kind(), ErrorKind::StorageFull);
     }
 }

@@ -6,7 +6,7 @@
 
 mod file;
 
-use crate::Finding;
+use crate::{Finding, engine::reserve_bytes};
 use file::{SPARE_BYTES, SegmentEnd, SegmentWriter};
 use oxetcd_api::LeaseId;
 use oxetcd_limits::CodePath;
@@ -203,7 +203,9 @@ impl IndexCache {
         store: &Store,
         lease_of: &LeaseOf<'_>,
     ) -> Result<bool, IndexCacheError> {
-        let emit = &mut |block: &[u8]| writer.block(block).map_err(IndexCacheError::File);
+        let engine = store.buffer().engine();
+        let reserve_bytes = reserve_bytes(engine.name(), engine.size().map_err(Error::from)?.total_bytes);
+        let emit = &mut |block: &[u8]| writer.block(block, reserve_bytes).map_err(IndexCacheError::File);
         let Some(coverage) = store.write_cache_segment(previous, lease_of, emit)? else { return Ok(false) };
         let end = writer.finish(coverage)?;
         CodePath::CacheAppended.taken_if(previous.is_some());
