@@ -44,20 +44,26 @@ fn consistently(shared: &Shared, read: impl Fn() -> Result<u64>) -> Result<u64> 
 /// The SST files that a new reader would see.
 struct CurrentFiles {
     bytes: u64,
-    /// The uncompressed size of their keys and values.
+    /// The uncompressed size of their keys and values, or less.
     record_bytes: u64,
 }
 
 impl CurrentFiles {
-    /// Reads no file. After an open, RocksDB knows the compression of a sample, and extends that with each flush.
+    /// Reads no file. RocksDB knows the compression of only 20 of the files that it found at the open, and of all later ones. The others count as
+    /// uncompressed, which overstates the live share. A guess from the sample could understate it severalfold, and void the quota.
     fn of(shared: &Shared) -> Result<Self> {
         let mut levels = BTreeMap::<i32, u64>::new();
-        let mut entries = 0;
+        let (mut entries, mut unknown_bytes) = (0, 0);
         for file in shared.db.live_files().map_err(|error| shared.failed(error))? {
-            *levels.entry(file.level).or_default() += file.size as u64;
+            let sum = if file.num_entries == 0 {
+                &mut unknown_bytes
+            } else {
+                levels.entry(file.level).or_default()
+            };
+            *sum += file.size as u64;
             entries += file.num_entries;
         }
-        let mut raw_bytes = 0;
+        let mut raw_bytes = unknown_bytes;
         for (level, bytes) in &levels {
             let name = format!("rocksdb.compression-ratio-at-level{level}");
             let ratio = shared.db.property_value(name.as_str()).map_err(|error| shared.failed(error))?;
@@ -66,7 +72,7 @@ impl CurrentFiles {
             raw_bytes += (*bytes as f64 * ratio.unwrap_or(1.0)) as u64;
         }
         let record_bytes = raw_bytes.saturating_sub(entries * ENTRY_SUFFIX_BYTES);
-        Ok(CurrentFiles { bytes: levels.values().sum(), record_bytes })
+        Ok(CurrentFiles { bytes: levels.values().sum::<u64>() + unknown_bytes, record_bytes })
     }
 
     /// The bytes that hold records of `live_bytes`.

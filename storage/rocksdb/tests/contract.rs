@@ -73,6 +73,26 @@ fn a_long_scan_of_a_checkpoint_releases_replaced_files() -> Result<()> {
 }
 
 #[test]
+fn files_that_an_open_does_not_sample_count_in_full() -> Result<()> {
+    const RANDOM_BYTES: usize = 20_000;
+    let dir = tempfile::tempdir()?;
+    drop(OnRocksDb.open(dir.path())?);
+    let db = rocksdb::DB::open_default(dir.path().join("db")).expect("it opens");
+    // Files that do not overlap are never merged. The sample is of the newest or the oldest, and those compress well.
+    for key in 0..80 {
+        let value = match key {
+            25..55 => (0..RANDOM_BYTES).map(|_| fastrand::u8(..)).collect(),
+            _ => vec![key; RANDOM_BYTES],
+        };
+        db.put([Table::Key as u8, key], value).and_then(|()| db.flush()).expect("written");
+    }
+    drop(db);
+    let size = OnRocksDb.open(dir.path())?.size()?;
+    assert!(size.in_use_bytes >= 30 * RANDOM_BYTES as u64, "{size:?}");
+    Ok(())
+}
+
+#[test]
 fn defragmenting_a_damaged_file_fails() {
     let dir = tempfile::tempdir().expect("a folder");
     let (engine, path) = compacted(dir.path());
