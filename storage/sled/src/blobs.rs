@@ -34,7 +34,12 @@ impl Blobs {
     /// Measures all files in `dir`.
     pub(crate) fn measure(dir: PathBuf) -> io::Result<Self> {
         let blobs = Blobs { dir, bytes: AtomicU64::new(0), unfinished: Mutex::new(None) };
-        blobs.walk(usize::MAX).map(|()| blobs)
+        blobs.refresh().map(|()| blobs)
+    }
+
+    /// Measures all files again.
+    pub(crate) fn refresh(&self) -> io::Result<()> {
+        self.walk(usize::MAX)
     }
 
     pub(crate) fn bytes(&self) -> u64 {

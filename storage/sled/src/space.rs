@@ -26,7 +26,8 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
     let deletes = batch.may_use_reserve() && written <= 64 << 10;
     let needs = if deletes { needs } else { needs + SPARE_BYTES };
     let path = store.path();
-    let size = store.size_bytes()?;
+    // A sum that lags would pass the limit, or refuse the very batches that renew it.
+    let size = if max_bytes.is_some() { store.exact_size_bytes() } else { store.size_bytes() }?;
     // The limit is the engine's own, so the reserve can lie beyond it.
     if max_bytes.is_some_and(|max| size + written > if deletes { max + SPARE_BYTES } else { max }) {
         let limit = max_bytes.unwrap_or_default();

@@ -313,6 +313,12 @@ impl Store {
         take(&chunk)
     }
 
+    /// As [`Store::size_bytes`], without a lag. It visits every blob.
+    pub(crate) fn exact_size_bytes(&self) -> Result<u64> {
+        self.blobs.refresh().map_err(|error| from_io(&error, &self.path))?;
+        self.size_bytes()
+    }
+
     /// Bytes of the files.
     pub(crate) fn size_bytes(&self) -> Result<u64> {
         let log = self.path.join("db").metadata().map_err(|error| from_io(&error, &self.path))?;
