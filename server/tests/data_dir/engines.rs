@@ -111,7 +111,7 @@ async fn nospace_ends_after_delete_compact_defrag_and_disarm() -> Result<(), Box
 #[ignore = "full tier"]
 fn rocksdb_follows_the_memory_budget_and_the_limit_on_open_files() {
     for (budget_mib, file_limit, cache_mib, open_files) in
-        [(16_u64, 2624, 2, 64), (256, 2624, 32, 112), (2048, 1024, 32, 64), (6144, 2624, 96, 164)]
+        [(16_u64, 2624, 2, 64), (256, 2624, 32, 112), (2048, 1024, 32, 64), (6144, 2624, 96, 114)]
     {
         let dir = tempfile::tempdir().expect("a folder");
         let flags = ["--backend=rocksdb", &format!("--memory-budget-bytes={}", budget_mib << 20)];

@@ -23,6 +23,10 @@ pub(crate) fn from_rocksdb(error: &rocksdb::Error, path: &Path) -> Error {
         ErrorKind::IOError if message.contains("No such file") => Error::Corrupt(message),
         // The `CURRENT` file is missing.
         ErrorKind::InvalidArgument if message.contains("does not exist") => Error::Corrupt(message),
+        // A member must know that this passes, and says nothing about its data.
+        ErrorKind::IOError if message.contains("Too many open files") => {
+            Error::Io(rustix::io::Errno::MFILE.into())
+        }
         ErrorKind::IOError => Error::Io(io::Error::other(message)),
         _ => engine(message),
     }

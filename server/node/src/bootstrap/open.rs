@@ -311,9 +311,9 @@ fn engine_home(
         Some(factory) => EngineHome::for_factory(factory.clone(), snap_dir),
         None => EngineHome::for_engine(&options.backend, snap_dir, options.engine),
     }?;
-    Ok(home
-        .with_cache_limit(cache_limit_bytes)
-        .with_extra_files(oxetcd_transport::server::extra_engine_files()))
+    // Two engines are open while a snapshot is installed.
+    let extra_files = oxetcd_transport::server::extra_engine_files() / 2;
+    Ok(home.with_cache_limit(cache_limit_bytes).with_extra_files(extra_files))
 }
 
 /// Defragments before any request is served, if that frees at least `threshold_mb`.
