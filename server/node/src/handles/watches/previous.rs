@@ -62,13 +62,22 @@ pub(super) struct Lookups {
     pub(super) is_in_parts: bool,
     /// The events with previous values since the stream last yielded.
     done_in_turn: usize,
+    /// How many of the next events the last [prefetch](Lookup::prefetches) has covered.
+    prefetched: usize,
 }
 
 impl Lookups {
     pub(super) fn new(shared: Arc<Shared>, context: &Context) -> Self {
         // A separate fair-queue identity, so that events do not queue behind the connection's reads.
         let client = Client::named("watch", context.client);
-        Lookups { shared, client, account: context.account.clone(), is_in_parts: false, done_in_turn: 0 }
+        Lookups {
+            shared,
+            client,
+            account: context.account.clone(),
+            is_in_parts: false,
+            done_in_turn: 0,
+            prefetched: 0,
+        }
     }
 
     /// Makes the messages of the first of `replies`; `None` if it lacks no previous value. If the engine cannot reach one, the
@@ -80,22 +89,37 @@ impl Lookups {
     ) -> Option<Pending> {
         let reply = replies.front().filter(|reply| reply.wants_previous())?;
         self.done_in_turn += reply.event_count();
+        let is_prefetched = self.prefetched >= reply.event_count();
+        self.prefetched = self.prefetched.saturating_sub(reply.event_count());
         if !reply.lacks_previous() {
             return None;
         }
         let (reply, events) = (reply.clone(), reply.events()?.clone());
-        let wanting = replies.iter().filter(|reply| reply.wants_previous());
-        let sets: Vec<EventSet> = wanting.filter_map(WatchReply::events).cloned().collect();
+        let later =
+            replies.iter().skip(1).filter(|reply| reply.wants_previous()).filter_map(WatchReply::events);
+        // A reply with more events reads all of its values itself.
+        let later = later.take_while(|set| set.len() <= SHARED_EVENTS);
+        let sets: Vec<EventSet> = std::iter::once(&events).chain(later).cloned().collect();
         let revision = first_revision(&events)?;
         // The watchers of one stream may be at different revisions.
         let oldest = sets.iter().filter_map(first_revision).min()?;
         let machine = self.shared.machine().clone();
+        let prefetches = !is_prefetched && machine.store().prefetch().is_some();
+        if prefetches {
+            let covered = sets.iter().map(EventSet::len).sum::<usize>().min(LOOKUPS_PER_TURN);
+            self.prefetched = covered.saturating_sub(events.len());
+        }
         let must_yield = self.done_in_turn >= LOOKUPS_PER_TURN;
         self.done_in_turn %= LOOKUPS_PER_TURN;
         let frames = frames(reply.clone());
         let (client, account, is_in_parts) = (self.client.clone(), self.account.clone(), self.is_in_parts);
         let lookup = move || {
-            let previous = Arc::new(machine.store().open_previous(oldest));
+            let previous = Arc::new(machine.store().open_previous(revision));
+            let all_previous = if oldest == revision {
+                previous.clone()
+            } else {
+                Arc::new(machine.store().open_previous(oldest))
+            };
             Arc::new(Lookup {
                 client,
                 account,
@@ -107,6 +131,8 @@ impl Lookups {
                 frames,
                 revision,
                 sets,
+                all_previous,
+                prefetches,
             })
         };
         let shared = self.shared.clone();
@@ -148,6 +174,10 @@ struct Lookup {
     revision: i64,
     /// `events`, and then those of the later replies that want previous values.
     sets: Vec<EventSet>,
+    /// The reader for `sets`. Its pin may be older than that of `previous`, which a large reply holds while it is sent.
+    all_previous: Arc<PreviousReader>,
+    /// Whether values that cannot be shared are first fetched into a remote engine's cache, with those of the next replies.
+    prefetches: bool,
 }
 
 impl Lookup {
@@ -161,9 +191,11 @@ impl Lookup {
             false => (0, bytes),
         };
         let is_short = self.events.len() <= LOOKUPS_PER_TURN && batch_bytes <= SHORT_BYTES;
-        // Watchers of the same events wait for the first one's lookup.
+        // Watchers of the same events wait for the first one's lookup, but a small one not for one that queues behind long reads.
         let _exclusive = match !is_short && self.may_share(bytes) {
-            true => Some(shared.admission().exclusive(("previous", self.revision)).await),
+            true => {
+                Some(shared.admission().exclusive(("previous", self.revision, self.is_small(bytes))).await)
+            }
             false => None,
         };
         if !self.reply.lacks_previous() {
@@ -195,8 +227,7 @@ impl Lookup {
         batch_events: usize,
     ) -> Result<Outcome, Error> {
         let client = self.client.clone();
-        let is_small = bytes <= SMALL_BATCH.bytes && self.lengths().count() <= SMALL_BATCH.events;
-        let turn = if !is_small {
+        let turn = if !self.is_small(bytes) {
             Some(shared.admission().thread_for(&client).await)
         } else if batch_events > SMALL_BATCH.events {
             shared.admission().thread_for(&client).now_or_never()
@@ -213,12 +244,16 @@ impl Lookup {
         }
     }
 
+    fn is_small(&self, bytes: usize) -> bool {
+        bytes <= SMALL_BATCH.bytes && self.lengths().count() <= SMALL_BATCH.events
+    }
+
     /// The values to share, and their size: all of the first reply, which has `bytes`, and later ones up to `limit`.
     fn batch(&self, mut bytes: usize, limit: BatchLimit) -> (Vec<MissingPrevious<'_>>, usize) {
         let mut batch = Vec::new();
         for (number, missing) in MissingPrevious::among(&self.sets) {
             if number > 0 {
-                let len = previous_len(&self.previous, missing.event()).unwrap_or(0);
+                let len = previous_len(&self.all_previous, missing.event()).unwrap_or(0);
                 let grown = bytes.saturating_add(len);
                 // Reading ahead is optional, so it leaves half of the hub's spare memory to other streams.
                 if batch.len() >= limit.events
@@ -249,10 +284,15 @@ impl Lookup {
         if self.may_share(bytes) {
             let (batch, _) = self.batch(bytes, limit);
             let events: Vec<&Event> = batch.iter().map(|missing| missing.event()).collect();
-            for (missing, record) in batch.into_iter().zip(self.previous.read(&events, pause)?) {
+            for (missing, record) in batch.into_iter().zip(self.all_previous.read(&events, pause)?) {
                 missing.share(record);
             }
             return Ok(Outcome::Read(self.complete_frames()));
+        }
+        if self.prefetches && bytes <= SHORT_BYTES {
+            let mut ahead =
+                self.sets.iter().flat_map(EventSet::iter).take(LOOKUPS_PER_TURN).map(|(event, _)| event);
+            self.machine.store().prefetch_previous(&mut ahead)?;
         }
         let (mut reader, frames) =
             EventReader::open(self.events.clone(), self.frames.clone(), self.previous.clone(), pause);
