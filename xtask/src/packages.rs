@@ -89,6 +89,12 @@ fn write_workspace(metadata: &Metadata, dir: &Path) -> Result<()> {
             for file in ["README.md", "LICENSE"] {
                 ensure!(folder.join(file).exists(), "the package {name} has no {file}");
             }
+            for tests in ["tests", "benches"] {
+                ensure!(
+                    !folder.join(tests).exists(),
+                    "the package {name} has {tests}/, which needs the repository"
+                );
+            }
             patches += &format!("{name}.path = {name:?}\n");
         }
     }
