@@ -1,8 +1,4 @@
-//! etcd's basic types and protobuf messages.
-//!
-//! All other crates share these types: [`Revision`], [`KeyRange`], [`LeaseId`], [`Event`], and the messages of etcd's
-//! API. The messages are generated from the `.proto` files in `proto/`, with `bytes` fields as [`bytes::Bytes`], so
-//! that decoding never copies a key or a value. The generated code is part of the package, which has no build script.
+#![doc = include_str!("../README.md")]
 
 mod event;
 pub mod limits;

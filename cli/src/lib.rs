@@ -1,8 +1,4 @@
-//! etcdctl and etcdutl, one file per command.
-//!
-//! A program is a tree of [`args::Command`]s; [`args::run`] selects one, parses its flags and runs it. [`mod@print`]
-//! prints responses in five formats, and [`go`] has the Go text formats that etcd's tools use. [`ctl`] is etcdctl,
-//! [`utl`] is etcdutl, and [`v2ctl`] is etcdctl for the v2 API.
+#![doc = include_str!("../README.md")]
 
 // First, so that all other modules have its macros.
 #[macro_use]

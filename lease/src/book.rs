@@ -10,7 +10,7 @@ use crate::{
 };
 use oxetcd_api::LeaseId;
 
-/// All leases of a member. See the crate's header.
+/// All leases of a member. See the crate's front page.
 #[derive(Debug)]
 pub struct LeaseBook {
     pub(crate) config: LeaseConfig,

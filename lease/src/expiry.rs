@@ -140,7 +140,7 @@ impl LeaseBook {
         self.expiry.first().map(|(at_ms, _)| at_ms)
     }
 
-    /// Up to `limit` checkpoints that are due: see the crate's header. A checkpoint that is not applied is due again
+    /// Up to `limit` checkpoints that are due: see the crate's front page. A checkpoint that is not applied is due again
     /// after an interval.
     ///
     /// The checkpoints must reach the log before any later renewal that clears them, so the caller keeps the book

@@ -1,8 +1,6 @@
-//! The etcd server, as a library: [`Member::launch`] runs one member inside any tokio program, from
-//! [`Config::parse_flags`](config::Config::parse_flags). For tests, the feature `testing` adds `TestMember` and `TestCluster`:
-//! call `TestMember::start().await?` and connect to its `client_url()`, or `TestCluster::start(3).await?` and `client_urls()`.
-//!
-//! This is the composition root: it starts a member of `oxetcd-node` and puts the APIs in front of it.
+#![doc = include_str!("../README.md")]
+
+// This is the composition root: it starts a member of `oxetcd-node` and puts the APIs in front of it.
 
 mod announce;
 mod apis;
@@ -21,8 +19,12 @@ mod testing;
 
 pub use error::Error;
 pub use member::{Addresses, Member};
+/// A member's settings, for `Member::launch`.
+///
 #[doc(inline)]
 pub use oxetcd_config as config;
+/// Logging in etcd's format.
+///
 #[doc(inline)]
 pub use oxetcd_logging as logging;
 pub use oxetcd_node::{DataError, FatalError, MembershipError, SettingError};

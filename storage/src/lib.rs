@@ -1,33 +1,4 @@
-//! The storage interface.
-//!
-//! etcd needs little from a storage engine: ordered byte tables and an atomic batch. Records are keyed by revision and
-//! immutable, so engines need no transactions: a reader that re-checks the compacted revision afterwards cannot have
-//! seen a torn state. That makes engines interchangeable.
-//!
-//! ```
-//! use oxetcd_storage::{Batch, Durability, Engine, Memory, Table};
-//! use std::ops::ControlFlow;
-//!
-//! let engine = Memory::new();
-//! engine.commit(Batch::new().put(Table::Key, "b", "2").put(Table::Key, "a", "1"), Durability::Synced)?;
-//! assert_eq!(engine.get(Table::Key, b"b")?.unwrap(), "2");
-//!
-//! let mut keys = Vec::new();
-//! engine.scan(Table::Key, b"", None, &mut |key, _value| {
-//!     keys.push(key.to_vec());
-//!     ControlFlow::Continue(())
-//! })?;
-//! assert_eq!(keys, [b"a", b"b"]);
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
-//!
-//! * [`Engine`]: the trait that engines implement. [`Memory`] is always available.
-//! * [`Buffer`]: the open write batch over an engine. Writes are readable at once and reach the engine when the
-//!   caller runs [`Buffer::commit`], so no engine has to be on the latency path of a request.
-//! * [`Remote`]: what an engine adds whose records are on another machine.
-//! * [`fs`], [`DefragBacklog`], [`UnlinkedFile`] and [`copy_ownership`]: helpers for engines with files.
-//! * `contract` (feature `contract`): the tests that every engine must pass. Implement `contract::Subject`, then call
-//!   `engine_contract!(Mine)` for a volatile engine, or `engine_contract!(Mine, durable)` for one with files.
+#![doc = include_str!("../README.md")]
 
 mod batch;
 mod buffer;

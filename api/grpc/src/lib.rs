@@ -1,5 +1,4 @@
-//! The gRPC services of etcd: client and server stubs over [`oxetcd_api`]'s messages, and nothing else. A crate that
-//! needs only the messages depends on `oxetcd-api` and never compiles tonic.
+#![doc = include_str!("../README.md")]
 #![allow(missing_docs, clippy::all, unreachable_pub)]
 
 /// Services of package `etcdserverpb`: KV, Watch, Lease, Cluster, Maintenance, Auth.

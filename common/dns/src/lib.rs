@@ -1,22 +1,4 @@
-//! DNS discovery: a domain's SRV records list the members of its cluster.
-//!
-//! Four TCP services are queried: `etcd-client-ssl` and `etcd-client` for client URLs, `etcd-server-ssl` and
-//! `etcd-server` for peer URLs. Each may have the suffix `-NAME`, for several clusters in one domain. [`Resolver`]
-//! sends the queries; [`clients`] and [`members`] interpret the records as etcd does.
-//!
-//! [`connect`] connects to a host name, some of whose addresses may be unreachable. [`Proxies`] does so through the
-//! proxy that the environment names. Both use a name's last good addresses while the resolver is slow or silent.
-//!
-//! Host names keep DNS's trailing dot, as in etcd.
-//!
-//! ```no_run
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! let resolver = oxetcd_dns::Resolver::of_system()?;
-//! let endpoints = oxetcd_dns::clients(&resolver, "example.org", "").await?;
-//! println!("{endpoints:?}"); // https://a.example.org.:2379 ...
-//! # Ok(())
-//! # }
-//! ```
+#![doc = include_str!("../README.md")]
 
 mod cache;
 #[cfg(feature = "resolver")]

@@ -1,7 +1,4 @@
-//! Failpoints: named locations at which a test can crash or delay a member, controlled as etcd's are
-//! (`GOFAIL_FAILPOINTS`, `GOFAIL_HTTP`).
-//!
-//! Other crates depend on this one only with their feature `failpoints`, so a release has none of it.
+#![doc = include_str!("../README.md")]
 
 mod http;
 mod registry;

@@ -1,8 +1,6 @@
-//! Decodes the objects that Kubernetes stores in etcd, with the fields that `kubectl get -o yaml` shows.
-//!
-//! Built-in kinds are stored as protobuf, and need the table of `schema.txt`. Custom resources are JSON or CBOR. All three
-//! become one tree, which is written as YAML. Any input is safe: depth is bounded, memory is linear in the input's size,
-//! and the output has no control characters but tabs and line feeds.
+#![doc = include_str!("../README.md")]
+
+// To add a release of Kubernetes, list it in `generate/main.go` and run `cargo xtask kube --write`.
 
 mod cbor;
 mod crd;

@@ -1,14 +1,4 @@
-//! Writes large files without stalling the syncs of other files on the disk.
-//!
-//! A sync of the write-ahead log waits for whatever the device has queued. A file that is synced only at its end queues
-//! all of itself. [`SyncPace`] syncs it incrementally: small on a fast disk, larger where each sync is expensive.
-//!
-//! ```
-//! let mut pace = oxetcd_pace::SyncPace::default();
-//! assert!(!pace.wrote(1024));
-//! assert!(pace.wrote(1 << 20), "a sync is due");
-//! pace.synced(std::time::Duration::from_micros(300));
-//! ```
+#![doc = include_str!("../README.md")]
 
 use std::time::{Duration, Instant};
 

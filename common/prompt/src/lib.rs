@@ -1,4 +1,4 @@
-//! Asks for a password without echo, and restores the terminal also after Ctrl+C.
+#![doc = include_str!("../README.md")]
 
 use nix::sys::termios::{
     LocalFlags, SetArg,

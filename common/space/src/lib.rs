@@ -1,11 +1,4 @@
-//! Measures and preallocates disk space.
-//!
-//! A file system without a size, such as ramfs or an unlimited tmpfs, reports no free blocks. Its free space is unknown, not zero.
-//!
-//! A `fallocate` that does not fit takes all free blocks before it fails, and ext4 leaves them with the file. [`reserve`] and
-//! [`extend`] release them, but other writers find the disk full until then. So a caller that can do without the space calls
-//! [`check_spare`] first. Space that it cannot do without is always requested, because a file system may grant more than it reports.
-
+#![doc = include_str!("../README.md")]
 #![expect(clippy::disallowed_methods, reason = "this crate is the replacement for `statvfs`")]
 
 mod smb;

@@ -1,13 +1,4 @@
-//! TLS for members and clients, based on rustls and ring.
-//!
-//! [`TlsOptions`] holds file paths and verification rules, [`ServerTls`] accepts connections, and [`ClientTls`] opens
-//! them. Both check their files at every handshake and reload those that changed, so certificates, keys, CAs and
-//! revocation lists rotate without a restart; established connections are unaffected. If a reload fails, perhaps on a
-//! partly written file, the previous state stays in use and the failure is logged and counted ([`reloads`]). The
-//! exception is a revocation list: while it is unreadable, every certificate is rejected.
-//!
-//! Verification follows etcd. A client certificate is required if a trusted CA is set. Allowed common names, allowed
-//! host names and revocations are checked after the chain. A peer's certificate must also match its source address.
+#![doc = include_str!("../README.md")]
 
 mod accept;
 mod authority;

@@ -1,7 +1,4 @@
-//! Listeners, and HTTP/1.1 and HTTP/2 connections as etcd's clients use them: for the member, the proxies and the client.
-//!
-//! hyper and h2 speak the protocols. Their defaults suit web servers, and refuse traffic that grpc-go accepts, so
-//! `limits.rs` sets them all, and the server puts a frame filter between the socket and h2.
+#![doc = include_str!("../README.md")]
 
 pub mod client;
 mod cork;

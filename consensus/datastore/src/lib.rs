@@ -1,8 +1,4 @@
-//! A replicated log on a shared database: the protocol as a core without I/O, and the trait that a database implements.
-//!
-//! The database decides everything that a quorum would. Its [`Head`] row holds the term and the end of the log, and every
-//! write is conditional on them, so a deposed leader changes nothing. One member leads: it batches the proposals of all,
-//! appends them, and sends what the database has confirmed to the others. See [`Replica`].
+#![doc = include_str!("../README.md")]
 
 mod entry;
 mod message;

@@ -1,19 +1,4 @@
-//! etcd's peer protocol: the transport of raft messages over HTTP/1.1.
-//!
-//! Raft tolerates lost, duplicated and reordered messages, so there is no persistent queue and no
-//! acknowledgement. A message uses the best channel that is open. If there is none, it is dropped and the
-//! peer is reported as unreachable.
-//!
-//! There are three channels to a peer:
-//! * **Streams**, for almost everything. The *receiver* dials: it sends `GET /raft/stream/<kind>/<its id>`
-//!   and reads the endless response. So each member chooses whom it listens to, and a removed member learns
-//!   of its removal (410) on its first request. There are two kinds, so that a large append does not delay
-//!   a heartbeat: `msgapp` with a compact format for appends, `message` for the rest. See `stream`.
-//! * **Posts** (`POST /raft`), while a stream is not there yet: one message a request. See `pipeline`.
-//! * **Snapshot posts** (`POST /raft/snapshot`): a message and a whole database behind it. See `snapshot`.
-//!
-//! [`Peers`] is the entry point: a [`Transport`](oxetcd_consensus::Transport) for raft, and an HTTP handler
-//! for the peer listener. The member implements [`PeerHost`] for it.
+#![doc = include_str!("../README.md")]
 
 mod ability;
 mod client;

@@ -1,12 +1,4 @@
-//! Continuous backups of an oxetcd cluster to a folder or an object store, and restores to any revision or time.
-//!
-//! A member feeds the entries that it applies to an [`Archiver`], which uploads them as log segments between base
-//! snapshots. [`Archive`] lists and verifies those, and replays them through the state machine into a snapshot file.
-//!
-//! No object is ever rewritten with other content, and none is locked: names hold a checksum, and only committed entries
-//! are uploaded. Two members that upload at once therefore make duplicates, never conflicts.
-//!
-//! Both types block, so call them outside an async runtime.
+#![doc = include_str!("../README.md")]
 
 mod error;
 mod format;

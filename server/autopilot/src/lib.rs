@@ -1,18 +1,4 @@
-//! The decisions of `etcd --autopilot`. This is a part of `oxetcd-server`; it does no I/O and reads no clock.
-//! `docs/design/autopilot.md` has the terms, a worked example and the safety argument.
-//!
-//! Every process answers at its peer URLs with a [`Report`]. The server around this crate, its *host*, works in rounds:
-//! it fetches the reports of the other processes, passes them in, and carries out the one step that it gets back.
-//!
-//! * A process without usable data is an [`Applicant`]. It draws a random member id, and starts only when a member list
-//!   holds that id. So no id ever votes without the log that it has written. A [`Scout`] first filters out the answers
-//!   of other clusters, and a [`Record`] carries the applicant's progress across restarts.
-//! * Only the leader's [`Steward`] changes the membership. An applicant's call merely makes the leader fetch the
-//!   applicant's current report, so a delayed call does no harm.
-//!
-//! Reports and records write an absent id as 0. The decisions read such fields through methods that return an `Option`
-//! or name the case.
-
+#![doc = include_str!("../README.md")]
 #![doc(hidden)]
 
 mod applicant;

@@ -1,13 +1,4 @@
-//! The server's configuration, from flags, the environment or a file.
-//!
-//! Every flag is one row of a table ([`GROUPS`]) with its name, type, default, help text, file key and effect. The
-//! command line, the environment, the file and `--help` are all driven by that table, so they cannot disagree.
-//!
-//! Values are first collected by name, and those under names of etcd 3.5 and 3.6 are migrated. They are then validated
-//! and converted to a [`Config`]: plain structs grouped by subject.
-//!
-//! Precedence follows etcd: a file excludes flags and environment variables, and setting both a flag and its variable
-//! is an error. Messages are etcd's wherever a script might match them.
+#![doc = include_str!("../README.md")]
 
 mod archive;
 mod archive_flags;

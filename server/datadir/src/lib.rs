@@ -1,15 +1,4 @@
-//! A member's files, used by the server while it runs and by etcdutl while it is stopped.
-//!
-//! ```text
-//!   member/wal/                     the write-ahead log
-//!   member/index-cache              the key index of a large store; safe to delete
-//!   member/snap/db                  the data in etcd's own file, on which the bolt engine works in place
-//!   member/snap/<engine>[.<index>]  the data in another engine's files: see [`EngineHome`]
-//!   member/snap/<term>-<index>.snap the membership, as etcd 3.6 and older read it
-//! ```
-//!
-//! Of the engine and `db`, the one with the higher applied index is current. [`Database`] imports a file in etcd's
-//! format into an engine, and [`Export`] writes one. Ids and encodings are etcd's.
+#![doc = include_str!("../README.md")]
 
 mod altered;
 mod backup;

@@ -1,11 +1,4 @@
-//! The JSON gateway: every call as `POST /v3/...`, for clients without gRPC.
-//!
-//! It is a client of this member. A request becomes an in-memory gRPC request and takes the normal path, so limits,
-//! permissions and metrics apply to it. No code is specific to a message: types come from the descriptors, and
-//! `routes` maps paths to methods.
-//!
-//! A unary method returns its message; a streaming one returns one line per message, `{"result": ...}`, and `{"error": ...}`
-//! on failure. The request of a bidirectional stream is a sequence of JSON values; its end does not end the responses.
+#![doc = include_str!("../README.md")]
 
 #[allow(deprecated)]
 mod deprecated;

@@ -1,9 +1,4 @@
-//! The replicated state machine.
-//!
-//! Every member feeds the same log entries, in the same order, to [`Turn::apply`] and reaches the same state: keys,
-//! leases, users, membership and alarms. It is synchronous, and uses neither a clock (`now` is an argument) nor the
-//! network. An entry's side effects, such as events for watchers or a background compaction, are returned as data in
-//! [`Effects`].
+#![doc = include_str!("../README.md")]
 
 mod alarms;
 mod auth;

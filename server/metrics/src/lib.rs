@@ -1,12 +1,4 @@
-//! A member's Prometheus metrics, under the names that etcd's dashboards and alert rules use.
-//!
-//! Each subsystem has a struct of handles (`metrics.disk.wal_fsync`, `metrics.server.has_leader`). A handle is an
-//! atomic behind an `Arc`, so counting needs no lock, lookup or label formatting. Labelled series are resolved once:
-//! gRPC methods at construction, request outcomes at first use. Values that their owner already tracks, such as the
-//! database size, are pulled at each scrape by the callbacks of [`Metrics::on_scrape`].
-//!
-//! Names, types, labels and buckets are etcd's, including gauges named `_total`. The few metrics of etcd that do not
-//! apply here are listed in [`ABSENT`], with reasons.
+#![doc = include_str!("../README.md")]
 
 mod absent;
 mod appends;

@@ -1,10 +1,4 @@
-//! A running member of oxetcd without its wire protocols. This is a part of `oxetcd-server`, which is the crate to embed.
-//!
-//! [`Node`] is the only way in. It offers one handle per kind of request ([`Keys`], [`Leases`], [`Watches`], [`Users`],
-//! [`Cluster`], [`Maintenance`], [`V2`]). A request carries a [`Context`] that identifies its caller, is authorized by
-//! its handle, and fails with an [`Error`].
-//!
-//! A member is started through [`PreparedNode`], [`OpenedNode`] and [`RunningNode`], which fail with a [`FatalError`].
+#![doc = include_str!("../README.md")]
 
 mod advice;
 mod authn;

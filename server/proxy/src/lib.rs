@@ -1,7 +1,4 @@
-//! The proxies between clients and a cluster: `etcd gateway` and `etcd grpc-proxy`.
-//!
-//! The [`gateway`] forwards TCP connections unchanged, so that clients need only one address. The [`grpc`] proxy serves the
-//! API itself: it caches reads, coalesces watches of the same keys, and can confine clients to a key prefix.
+#![doc = include_str!("../README.md")]
 
 mod deprecated;
 mod error;

@@ -1,7 +1,4 @@
-//! etcd's gRPC services over a member. This is a part of `oxetcd-server`, which is the crate to embed.
-//!
-//! [`Dispatch`] routes a call to its service, and meters and audits it on the way. The services only translate: they call
-//! a handle of [`oxetcd_node::Node`], and turn its errors into statuses.
+#![doc = include_str!("../README.md")]
 
 mod audit;
 mod call;

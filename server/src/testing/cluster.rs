@@ -18,15 +18,7 @@ const LEADER_POLL: Duration = Duration::from_millis(10);
 /// Methods name a member by its index in [`members`](TestCluster::members), and panic if there is none. Faults last until
 /// [`restart`](TestCluster::restart) or [`heal`](TestCluster::heal).
 ///
-/// ```
-/// # #[tokio::main] async fn main() -> std::io::Result<()> {
-/// let mut cluster = oxetcd_server::TestCluster::start(3).await?;
-/// let old = cluster.leader().await?;
-/// cluster.kill(old);
-/// assert_ne!(cluster.leader().await?, old);
-/// cluster.restart(&[old]).await?;
-/// # Ok(()) }
-/// ```
+/// The [crate's front page](crate#test-against-a-cluster) has an example.
 #[non_exhaustive]
 pub struct TestCluster {
     /// The members, killed ones included. Remove one and drop it to lose it for good.

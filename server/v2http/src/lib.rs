@@ -1,7 +1,4 @@
-//! The v2 HTTP API: a tree of keys over plain HTTP and JSON, which etcd dropped with 3.6.
-//!
-//! Requests become entries of the same log as everything else, in the form of etcd 3.5, and are applied by
-//! [`oxetcd_v2`]. Nothing of it is in the log or in the engine before the first write.
+#![doc = include_str!("../README.md")]
 
 mod audit;
 mod auth;

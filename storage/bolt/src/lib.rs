@@ -1,32 +1,20 @@
-//! Reader, bulk writer and storage engine of bbolt files, the format of etcd's data and snapshots.
-//!
-//! A bbolt file is a copy-on-write B+tree in fixed-size pages (4096 bytes, or the page size of the machine that created
-//! it). All numbers are little-endian:
-//!
-//! ```text
-//!   page 0, page 1     two metas; the valid one with the higher transaction id is current
-//!   page 2 ...         branches, leaves, perhaps a list of free pages, in any order
-//!
-//!   page     id u64 | kind u16 | count u16 | overflow u32 | elements | keys and values
-//!   meta     magic, version, page size, flags, root bucket, free list, high water, transaction id, FNV-1a
-//!   branch   elements of (distance to the key u32, key length u32, child page u64)
-//!   leaf     elements of (flags u32, distance to the key u32, key length u32, value length u32)
-//! ```
-//!
-//! `overflow` is the number of extra pages that follow a page, so a large value simply makes its leaf longer: a *run*
-//! of pages. A leaf element with flag 1 is a bucket; its value holds the page id of another tree's root or, with id 0,
-//! a small *inline* leaf. etcd uses one level: a root tree of named buckets. The high-water mark is the number of pages
-//! in use. A file may be longer: bbolt grows it in steps, and a saved snapshot ends with a checksum ([`has_trailer`]).
-//!
-//! * [`Reader`] validates sizes, ids, order and depth before use, so a damaged file gives an error, never a panic, an
-//!   endless loop, or an allocation out of proportion to its size.
-//! * [`plan()`] and [`write()`] build a file from sorted records. The meta pages come first in the file but depend on
-//!   the whole tree, so the records are read twice: the first pass computes the layout, the second emits the pages in
-//!   order. A snapshot of any size thus streams into a socket with its length known in advance, without a temporary
-//!   file, in a few pages of memory.
-//! * [`Bolt`] is the storage engine: it commits in place while readers keep their views. [`ReadOnlyBolt`] only reads.
-//!
-//! Files written here have full pages, no unused pages and, like etcd's, no stored free list.
+#![doc = include_str!("../README.md")]
+
+// A bbolt file is a copy-on-write B+tree in fixed-size pages (4096 bytes, or the page size of the machine that created
+// it). All numbers are little-endian:
+//
+//   page 0, page 1     two metas; the valid one with the higher transaction id is current
+//   page 2 ...         branches, leaves, perhaps a list of free pages, in any order
+//
+//   page     id u64 | kind u16 | count u16 | overflow u32 | elements | keys and values
+//   meta     magic, version, page size, flags, root bucket, free list, high water, transaction id, FNV-1a
+//   branch   elements of (distance to the key u32, key length u32, child page u64)
+//   leaf     elements of (flags u32, distance to the key u32, key length u32, value length u32)
+//
+// `overflow` is the number of extra pages that follow a page, so a large value simply makes its leaf longer: a *run*
+// of pages. A leaf element with flag 1 is a bucket; its value holds the page id of another tree's root or, with id 0,
+// a small *inline* leaf. etcd uses one level: a root tree of named buckets. The high-water mark is the number of pages
+// in use. A file may be longer: bbolt grows it in steps, and a saved snapshot ends with a checksum (`has_trailer`).
 
 mod check;
 #[doc(hidden)]

@@ -1,18 +1,4 @@
-//! An engine whose records stay in a shared database, behind a cache of a set size.
-//!
-//! Every member applies the same log to a [`CachedEngine`] of its own, and all use one [`RecordStore`].
-//!
-//! * **Commit.** A commit only changes memory: the small tables, and a queue of the newest records. A record may leave
-//!   that queue once the database has it. While too much is unflushed, commits wait.
-//! * **Flush.** The leader inserts the records, and then stores the changes of the small tables with their log index
-//!   in one transaction. Every member tracks what is unflushed, so any can take over.
-//! * **Read.** The database may be ahead of a member, and may still have records that the member has compacted. The
-//!   engine hides both, and so shows what a local engine would at the same index.
-//! * **Compaction.** Each member reports the newest compaction that it has finished and that none of its checkpoints
-//!   predates. When all have passed one, the leader deletes its records, oldest first. Until that is complete, a
-//!   starting member runs the compaction again, and so learns what remains to be deleted.
-//! * **Readers.** A member that stops reporting, or stalls before a compaction, is expired by the leader. A read whose
-//!   result a deletion could have changed checks afterwards that the member is still registered.
+#![doc = include_str!("../README.md")]
 
 mod audit;
 mod cache;

@@ -1,24 +1,4 @@
-//! The LMDB engine: a memory-mapped B+ tree in one file, with many readers beside one writer.
-//!
-//! * **Reads** parse LMDB's pages directly with `pread`, under a read transaction that keeps them stable. That is
-//!   cheaper than page faults, adds no resident memory, and turns damage into an error instead of a crash. Reads never
-//!   wait for a writer. Writes and page allocation are left to LMDB.
-//! * **The file grows automatically.** The map is reserved far larger than any expected file. Disk space is
-//!   preallocated before each commit, so a full disk is detected before anything is written.
-//! * **Commits.** `Synced` syncs the pages, then the meta page. `Buffered` leaves the meta page to the next commit's
-//!   sync: half as many syncs, and a power cut undoes at most the last batch.
-//! * **Defragmentation** copies one view of the file into a compact new one, paced to leave disk time for others.
-//!   Concurrent commits are replayed on the copy, and block only while the last few are. Open readers finish on the old
-//!   file.
-//! * **Long values** are split into page-sized pieces, so that a commit needs no consecutive free pages: see `rest`.
-//! * **Keys** may have any length from 1 byte; see `long_keys` for those beyond LMDB's 511.
-//!
-//! One process (and one [`Lmdb`] in it) may use a directory at a time. The file belongs to the machine's byte
-//! order and page size; move data between machines by snapshots.
-//!
-//! LMDB keeps no checksums. A file with a wrong header, another application's content or a missing end is rejected at
-//! open, and damaged pages are detected when read. Flipped bytes inside a record are not detected here; etcd's
-//! corruption checks compare members' hashes.
+#![doc = include_str!("../README.md")]
 
 mod checkpoint;
 mod copy;

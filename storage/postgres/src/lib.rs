@@ -1,14 +1,4 @@
-//! The log and the records of an oxetcd cluster in PostgreSQL or Citus.
-//!
-//! [`Settings`] parses a libpq URL. [`Database`] opens a cluster's schema (`tables.sql`) and provides the two traits
-//! that a member needs: `LogStore` and `RecordStore`.
-//!
-//! * Behind a pooler no setting outlives its transaction, and the one prepared statement has a fallback, so transaction mode
-//!   works.
-//! * Every call checks that the schema still holds the cluster that was opened.
-//! * A read of records fails on a server that is behind what this process has seen committed.
-//! * A write succeeds only once the synchronous standbys have it, whatever the role's `synchronous_commit` is.
-//! * Keys and values are only ever parameters.
+#![doc = include_str!("../README.md")]
 
 mod cancel;
 mod connection;

@@ -1,24 +1,4 @@
-//! The RocksDB engine: a log-structured merge tree in C++, which compresses its data.
-//!
-//! # Building
-//! Only with the feature `engine` (the server's feature `rocksdb` turns it on), which needs libclang (Debian:
-//! `libclang-dev`). It links the RocksDB 11.8 in the directory `ROCKSDB_LIB_DIR`; without that variable it compiles
-//! RocksDB, which needs C++20 and some 12 minutes on two cores. Without the feature this crate is empty.
-//!
-//! # What it does
-//! * **All tables share one key space**, distinguished by the key's first byte: ten column families would need ten
-//!   memtables.
-//! * **Views** are RocksDB's iterators and snapshots.
-//! * **Durability**: `Synced` commits sync the WAL, `Buffered` ones only write it. After a power cut RocksDB replays
-//!   the WAL up to the first damaged record; if synced commits would be lost, the open fails instead.
-//! * **Compression**: LZ4, in blocks of 16 KiB.
-//! * **A full disk**: RocksDB stops writing when a background job runs out of space. So free space is checked before
-//!   each batch, for the batch and for compactions, which delete their input only when done: the database's size again,
-//!   up to 512 MiB.
-//! * **Defragmentation** compacts everything. Deletions free no space until then, or until RocksDB compacts by itself.
-//!   Records that a checkpoint still sees are kept.
-//! * **The bytes in use** are the live records' share of the compressed files; see `size`.
-//! * **A member's index cache** is valid until another program opens the database for writing; see `token`.
+#![doc = include_str!("../README.md")]
 
 #[cfg(feature = "engine")]
 mod checkpoint;
