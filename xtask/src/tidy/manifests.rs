@@ -16,6 +16,8 @@ pub(crate) struct Crate {
     pub(crate) others: Vec<String>,
     /// Root files of its libraries and programs that have `test = false`.
     pub(crate) untested: Vec<String>,
+    /// Whether it may go to a registry.
+    pub(crate) is_published: bool,
 }
 
 /// Asks cargo for the workspace's crates.
@@ -44,7 +46,8 @@ pub(crate) fn read(root: &Path) -> Result<Vec<Crate>> {
             })
             .filter_map(|target| folder(Path::new(target["src_path"].as_str()?)))
             .collect();
-        Some(Crate { folder: folder(Path::new(&manifest).parent()?)?, ours, others, untested })
+        let is_published = package["publish"].is_null();
+        Some(Crate { folder: folder(Path::new(&manifest).parent()?)?, ours, others, untested, is_published })
     };
     Ok(list(&metadata["packages"]).iter().filter_map(read_crate).collect())
 }

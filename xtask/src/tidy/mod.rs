@@ -10,6 +10,7 @@ mod dependencies;
 mod deprecated;
 mod manifests;
 mod outline;
+mod published;
 mod safety_rules;
 mod sources;
 mod style;
@@ -41,6 +42,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
     Ok([
         dependencies::check(&crates, &tables::allowed(&document)?, &tables::restricted(&document)?),
         manifests::check(root, &crates)?,
+        published::check(root, &crates, &sources)?,
         style::check(&sources, &tables::cores(&document)?),
         cycles::check(&folders, &sources),
         boundaries::check(&folders, &sources),

@@ -1,6 +1,7 @@
 //! Rules for single files: a header, size limits, no unfinished work, and no I/O in cores.
 
 use super::{
+    published::FRONT_PAGE,
     sources::{Source, Sources, is_below},
     tables::Table,
 };
@@ -31,7 +32,7 @@ pub(super) fn check(sources: &Sources, cores: &Table) -> Vec<String> {
 
 fn check_file(file: &str, source: &Source) -> Vec<String> {
     let mut violations = Vec::new();
-    if !source.text.starts_with("//!") {
+    if !source.text.starts_with("//!") && !source.text.starts_with(FRONT_PAGE) {
         violations.push(format!("{file}:1: missing //! module header"));
     }
     let lines = source.code_lines.len();
@@ -89,6 +90,7 @@ mod tests {
         let lines = |n: usize| format!("//! x\n{}", "use a;\n".repeat(n));
         assert_eq!(count("a.rs", "//! x\nfn a() {}\n"), 0);
         assert_eq!(count("a.rs", "fn a() {}\n"), 1);
+        assert_eq!(count("a/src/lib.rs", FRONT_PAGE), 0);
         assert_eq!(count("a.rs", &format!("//! x\n{});\n", UNFINISHED[0])), 1);
         assert_eq!((count("a.rs", &lines(400)), count("a.rs", &lines(401))), (0, 1));
         assert_eq!(count("a/src/deprecated.rs", &lines(401)), 1);
