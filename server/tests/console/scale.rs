@@ -71,7 +71,7 @@ fn percentile(mut values: Vec<f64>, percent: usize) -> f64 {
 }
 
 #[tokio::test]
-#[ignore = "a measurement for a quiet machine; see docs/console.md"]
+#[ignore = "a measurement for a quiet machine; see docs/design/tools.md"]
 async fn a_million_keys_external() -> Outcome {
     let page = Browser::start().await?.ok_or("no browser")?;
     let dir = tempfile::tempdir()?;

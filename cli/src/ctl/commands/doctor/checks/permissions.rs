@@ -1,6 +1,6 @@
 //! What a move changes for the clients of a cluster with users.
 //!
-//! etcd has tightened several calls in patch releases, and oxetcd has the latest rules. `docs/moving.md` has the same table.
+//! etcd has tightened several calls in patch releases, and oxetcd has the latest rules. `docs/design/takeover.md` lists them.
 
 use super::{
     super::{
