@@ -2,6 +2,20 @@
 groups:
   - name: oxetcd
     rules:
+      # These two need no job name. The first takes any target that was a member within the last day, and also works when no member
+      # is left. The second also sees a member that has no target, such as a pod that was deleted.
+      - alert: OxetcdMemberDown
+        expr: up == 0 and on (job, instance) last_over_time(etcd_server_has_leader[1d])
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes; run etcdctl doctor."
+      - alert: OxetcdPeerUnreachable
+        expr: etcd_network_active_peers == 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach member {{ $labels.Remote }}, which may be down; run etcdctl doctor."
       - alert: OxetcdNoLeader
         expr: etcd_server_has_leader == 0
         for: 1m
