@@ -9,7 +9,7 @@ use std::{
     process::Command,
 };
 
-const SCENARIOS: [&str; 4] = ["systemd", "compose", "chart", "kubeadm"];
+const SCENARIOS: [&str; 5] = ["systemd", "cluster", "compose", "chart", "kubeadm"];
 
 #[derive(Args)]
 pub(crate) struct Options {
