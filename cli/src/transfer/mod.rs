@@ -1,4 +1,4 @@
-//! The files of `export` and `import`; docs/keys.md describes them.
+//! The files of `export` and `import`; docs/keys.md and docs/design/tools.md describe them.
 //!
 //! Everything here streams: memory depends on the largest value, not on the size of a file.
 

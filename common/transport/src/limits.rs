@@ -1,4 +1,4 @@
-//! Every fixed limit of a connection. `docs/limits.md` compares them with etcd's.
+//! Every fixed limit of a connection. `docs/design/requests.md` compares them with etcd's.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Raft in one call: [`Member::open`] runs your [`Replicated`] state in a directory, and owns restarts, snapshots and
-//! releasing the log. You bring the [`Transport`] and the time.
+//! releasing the log. Restart with [`Member::reopen`]. You bring the [`Transport`] and the time.
 //!
 //! Queue input with [`Member::propose`], [`Member::read`] and [`Member::step`]. Call [`Member::turn`] after each batch of it,
 //! which then shares one sync, and at the latest at [`Member::deadline`]. The [crate's front page](crate) has an example.
