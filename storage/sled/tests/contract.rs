@@ -156,3 +156,20 @@ fn a_replaced_database_keeps_its_folder_until_sled_has_closed_it() {
     closing.join().expect("closed");
     assert!(!old.exists());
 }
+
+/// sled's threads create and remove blobs between commits. The test plays them with a file of its own.
+#[test]
+fn the_limit_counts_the_blobs_that_exist_at_a_commit() {
+    const LIMIT_BYTES: u64 = 64 << 20;
+    let dir = tempfile::tempdir().expect("a folder");
+    let options = Options { max_bytes: Some(LIMIT_BYTES), ..Options::default() };
+    let engine = Sled::open(dir.path(), options).expect("it opens");
+    let put = || engine.commit(Batch::new().put(Table::Meta, "key", "value"), Durability::Buffered);
+    put().expect("far below the limit");
+
+    let blob = dir.path().join("db.1/blobs/999999999");
+    File::create(&blob).and_then(|file| file.set_len(LIMIT_BYTES)).expect("created");
+    assert!(matches!(put(), Err(Error::Full(_))));
+    fs::remove_file(blob).expect("removed");
+    put().expect("below the limit again");
+}
