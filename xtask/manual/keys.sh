@@ -1,4 +1,5 @@
 # docs/keys.md with our tools, on our server and on the official one.
+needs jq
 for server in "$NEW" "$OLD"; do
     "$server/etcd" --data-dir "data$RANDOM" 2>>etcd.log &
     eventually etcdctl endpoint health
@@ -8,7 +9,13 @@ for server in "$NEW" "$OLD"; do
     follow docs/keys.md "Kubernetes objects" | grep -x '  name: web'
     follow docs/keys.md "Export and import"
     has /staging/app/db/port 5432
-    follow docs/keys.md "Undo a deletion"
+    etcdctl snapshot save backup.db
+    etcdctl del --prefix /app/db/
+    revision=$(follow docs/keys.md "Undo a deletion" 1 | awk '{print $2}')
+    follow docs/keys.md "Undo a deletion" 2
+    has /app/db/host db1
+    etcdctl del --prefix /app/db/
+    follow docs/keys.md "Undo a deletion" 3
     has /app/db/host db1
     kill $!
     wait $! || true
