@@ -13,3 +13,8 @@ ETCDCTL_CERT=alice.crt ETCDCTL_KEY=alice.key etcdctl put /other no 2>&1 | grep "
 follow docs/security.md "Updating the list"
 ETCDCTL_CERT=alice.crt ETCDCTL_KEY=alice.key exits 1 etcdctl get /app/greeting --dial-timeout 1s --command-timeout 1s
 has /app/greeting hello
+
+follow docs/security.md "Replacing certificates"
+mv server.new server.crt
+openssl s_client -connect 127.0.0.1:12379 -cert root.crt -key root.key </dev/null | openssl x509 | cmp - server.crt
+has /app/greeting hello
