@@ -113,6 +113,16 @@ async fn two_followers_that_cannot_reach_each_other() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
+async fn no_change_of_members_is_advised_without_a_quorum() {
+    let mut cluster = Cluster::start_with_short_timers(2, &[]).await;
+    let doctor = Doctor::at(&cluster.member(0).url());
+    doctor.finds(&["even-voters"]).await;
+    cluster.kill(1);
+    doctor.after(&["even-voters"]).finds(&["no-leader", "member-down"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn a_missing_voter_is_replaced_by_the_learner() {
     let mut cluster = Cluster::start_with_short_timers(2, &[]).await;
     let doctor = Doctor::at(&cluster.member(0).url());

@@ -245,7 +245,9 @@ fn voters(cluster: &Cluster, report: &mut Report) {
     }
     let spare =
         cluster.voters().min_by_key(|node| (!is_lost(cluster, node), node.answers(), node.is_leader()));
-    let Some(spare) = spare.filter(|_| count % 2 == 0) else { return };
+    // Without a quorum, no member can be added or removed.
+    let has_quorum = count - lost.len() >= quorum;
+    let Some(spare) = spare.filter(|_| count % 2 == 0 && has_quorum) else { return };
     let finding = report
         .finding(
             Warning,
