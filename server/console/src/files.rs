@@ -14,6 +14,7 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "cluster/actions.js",
     "cluster/leases.js",
     "cluster/metrics.js",
+    "cluster/peers.js",
     "cluster/plots.js",
     "cluster/view.js",
     "etcd/batches.js",

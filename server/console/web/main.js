@@ -1,5 +1,6 @@
 // The frame of every page: navigation, the state of the connection, and global shortcuts.
 import { logIn } from "./access/login.js";
+import { unreachablePeers } from "./cluster/peers.js";
 import { Refusal, call, requireLogin, session } from "./etcd/gateway.js";
 import { reads } from "./etcd/kv.js";
 import { loadRights } from "./etcd/rights.js";
@@ -10,6 +11,8 @@ import { number } from "./text/units.js";
 import { badge, button, fill, h, messageOf, problem } from "./ui/dom.js";
 
 const STATUS_EVERY_MS = 2000;
+/** Longer, because it takes all metrics. */
+const PEERS_EVERY_MS = 5000;
 const BUSY_AFTER_MS = 3000;
 
 /** @type {{name: string, load: () => Promise<View>}[]} */
@@ -30,6 +33,8 @@ const staleBanner = h("div", { class: "banner stale", role: "status" });
 let visit = new AbortController();
 /** Lets the open page follow an address of its own without being rebuilt. @type {{at: number, follow: Follower} | undefined} */
 let follower;
+/** The names of the members that this one cannot reach. @type {string[]} */
+let unreachable = [];
 
 function address() {
   const [hash, query] = location.hash.split(/\?(.*)/);
@@ -84,10 +89,10 @@ async function route() {
   }
 }
 
-/** @param {string} label @param {string} warning */
-function showState(label, warning) {
-  state.textContent = label;
-  state.classList.toggle("bad", warning !== "");
+/** @param {string} label @param {string} warning @param {string[]} faults Of the cluster, in a few words. */
+function showState(label, warning, faults = []) {
+  state.textContent = [label, ...faults].join(" · ");
+  state.classList.toggle("bad", warning !== "" || faults.length > 0);
   if (banner.textContent !== warning) banner.textContent = warning;
 }
 
@@ -111,7 +116,9 @@ async function checkMember() {
     const { header, leader, isLearner = false, errors = [] } = await call("maintenance/status");
     reads.local = !leader || isLearner;
     const alarms = errors.filter((error) => !error.includes("no leader")).map(explainAlarm);
-    showState(`Revision ${number(header.revision)}`, alarms.join(" "));
+    const faults = leader ? [] : ["no leader"];
+    if (unreachable.length > 0) faults.push(`${unreachable.join(", ")} unreachable`);
+    showState(`Revision ${number(header.revision)}`, alarms.join(" "), faults);
     showStaleness(isLearner);
   } catch (error) {
     const label = error instanceof Refusal && error.definite ? "Refused" : "Offline";
@@ -119,6 +126,11 @@ async function checkMember() {
   } finally {
     clearTimeout(busy);
   }
+}
+
+async function checkPeers() {
+  // A member that does not answer is reported by `checkMember`.
+  unreachable = await unreachablePeers().catch(() => []);
 }
 
 session.changed = route;
@@ -143,5 +155,6 @@ fill(document.body, h("header", {}, brand, h("nav", {}, links), state, account),
 const firstStatus = checkMember();
 route();
 await firstStatus;
+repeat(checkPeers, PEERS_EVERY_MS);
 await pause(STATUS_EVERY_MS);
 repeat(checkMember, STATUS_EVERY_MS);

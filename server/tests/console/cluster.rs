@@ -81,12 +81,46 @@ async fn lag_is_shown_and_the_leader_is_moved() -> Outcome {
     })
     .await?;
     let (dir, cluster) = (tempfile::tempdir()?, format!("{cluster},two={}", peers[1]));
-    let _second =
+    let second =
         Server::start(dir.path(), &[&flags(1)[..], &[&cluster, "--initial-cluster-state=existing"]].concat());
     eventually(async || Ok(first.client.clone().member_promote(id).await?)).await?;
     page.sees("table", "two follower connected 0 entries").await?;
     page.dialog("Make leader", &[]).await?;
-    page.sees("table", "two leader").await
+    page.sees("table", "two leader").await?;
+    page.sees(".state:not(.bad)", "Revision").await?;
+    second.kill();
+    page.click("Keys").await?;
+    page.sees(".state.bad", "no leader · two unreachable").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn the_header_names_an_unreachable_member_while_the_cluster_serves() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&[]).await?;
+    page.open(&member.url, "keys").await?;
+    page.sees(".state:not(.bad)", "Revision").await?;
+    let learner = etcd_client::MemberAddOptions::new().with_is_learner();
+    let id = member.client.member_add([free_url()], Some(learner)).await?.member().ok_or("no member")?.id();
+    page.sees(".state.bad", &format!("Revision 1 · {id:x} unreachable")).await?;
+    member.client.member_remove(id).await?;
+    page.sees(".state:not(.bad)", "Revision").await
+}
+
+#[cfg(feature = "postgres")]
+#[tokio::test]
+#[ignore = "full tier"]
+async fn postgres_is_offered_only_the_actions_that_work() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let Some(postgres) = oxetcd_testkit::Postgres::any() else { return Ok(()) };
+    let member = Member::start(&["--datastore-endpoint", &postgres.url()]).await?;
+    member.put("key", "value").await?;
+    page.open(&member.url, "cluster").await?;
+    page.sees("main", "No alarms").await?;
+    page.sees_no("main", "Defragment").await?;
+    page.dialog("Compact", &[]).await?;
+    page.dialog("Snapshot", &[]).await?;
+    page.downloaded("snapshot.db").await.map(drop)
 }
 
 #[tokio::test]

@@ -32,6 +32,7 @@ function parse(text) {
     memory: total("process_resident_memory_bytes"),
     keys: total("etcd_debugging_mvcc_keys_total"),
     archiveAge: total("oxetcd_archive_enabled") ? total("oxetcd_archive_age_seconds") : NaN,
+    hasDatastore: sums("oxetcd_engine_info", "engine").has("datastore"),
     latency: sums("etcd_server_request_duration_seconds_bucket", "le"),
     fsync: sums("etcd_disk_wal_fsync_duration_seconds_bucket", "le"),
     peers: sums("etcd_network_active_peers", "Remote"),
@@ -53,9 +54,12 @@ function p99(now, before) {
   return 1000 * low;
 }
 
+/** Reads /metrics. */
+export const scrape = async () => parse(await (await request("metrics")).text());
+
 /** Reads /metrics and adds a point. */
 export async function sample() {
-  const now = parse(await (await request("metrics")).text());
+  const now = await scrape();
   // Counters fall when the member restarts.
   const before =
     previous && now.time - previous.time < MAX_STEP_MS && now.requests >= previous.requests ? previous : now;

@@ -9,14 +9,18 @@ import { plots } from "./plots.js";
 
 /** @type {View} */
 export function clusterView(_, signal) {
+  // It appears once the engine is known: an external database frees its space by itself.
+  const defragmenting = Object.assign(button("Defragment", defragment), { hidden: true });
   const actions = [
     isRoot() && button("Snapshot", snapshot),
-    mayAdminister() && [button("Defragment", defragment), button("Compact", compact)],
+    mayAdminister() && [defragmenting, button("Compact", compact)],
   ];
-  return div("page stack", heading("This member", actions), polled(overview, signal));
+  const load = () => overview(defragmenting);
+  return div("page stack", heading("This member", actions), polled(load, signal));
 }
 
-async function overview() {
+/** @param {HTMLElement} defragmenting */
+async function overview(defragmenting) {
   const json = async (path = "") => (await request(path)).json();
   const [status, { members }, metrics, vars, versions] = await Promise.all([
     call("maintenance/status"),
@@ -25,6 +29,7 @@ async function overview() {
     json("debug/vars"),
     json("version"),
   ]);
+  defragmenting.hidden = metrics.hasDatastore;
   // Listing alarms takes a log entry, so it is done only when the status reports an error.
   const { alarms = [] } =
     status.leader && !status.isLearner && status.errors ? await call("maintenance/alarm") : {};

@@ -19,7 +19,7 @@ const SENTENCES = [
     /^request timed out/,
     "The cluster did not answer in time, and may have no quorum. A write may still apply.",
   ],
-  [/database space exceeded/, "The database is full. Compact, defragment, then disarm the NOSPACE alarm."],
+  [/database space exceeded/, "The database is full. Free space as etcdctl doctor says."],
   [/required revision has been compacted/, "That revision has been compacted."],
   [/required revision is a future/, "That revision does not exist yet."],
   [/requested lease not found/, "The lease has ended."],
@@ -35,7 +35,7 @@ export function explain(reason) {
 /** @type {Record<string, string>} */
 const ALARMS = {
   NOSPACE:
-    "is out of space (NOSPACE), so the cluster refuses puts. Compact, defragment, then disarm the alarm.",
+    "is out of space (NOSPACE), so the cluster refuses puts. Free space as etcdctl doctor says, then disarm the alarm.",
   CORRUPT:
     "has data that differs from the others' (CORRUPT), so the cluster refuses writes. Replace that member.",
 };
