@@ -5,6 +5,7 @@
 
 use crate::print::Window;
 use oxetcd_client::{Client, Config, Error};
+use oxetcd_gotext::hint;
 use std::{
     collections::BTreeMap,
     io,
@@ -45,7 +46,7 @@ pub(crate) async fn connect(mut config: Config) -> Result<Client, Error> {
 
 fn observe(client: &Client) {
     let mut clients = clients();
-    if clients.is_empty() && Window::of(io::stderr()).is_some() {
+    if clients.is_empty() && (hint::is_enabled() || Window::of(io::stderr()).is_some()) {
         tokio::spawn(report_to_terminal());
     }
     clients.insert(client.endpoints(), client.clone());

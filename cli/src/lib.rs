@@ -27,6 +27,7 @@ mod remedy;
 mod transfer;
 pub mod utl;
 pub mod v2ctl;
+mod waiting;
 
 #[doc(hidden)]
 pub use interrupt::exit_on_signals_as_init;

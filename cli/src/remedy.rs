@@ -9,7 +9,7 @@ const REMEDIES: &[(&str, &str)] = &[
     ("invalid socket address", "an endpoint needs its port, as in --endpoints=HOST:2379"),
     ("bad TTL", "a TTL is a whole number of seconds, such as 60"),
     ("bad lease ID", "a lease ID is hexadecimal; `etcdctl lease list` shows them"),
-    ("bad member ID", "a member ID is hexadecimal; it is the first column of `etcdctl member list`"),
+    ("bad member ID", MEMBER_ID),
     ("value out of range", "the number does not fit into 64 bits"),
     ("strconv.Parse", "write a whole number without a unit"),
     ("unsupported output format", "the formats are simple, fields, json, protobuf and table"),
@@ -30,11 +30,18 @@ const REMEDIES: &[(&str, &str)] = &[
     ("user name not found", "`etcdctl user list` shows the users, and `etcdctl user add` adds one"),
     ("role name not found", "`etcdctl role list` shows the roles, and `etcdctl role add` adds one"),
     ("member not found", "`etcdctl member list` shows the members' IDs"),
+    ("bad leader transferee", "name a voting member by its ID, which `etcdctl member list` shows"),
+    (
+        "no leader endpoint given",
+        "add the leader to --endpoints; `etcdctl endpoint status --cluster -w table` shows it",
+    ),
     ("not supported for learner", "name a voting member with --endpoints"),
     ("no leader", DOCTOR),
     ("request timed out", DOCTOR),
     ("unhealthy cluster", DOCTOR),
 ];
+pub(crate) const MEMBER_ID: &str =
+    "a member ID is hexadecimal; it is the first column of `etcdctl member list`";
 const DOCTOR: &str = "`etcdctl doctor` looks for the cause";
 
 /// What the gRPC library says before the status of a response that is plain HTTP.
@@ -68,6 +75,12 @@ pub(crate) fn readable(error: impl ToString) -> String {
     };
     let context = before.split_once("rpc error: ").map_or("", |(context, _)| context);
     format!("{context}the server does not answer in gRPC: HTTP {status}")
+}
+
+/// The message of an error whose text does not tell which hint applies, followed by `advice` if a person reads it.
+pub(crate) fn attach(error: impl ToString, advice: &str) -> String {
+    let message = error.to_string();
+    if hint::is_enabled() { format!("{message}\nHint: {advice}") } else { message }
 }
 
 /// Prints a `Hint:` line if a person reads it.

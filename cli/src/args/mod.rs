@@ -11,6 +11,7 @@
 
 mod command;
 mod complete;
+mod elsewhere;
 mod error;
 mod find;
 mod flag;

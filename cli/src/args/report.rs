@@ -1,29 +1,18 @@
 //! Prints errors: for scripts as etcd's tools do, and for a person with a hint instead of log lines and the list of flags.
 
 use super::{
-    Command, Kind, UsageError,
+    Command, Kind, UsageError, elsewhere,
     find::{flags_of, full_name},
     help::usage_text,
 };
 use crate::{connectivity, exit, failure::Failure, log, remedy};
 use oxetcd_gotext::hint;
 
-/// Commands of the v2 API, of other stores and of our other program, and what to type instead.
-const ELSEWHERE: [(&[&str], &str); 7] = [
-    (&["etcdctl set", "etcdctl mk", "etcdctl update", "etcdutl put"], "etcdctl put"),
-    (&["etcdctl rm", "etcdctl rmdir", "etcdctl delete", "etcdctl remove"], "etcdctl del"),
-    (&["etcdctl list", "etcdctl keys"], "etcdctl ls"),
-    (&["etcdutl get"], "etcdctl get"),
-    (&["etcdctl status", "etcdctl health"], "etcdctl endpoint status"),
-    (&["etcdctl backup", "etcdutl backup", "etcdutl snapshot save"], "etcdctl snapshot save"),
-    (&["etcdctl restore", "etcdutl restore"], "etcdutl snapshot restore"),
-];
-
 /// Prints an error in the command line of the command at the end of `path`.
 pub(super) fn usage_error(path: &[&'static Command], error: &UsageError) {
     if let UsageError::UnknownCommand { name, program, .. } = error {
         err!("Error: {error}\nRun '{program} --help' for usage.\n");
-        if let Some(other) = elsewhere(path, &String::from_utf8_lossy(name)) {
+        if let Some(other) = elsewhere::command(path, &String::from_utf8_lossy(name)) {
             remedy::show(&format!("did you mean `{other}`?"));
         }
     } else {
@@ -46,7 +35,7 @@ pub(super) fn unknown_subcommand(path: &[&'static Command], word: &str) {
     let group = full_name(path);
     let names = path[path.len() - 1].commands.iter().map(|command| command.name);
     let similar = || hint::closest(word, names).map(|name| format!("{group} {name}"));
-    let other = elsewhere(path, word).map(str::to_owned).or_else(similar);
+    let other = elsewhere::command(path, word).or_else(similar);
     let question = other.map(|other| format!("; did you mean `{other}`?")).unwrap_or_default();
     remedy::show(&format!("`{group}` has no command {word:?}{question}"));
 }
@@ -73,11 +62,6 @@ pub(super) fn failure(path: &[&'static Command], failure: Failure) {
     } else if failure.code == exit::BAD_ARGS {
         remedy::show(&synopsis(path));
     }
-}
-
-fn elsewhere(path: &[&'static Command], word: &str) -> Option<&'static str> {
-    let typed = format!("{} {word}", full_name(path));
-    ELSEWHERE.iter().find(|(wrong, _)| wrong.contains(&&*typed)).map(|(_, right)| *right)
 }
 
 fn synopsis(path: &[&'static Command]) -> String {

@@ -11,10 +11,12 @@ use crate::{
     exit,
     go::os_error,
     print::{Format, Style},
+    waiting,
 };
-use oxetcd_datadir::{DatadirError, FileEngine, Finding, Offline, open_reader};
+use oxetcd_datadir::{DatadirError, FileEngine, Finding, Offline};
 use oxetcd_mvcc::Store;
 use oxetcd_storage::Buffer;
+use oxetcd_storage_bolt::{Error as BoltError, Reader};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -73,6 +75,17 @@ pub(crate) fn refuse_cache_mismatch(snap_dir: &Path) -> Result<(), ReadError> {
 /// The metadata of `path`, with Go's error message.
 pub(crate) fn stat(path: &Path) -> Result<fs::Metadata, ReadError> {
     fs::metadata(path).map_err(|source| ReadError::Stat { path: path.to_owned(), source })
+}
+
+/// Opens a database file, and tells a person if it has to `wait` for the lock.
+pub(crate) fn open_reader(path: &Path, wait: Duration) -> Result<Reader, DatadirError> {
+    match Reader::open(path) {
+        Err(BoltError::InUse) => {
+            waiting::announce(format_args!("{}, which a running member may have locked", path.display()));
+            oxetcd_datadir::open_reader(path, wait)
+        }
+        opened => opened.map_err(|source| DatadirError::OpenDatabase { path: path.to_owned(), source }),
+    }
 }
 
 /// Opens the keys in a database file, or in the data directory of a stopped member, for reading.

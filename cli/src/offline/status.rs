@@ -7,7 +7,7 @@ use crate::{
     go::size::human_bytes,
     print::{Answer, Format, Json, Page, Table, Unsupported, line, show},
 };
-use oxetcd_datadir::{DatadirError, FileStatus, open_reader, verify_checksum};
+use oxetcd_datadir::{DatadirError, FileStatus, verify_checksum};
 use std::{ops::ControlFlow, path::Path};
 
 pub(crate) static STATUS: Command = Command {
@@ -33,7 +33,7 @@ pub(crate) fn run(invocation: &Invocation, release: Release) -> Result<(), Failu
     let path = invocation.matches.arg(0);
     stat(Path::new(&path)).map_err(failed)?;
     let style = style(invocation)?;
-    let reader = open_reader(Path::new(&path), wait(invocation)).map_err(failed)?;
+    let reader = super::open_reader(Path::new(&path), wait(invocation)).map_err(failed)?;
     let mut status = FileStatus::inspect(&reader).map_err(failed)?;
     verify_checksum(Path::new(&path)).map_err(|error| match error {
         DatadirError::HashMismatch { .. } => failed(format!("{path} is damaged: {error}")),

@@ -4,6 +4,7 @@ use super::{
     server::{ETCDCTL, Server},
     terminal::Terminal,
 };
+use oxetcd_cli::{args::Command, ctl, utl};
 use oxetcd_testkit::{free_port, server_program};
 use std::path::Path;
 
@@ -31,6 +32,11 @@ fn mistakes_keep_their_error_and_exit_code_and_get_a_hint() {
         ("etcdctl put k v --lease 1", "it may have expired"),
         ("etcdctl lease grant 10s", "a TTL is a whole number of seconds"),
         ("etcdctl auth enable", "run `etcdctl user add root`"),
+        ("etcdctl move-leader m1", "a member ID is hexadecimal"),
+        ("etcdctl move-leader db1", "name a voting member by its ID"),
+        ("etcdctl member remove m1", "a member ID is hexadecimal"),
+        ("etcdctl member promote m1", "a member ID is hexadecimal"),
+        ("etcdctl member update m1", "a member ID is hexadecimal"),
         ("etcdctl set k v", "did you mean `etcdctl put`?"),
         (
             "etcdctl member lst >/dev/null",
@@ -60,6 +66,35 @@ fn mistakes_keep_their_error_and_exit_code_and_get_a_hint() {
     without_term.expect(r#""msg":"retrying of unary invoker failed""#);
     let piped = screen(server.dir.path(), "xterm", "etcdctl get --prefx 2>&1 | cat");
     assert!(piped.contains("Usage:") && !piped.contains("Hint:"), "{piped}");
+}
+
+#[test]
+#[ignore = "full tier"]
+fn a_command_of_another_program_is_attributed_to_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let help = screen(dir.path(), "dumb", "etcd --help");
+    assert!(help.contains("etcd check-move --pid PID"), "{help}");
+    let usages = help.lines().filter_map(|line| line.strip_prefix("  etcd ")?.split_whitespace().next());
+    let of_server: Vec<_> = usages.filter(|word| word.starts_with(char::is_alphabetic)).collect();
+    let names = |root: &Command| root.commands.iter().map(|command| command.name).collect::<Vec<_>>();
+    let programs =
+        [("etcd", of_server), ("etcdctl", names(&ctl::ETCDCTL)), ("etcdutl", names(&utl::ETCDUTL))];
+    for (owner, commands) in &programs {
+        assert!(commands.len() >= 4, "{owner}");
+        for name in commands {
+            let strangers: Vec<_> = programs.iter().filter(|(_, known)| !known.contains(name)).collect();
+            // Two programs have `snapshot`, for example. And `etcd check` abbreviates two commands of its own.
+            for (program, _) in strangers.iter().filter(|_| strangers.len() == 2) {
+                let hint = match (*program, *owner) {
+                    ("etcd", "etcdctl") if *name == "check" => continue,
+                    ("etcd", "etcdctl") => "belong to `etcdctl`".to_owned(),
+                    _ => format!("did you mean `{owner} {name}`?"),
+                };
+                let said = screen(dir.path(), "xterm", &format!("{program} {name}"));
+                assert!(said.contains(&hint), "{program} {name}: {said}");
+            }
+        }
+    }
 }
 
 #[test]

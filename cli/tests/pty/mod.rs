@@ -35,4 +35,5 @@ mod terminal;
 mod typed;
 mod v2_failover;
 mod v2_watches;
+mod waits;
 mod words;

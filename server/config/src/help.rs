@@ -28,9 +28,10 @@ pub(super) fn usage() -> String {
   etcd check-config [flags]
     Validate the settings without starting a member.
 
+  etcd check-move --pid PID
   etcd check-move FILE
   etcd check-move [flags]
-    Rehearse the move of a member from etcd, on a copy of its data.
+    Rehearse the move of a member from etcd, on a copy of its data. --pid takes the settings of a running member.
 
   etcd gateway
     Forward TCP connections to a cluster.

@@ -8,6 +8,8 @@ use crate::{
 use oxetcd_gotext::hint;
 
 const COMMANDS: [&str; 4] = ["check-config", "check-move", "gateway", "grpc-proxy"];
+/// The commands that etcdutl has, and etcdctl does not.
+const OF_ETCDUTL: [&str; 6] = ["archive", "convert", "hashkv", "migrate", "migrate-v2", "recover"];
 
 /// The `Hint:` line for `error`. `None` if no person reads it, or the message says enough.
 pub(super) fn line(error: &ConfigError) -> Option<String> {
@@ -62,6 +64,7 @@ fn unexpected_argument(word: &str) -> String {
     match word {
         "help" | "version" => format!("did you mean `etcd --{word}`?"),
         "true" | "false" => format!("a switch takes its value after an equals sign: --flag={word}"),
+        _ if OF_ETCDUTL.contains(&word) => format!("did you mean `etcdutl {word}`?"),
         _ if word.ends_with(".yml") || word.ends_with(".yaml") => "name a file with --config-file".to_owned(),
         _ => match hint::closest(word, COMMANDS) {
             Some(command) => format!("did you mean `etcd {command}`?"),

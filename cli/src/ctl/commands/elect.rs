@@ -1,10 +1,11 @@
 //! `elect`: campaigns until ^C, or observes the leaders' proclamations.
 
-use super::{bad_args, close_session, failed, held_key::HeldKey};
+use super::{bad_args, close_session, failed, held_key::HeldKey, open_session};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{CONCURRENCY, Session},
     interrupt::{Interrupt, exit_on_interrupt},
+    waiting,
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse};
 use oxetcd_client::Client;
@@ -49,24 +50,26 @@ async fn observe(invocation: &mut Invocation, name: &[u8]) -> Result<(), Failure
     // An observer needs no lease; the id does not matter.
     let observer = concurrency::Session::detached(client, 0);
     let mut leaders = Election::new(&observer, name).observe();
+    let mut next = waiting::explain("a leader to be elected", leaders.next()).await;
     loop {
-        let proclaimed = leaders.next().await.map_err(|_| failed("elect: observer lost"))?;
+        let proclaimed = next.map_err(|_| failed("elect: observer lost"))?;
         let (header, kvs) = (Some(proclaimed.header), vec![proclaimed.kv]);
         session.show(&RangeResponse { header, kvs, ..RangeResponse::default() })?;
         session.out.flush();
+        next = leaders.next().await;
     }
 }
 
 async fn campaign(invocation: &mut Invocation, name: &[u8], proposal: Vec<u8>) -> Result<(), Failure> {
     let session = Session::begin(invocation)?;
     session.out.make_lossy()?;
-    // No timeout: a candidate also waits for the cluster to become reachable.
     let client = session.connect().await?;
-    let lease_session = concurrency::Session::new(client.clone(), TTL_S).await.map_err(failed)?;
+    let lease_session = open_session(&session, &client, TTL_S).await?;
     let mut interrupt = Interrupt::listen()?;
     let mut election = Election::new(&lease_session, name);
+    let campaign = waiting::explain("the leadership; Ctrl+C ends the campaign", election.campaign(proposal));
     let elected = tokio::select! {
-        elected = election.campaign(proposal) => elected.map_err(failed),
+        elected = campaign => elected.map_err(failed),
         () = interrupt.received() => Err(failed("context canceled")),
     };
     let result = match elected {

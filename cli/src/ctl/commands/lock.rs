@@ -3,12 +3,13 @@
 //! However the command ends, the session's lease is revoked, so that the next waiter gets the lock at once; only a
 //! killed process leaves its lock to expire with the lease's TTL.
 
-use super::{bad_args, close_session, exec, failed, held_key::HeldKey};
+use super::{bad_args, close_session, exec, failed, held_key::HeldKey, open_session};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     ctl::{CONCURRENCY, Session},
     exit,
     interrupt::Interrupt,
+    waiting,
 };
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_client::Client;
@@ -48,13 +49,12 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let ttl_s = super::session_ttl_s(invocation.matches.int(&TTL));
     let session = Session::begin(invocation)?;
     session.out.make_lossy()?;
-    // No timeout: a waiter also waits for the cluster to become reachable.
     let client = session.connect().await?;
-    let lease_session = concurrency::Session::new(client.clone(), ttl_s).await.map_err(failed)?;
+    let lease_session = open_session(&session, &client, ttl_s).await?;
     let mut interrupt = Interrupt::listen()?;
     let mut mutex = Mutex::new(&lease_session, &name);
     let locked = tokio::select! {
-        locked = mutex.lock() => locked.map_err(failed),
+        locked = waiting::explain("the lock; Ctrl+C leaves the queue", mutex.lock()) => locked.map_err(failed),
         () = interrupt.received() => Err(failed("context canceled")),
     };
     let result = match locked {

@@ -44,6 +44,7 @@ use crate::{
     ctl::Session,
     exit,
     go::number::{NumberError, parse_int, parse_uint},
+    waiting,
 };
 use bytes::Bytes;
 
@@ -98,6 +99,16 @@ fn bad_args(message: impl ToString) -> Failure {
 /// A failure with the general exit code.
 fn failed(error: impl ToString) -> Failure {
     Failure::new(exit::ERROR, error)
+}
+
+/// Grants the lease of a lock or a campaign. There is no timeout: a waiter also waits for the cluster to become reachable.
+async fn open_session(
+    session: &Session,
+    client: &Client,
+    ttl_s: i64,
+) -> Result<concurrency::Session<Client>, Failure> {
+    let what = format!("a lease from {}", session.endpoints().join(","));
+    waiting::explain(&what, concurrency::Session::new(client.clone(), ttl_s)).await.map_err(failed)
 }
 
 /// Revokes the session's lease, which releases its locks. A failure is only logged: the lease expires anyway, and the

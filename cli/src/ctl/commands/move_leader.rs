@@ -6,6 +6,7 @@ use crate::{
     ctl::{MAINTENANCE, Session, discovery::Targets},
     exit,
     print::LeaderMoved,
+    remedy,
 };
 use oxetcd_api::etcdserverpb::{MoveLeaderRequest, StatusRequest};
 
@@ -18,7 +19,8 @@ pub(super) static MOVE_LEADER: Command = Command {
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "move-leader command needs 1 argument")?;
-    let to = parse_member_id(&invocation.matches.args[0]).map_err(bad_args)?;
+    let to = parse_member_id(&invocation.matches.args[0])
+        .map_err(|error| bad_args(remedy::attach(error, remedy::MEMBER_ID)))?;
     let session = Session::begin_for(invocation, Targets::Each)?;
     let endpoints = session.connect().await?.endpoints();
     let deadline = session.deadline();

@@ -4,7 +4,7 @@ use super::{bad_args, failed, parse_lease_id};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Matches},
     ctl::{KEY_VALUE, Session},
-    remedy,
+    remedy, waiting,
 };
 use oxetcd_api::etcdserverpb::PutRequest;
 use std::io::{self, Read as _};
@@ -37,9 +37,7 @@ $ cat file | put <key>
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let request = put_request(&invocation.matches, || {
-        if io::IsTerminal::is_terminal(&io::stdin()) {
-            remedy::show("no value was given, so it is read from the terminal; end it with Ctrl+D");
-        }
+        waiting::for_value();
         let mut value = Vec::new();
         io::stdin().lock().read_to_end(&mut value).map(|_| value)
     })?;

@@ -10,7 +10,7 @@ use crate::{
         restore,
         status::{self, Release},
     },
-    progress,
+    progress, waiting,
 };
 use oxetcd_client::{Client, Error as ClientError};
 use oxetcd_datadir::{ReplaceError, Replacement};
@@ -153,7 +153,9 @@ async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<String, 
 }
 
 async fn download(client: &Client, destination: &Destination) -> Result<(u64, String), SaveError> {
-    let mut chunks = client.snapshot().await?;
+    let what =
+        format!("{} to send a snapshot; only --command-timeout limits this", client.endpoints().join(","));
+    let mut chunks = waiting::explain(&what, client.snapshot()).await?;
     tracing::info!("opened snapshot stream; downloading");
     let (mut size, mut version) = (0, None);
     let (mut bar, mut file, mut pace) = (None, destination.file(), SyncPace::default());

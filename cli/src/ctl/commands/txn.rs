@@ -13,6 +13,7 @@ use crate::{
         scan::{scan_comparison, split_line},
     },
     print::Output,
+    waiting,
 };
 use oxetcd_api::etcdserverpb::{
     Compare, RequestOp, TxnRequest,
@@ -63,6 +64,12 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let interactive = invocation.matches.bool(&INTERACTIVE);
     let session = Session::begin(invocation)?;
     let client = session.connect_patiently().await?;
+    if !interactive {
+        waiting::for_input(
+            "type the comparisons, the success requests and the failure requests, and end each part with a blank line; \
+             -i prompts for them",
+        );
+    }
     let request = read_txn(&mut io::stdin().lock(), &session.out, interactive).await?;
     session.show(&client.txn(request).await.map_err(failed)?)
 }

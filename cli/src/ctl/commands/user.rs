@@ -167,6 +167,7 @@ async fn revoke_role(invocation: &mut Invocation) -> Result<(), Failure> {
 /// Prompts for a password twice, or reads the first word of standard input.
 fn new_password(matches: &Matches, out: &Output, user: &str) -> Result<String, Failure> {
     if !matches.bool(&INTERACTIVE) {
+        crate::waiting::for_input("type the password, which is shown, and press Enter");
         let line =
             password::read_line().map_err(|error| bad_args(format!("failed to read password: {error}")))?;
         return Ok(line.split_whitespace().next().unwrap_or_default().to_owned());

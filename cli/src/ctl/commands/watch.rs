@@ -12,6 +12,7 @@ use crate::{
     exit,
     go::quote::quote,
     print::{Decoder, Output, Style, WatchShown, show},
+    waiting,
 };
 use futures::FutureExt as _;
 use oxetcd_api::mvccpb::{Event, event::EventType};
@@ -57,6 +58,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironment) -> Result<(), Failure> {
     let session = super::get::begin(invocation)?;
     let watcher = session.connect().await?.require_leader().watcher();
+    waiting::for_input("type a line such as `watch KEY` for each watch, or `progress`");
     let mut lines = read_lines();
     loop {
         let line = lines.recv().await.unwrap_or(Err(InputError::Eof)).map_err(|problem| {
@@ -120,7 +122,8 @@ async fn show_changes(
     style: Style,
 ) -> Result<(), Failure> {
     let mut decoder = decode.then(|| Decoder::new(&out, style)).transpose()?;
-    while let Some(update) = next_update(&mut watch, &out).await {
+    let mut next = waiting::explain("changes; Ctrl+C ends the watch", next_update(&mut watch, &out)).await;
+    while let Some(update) = next {
         show_update(&update, &out, style, decoder.as_mut())?;
         if !exec.is_empty() {
             out.flush();
@@ -129,6 +132,7 @@ async fn show_changes(
                 run_command(&exec, revision, event).await?;
             }
         }
+        next = next_update(&mut watch, &out).await;
     }
     out.flush();
     Ok(())

@@ -9,6 +9,7 @@ use crate::{
         keys::{Exists, Keys, Write},
         show::{is_simple, show},
     },
+    waiting,
 };
 use std::io::Read as _;
 
@@ -94,6 +95,7 @@ fn value(invocation: &Invocation) -> Option<String> {
     if let Some(value) = invocation.matches.args.get(1) {
         return Some(String::from_utf8_lossy(value).into_owned());
     }
+    waiting::for_value();
     let mut bytes = Vec::new();
     std::io::stdin().read_to_end(&mut bytes).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned()).filter(|value| !value.is_empty())

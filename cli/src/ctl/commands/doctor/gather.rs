@@ -10,7 +10,7 @@ use super::{
     survey,
     views::{self, View},
 };
-use crate::{args::Failure, connectivity, ctl::Session};
+use crate::{args::Failure, connectivity, ctl::Session, go::duration::GoDuration, waiting};
 use futures::future::{join_all, select_ok};
 use oxetcd_api::etcdserverpb::{MemberListRequest, StatusRequest};
 use oxetcd_client::{
@@ -61,17 +61,20 @@ pub(super) async fn gather(
     if given == 0 {
         return Err(bad_args(Error::NoEndpoints));
     }
-    let login_error = sampler.log_in(&urls).await.err();
-    let mut first = join_all(urls.iter().map(|url| sampler.sample(url))).await;
+    let login_error = waiting::explain("the login", sampler.log_in(&urls)).await.err();
+    let samples = join_all(urls.iter().map(|url| sampler.sample(url)));
+    let mut first = waiting::explain("the endpoints to answer", samples).await;
     let cluster_id = main_cluster(first.iter());
     // Every endpoint's own list: the members may disagree on it.
     let own = first.iter().filter(|sample| sample.cluster_id() == cluster_id);
     for member in own.flat_map(|sample| sample.members.iter().flatten()) {
         add_new(&mut urls, &urls_to_probe(session.endpoints(), &member.client_ur_ls, has_tls));
     }
-    first.extend(join_all(urls[given..].iter().map(|url| sampler.sample(url))).await);
+    let samples = join_all(urls[given..].iter().map(|url| sampler.sample(url)));
+    first.extend(waiting::explain("the other members to answer", samples).await);
 
     if first.iter().any(|sample| sample.member_id().is_some()) {
+        waiting::announce(format_args!("{} between two samples of each member", GoDuration::from(window)));
         sleep(window).await;
     }
     if sampler.token.is_some() {

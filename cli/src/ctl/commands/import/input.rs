@@ -8,6 +8,7 @@ use crate::{
     print::{counted, one_line},
     progress,
     transfer::{self, Contents, InputError, Options, Problem, Record, Spool},
+    waiting,
 };
 use bytes::Bytes;
 use std::{
@@ -80,7 +81,10 @@ pub(super) fn load(
 
 fn parse(path: &[u8], options: Options, prefixes: &Prefixes) -> Result<(Spool, Contents), InputError> {
     let input: Box<dyn Read> = match path {
-        b"-" => Box::new(io::stdin().lock()),
+        b"-" => {
+            waiting::for_input("the keys are read from the terminal; end them with Ctrl+D");
+            Box::new(io::stdin().lock())
+        }
         _ => Box::new(File::open(OsStr::from_bytes(path)).map_err(InputError::Read)?),
     };
     let mut spool = Spool::new()?;

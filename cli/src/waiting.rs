@@ -1,0 +1,41 @@
+//! Tells a person at a terminal what a silent command waits for. Scripts are told nothing, as by etcd's tools.
+
+use crate::remedy;
+use oxetcd_gotext::hint;
+use std::{
+    fmt::Display,
+    io::{self, IsTerminal as _},
+    time::Duration,
+};
+
+/// A shorter wait needs no explanation.
+const QUIET_TIME: Duration = Duration::from_secs(1);
+
+/// Says that the command waits for `what`.
+pub(crate) fn announce(what: impl Display) {
+    if hint::is_enabled() {
+        errln!("Waiting for {what}");
+    }
+}
+
+/// Runs `work`, and [announces](announce) `what` it waits for unless it ends soon.
+pub(crate) async fn explain<T>(what: &str, work: impl Future<Output = T>) -> T {
+    let mut work = std::pin::pin!(work);
+    if let Ok(result) = tokio::time::timeout(QUIET_TIME, &mut work).await {
+        return result;
+    }
+    announce(what);
+    work.await
+}
+
+/// Shows `advice` on what to type, if standard input is a terminal. Call it before a read that has no prompt.
+pub(crate) fn for_input(advice: &str) {
+    if io::stdin().is_terminal() {
+        remedy::show(advice);
+    }
+}
+
+/// [`for_input`] for the value of a key.
+pub(crate) fn for_value() {
+    for_input("no value was given, so it is read from the terminal; end it with Ctrl+D");
+}
