@@ -13,6 +13,9 @@ pub struct ArchiveMetrics {
     pub age: Gauge,
     /// The newest archived revision.
     pub revision: IntGauge,
+    /// The highest revision of any history in the archive.
+    #[doc(hidden)]
+    pub highest_revision: IntGauge,
     /// Failed attempts to update the archive.
     pub failures: IntCounter,
     /// How often an object needed to restore the newest state was found missing.
@@ -31,6 +34,10 @@ impl ArchiveMetrics {
             revision: to.gauge(
                 "oxetcd_archive_revision",
                 "Newest revision that this member has seen in the archive.",
+            ),
+            highest_revision: to.gauge(
+                "oxetcd_archive_highest_revision",
+                "Highest revision of any history in the archive; above the current revision, the cluster may have lost data.",
             ),
             failures: to.counter("oxetcd_archive_failures_total", "Failed attempts to update the archive."),
             losses: to.counter("oxetcd_archive_losses_total", "Times that this member found objects missing which the newest state needed."),

@@ -24,6 +24,12 @@ pub struct AutopilotMetrics {
     pub actions: IntCounterVec,
     /// 1 while autopilot cannot act.
     pub waiting: IntGauge,
+    /// 1 if clients must authenticate and peers need not, so that autopilot changes no membership.
+    #[doc(hidden)]
+    pub lacks_peer_auth: IntGauge,
+    /// 1 on a leader whose `--max-learners` leaves no place for a replacement.
+    #[doc(hidden)]
+    pub lacks_learner_place: IntGauge,
 }
 
 impl AutopilotMetrics {
@@ -33,7 +39,14 @@ impl AutopilotMetrics {
         for action in ACTIONS {
             actions.with_label_values(&[action]);
         }
+        let help = "1 if autopilot could not replace a member: for want of `peer_auth`, or of a place under `max_learners`.";
+        let blocked = to.gauges("oxetcd_autopilot_blocked", help, &["reason"]);
         let help = "1 while this member waits for a cluster, or as the leader holds a change back; the log says why.";
-        AutopilotMetrics { actions, waiting: to.gauge("oxetcd_autopilot_waiting", help) }
+        AutopilotMetrics {
+            actions,
+            waiting: to.gauge("oxetcd_autopilot_waiting", help),
+            lacks_peer_auth: blocked.with_label_values(&["peer_auth"]),
+            lacks_learner_place: blocked.with_label_values(&["max_learners"]),
+        }
     }
 }

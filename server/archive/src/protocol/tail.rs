@@ -93,6 +93,8 @@ pub(crate) struct Health {
     pub(super) unverified_since: Option<i64>,
     /// The newest revision known to be restorable; 0 until one is known.
     pub(crate) revision: i64,
+    /// The highest revision of any history, at the last listing of the markers.
+    pub(crate) highest_revision: i64,
     /// The number of failed attempts to update the archive.
     pub(crate) failures: u64,
     /// How often objects were found missing that the head needed.
@@ -101,7 +103,7 @@ pub(crate) struct Health {
 
 impl Default for Health {
     fn default() -> Self {
-        Health { unverified_since: Some(0), revision: 0, failures: 0, losses: 0 }
+        Health { unverified_since: Some(0), revision: 0, highest_revision: 0, failures: 0, losses: 0 }
     }
 }
 

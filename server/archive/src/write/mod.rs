@@ -127,6 +127,9 @@ pub struct Status {
     pub age: Duration,
     /// The newest archived revision; 0 until one is known.
     pub revision: i64,
+    /// The highest revision of any history, at the last listing.
+    #[doc(hidden)]
+    pub highest_revision: i64,
     /// Failed attempts to upload or delete.
     pub failures: u64,
     /// How often an object needed to restore the newest state was found missing.
@@ -285,6 +288,7 @@ impl Archiver {
         Status {
             age: Duration::from_micros(age_us.unsigned_abs()),
             revision: tail.health.revision,
+            highest_revision: tail.health.highest_revision,
             failures: tail.health.failures,
             losses: tail.health.losses,
         }

@@ -72,7 +72,7 @@ impl Pilot {
             let (seen, own) = (shared.leadership().seen(), self.state(shared));
             let mut urls = BTreeSet::from_iter(self.callers.lock().urls());
             self.announce_move(shared, &own).await;
-            let mut hold = String::new();
+            let (mut hold, mut no_place) = (String::new(), None);
             if seen.leader == shared.member_id {
                 if std::mem::replace(&mut term, seen.term) != seen.term {
                     steward = Steward::new(limits);
@@ -82,7 +82,8 @@ impl Pilot {
                 let (now, id, progress) = (self.began.elapsed(), shared.member_id, progress(shared).await);
                 let round = Round { now, id, own: &own, progress: &progress, answers: &answers };
                 let decided = steward.decide(&round);
-                warn_of(steward.warning(&round), &mut warned_at);
+                no_place = steward.warning(&round);
+                warn_of(no_place, &mut warned_at);
                 match decided {
                     Ok(Some(action)) => hold = self.act(shared, term, &own, action).await,
                     Ok(None) => {}
@@ -93,6 +94,8 @@ impl Pilot {
             } else if shared.is_learner() {
                 self.ask_leader(shared, &own, seen.leader).await;
             }
+            shared.metrics.autopilot.lacks_peer_auth.set((!own.may_change).into());
+            shared.metrics.autopilot.lacks_learner_place.set(no_place.is_some().into());
             self.hold.lock().clone_from(&hold);
             log.set(hold, &shared.metrics);
         }

@@ -66,6 +66,7 @@ pub(crate) fn open(
         let Some(status) = sampled.upgrade().map(|archiver| archiver.status()) else { return };
         archive.age.set(status.age.as_secs_f64());
         archive.revision.set(status.revision);
+        archive.highest_revision.set(status.highest_revision);
         archive.failures.inc_by(status.failures.saturating_sub(archive.failures.get()));
         archive.losses.inc_by(status.losses.saturating_sub(archive.losses.get()));
     });

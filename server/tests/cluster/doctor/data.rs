@@ -111,3 +111,41 @@ async fn an_archive_that_cannot_be_written() {
     report.paste("stale-archive").await;
     doctor.after(&["stale-archive"]).finds(&[]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn an_empty_cluster_beside_a_full_archive() {
+    if !require_ours() {
+        return;
+    }
+    let store = TempDir::new().unwrap();
+    let flags = [&format!("--archive-url=file://{}", store.path().display()), "--archive-interval=100ms"];
+    let mut cluster = Cluster::start_with(&program(), 1, &flags).await;
+    let url = cluster.member(0).url();
+    let doctor = Doctor::at(&url);
+    for _ in 0..3 {
+        ask_until(|| ask::put(&url, "key", "value")).await;
+    }
+    let revision = ask_until(|| ask::get(&url, "key")).await.kvs[0].mod_revision;
+    let member = cluster.member(0);
+    let is_listed = async || member.metric("oxetcd_archive_highest_revision", "") as i64 == revision;
+    assert!(poll::until_async(LIMIT, Duration::from_millis(50), is_listed).await);
+    doctor.finds(&[]).await;
+
+    cluster.wipe(0);
+    cluster.restart(0).await;
+    let report = doctor.finds(&["archive-ahead"]).await;
+    report.assert_shows(
+        "archive-ahead",
+        "warning",
+        &format!("revision 1, and the archive reaches {revision}"),
+    );
+    report.assert_shows("archive-ahead", "warning", "m0 has 0 keys");
+    // Clients that write to the empty cluster do not hide the loss.
+    ask_until(|| ask::put(&url, "key", "new")).await;
+    doctor.finds(&["archive-ahead"]).await;
+
+    let fresh = TempDir::new().unwrap();
+    restart_with(&mut cluster, 0, &[&format!("--archive-url=file://{}", fresh.path().display())]).await;
+    doctor.finds(&[]).await;
+}

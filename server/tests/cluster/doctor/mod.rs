@@ -3,6 +3,7 @@
 //! covers: etcdctl doctor --sample-time --archive-age --cert-expiry --learner-age --move
 
 mod access;
+mod autopilot;
 mod data;
 pub(crate) mod lookout;
 mod members;

@@ -321,6 +321,8 @@ impl<H: Host> Uploader<H> {
             self.jobs.base_progress_at = self.now();
         }
         self.markers = listed?;
+        self.host.tail().health.highest_revision =
+            self.markers.all().map(|head| head.last.revision).max().unwrap_or(0);
         Ok(())
     }
 

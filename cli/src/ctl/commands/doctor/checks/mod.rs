@@ -3,6 +3,8 @@
 //! Most thresholds are those of `packaging/prometheus/oxetcd.rules.yml`. Counters are judged by their increase between the
 //! samples, because no remedy undoes an old total.
 
+mod archive;
+mod autopilot;
 mod certificates;
 mod load;
 mod members;
@@ -51,9 +53,16 @@ pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> R
     let mut report = Report { members: cluster.nodes.len(), ..Report::default() };
     // First, so that it precedes all other critical findings.
     let is_split = split::check(&cluster, &mut report);
-    for check in
-        [members::check, space::check, load::check, certificates::check, unknown::check, way_back::check]
-    {
+    for check in [
+        members::check,
+        space::check,
+        archive::check,
+        autopilot::check,
+        load::check,
+        certificates::check,
+        unknown::check,
+        way_back::check,
+    ] {
         check(&cluster, &mut report);
     }
     if let Some(survey) = &evidence.survey {

@@ -1,4 +1,4 @@
-//! Checks of the stored data: alarms, corruption checks, the quota, compaction and the archive.
+//! Checks of the stored data: alarms, corruption checks, the quota and compaction.
 
 use super::{
     super::{
@@ -16,9 +16,9 @@ use std::collections::BTreeSet;
 const QUOTA: &str = "etcd_server_quota_backend_bytes";
 const SIZE: &str = "etcd_mvcc_db_total_size_in_bytes";
 const SIZE_IN_USE: &str = "etcd_mvcc_db_total_size_in_use_in_bytes";
-const REVISION: &str = "etcd_debugging_mvcc_current_revision";
+pub(super) const REVISION: &str = "etcd_debugging_mvcc_current_revision";
 const COMPACTED: &str = "etcd_debugging_mvcc_compact_revision";
-const KEYS: &str = "etcd_debugging_mvcc_keys_total";
+pub(super) const KEYS: &str = "etcd_debugging_mvcc_keys_total";
 pub(super) const METRICS: &[&str] = &[QUOTA, SIZE, SIZE_IN_USE, REVISION, COMPACTED, KEYS];
 /// Not among [`METRICS`], because etcd lacks it.
 const CHECK_ABANDONED: &str = "oxetcd_corruption_check_abandoned";
@@ -40,17 +40,6 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     let is_compacting = quota(cluster, &full, others.is_empty(), report);
     history(cluster, is_compacting || !others.is_empty(), report);
     abandoned_check(cluster, report);
-    for node in &cluster.nodes {
-        let age_s = node.value("oxetcd_archive_age_seconds");
-        if let Some(age_s) = age_s.filter(|age_s| *age_s > cluster.limits.archive_age_s) {
-            report
-                .finding(Warning, "stale-archive", "Recent changes cannot be restored from the archive.")
-                .saw(format!("{} has changes of {age_s:.0} s ago that it has not seen in the archive", node.name()))
-                .note("Repair the store of --archive-url or the access to it. The log of the member names the error.")
-                .note("Until then, keep a snapshot:")
-                .run(cluster.snapshot());
-        }
-    }
 }
 
 /// Parses an error of a status such as `memberID:7 alarm:NOSPACE`. An id of 0 is omitted.

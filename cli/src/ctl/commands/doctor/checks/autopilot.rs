@@ -1,0 +1,45 @@
+//! Checks that autopilot could replace a member, which would otherwise show only once one is lost.
+
+use super::{
+    super::report::{Report, Severity::Warning},
+    Cluster,
+};
+
+/// A `reason` of `oxetcd_autopilot_blocked`, its evidence, and the lines of its remedy.
+const OBSTACLES: [(&str, &str, [&str; 2]); 2] = [
+    (
+        "peer_auth",
+        "authenticates its clients, but not its peers, so it lets no member join",
+        [
+            "Give all members https peer URLs, peer certificates, --peer-trusted-ca-file and --peer-client-cert-auth.",
+            "Until then, replace a member with the commands that it logs under \"autopilot waits\".",
+        ],
+    ),
+    (
+        "max_learners",
+        "has no place under --max-learners for a member that joins",
+        [
+            "Remove the learners that are gone or lack --autopilot, or raise --max-learners on all members.",
+            "Restart them one at a time, while all voters are healthy.",
+        ],
+    ),
+];
+
+pub(super) fn check(cluster: &Cluster, report: &mut Report) {
+    for node in &cluster.nodes {
+        let Some(samples) = node.metrics else { continue };
+        for (reason, evidence, [remedy, more]) in OBSTACLES {
+            if samples.iter().all(|metrics| metrics.sum("oxetcd_autopilot_blocked", reason) > 0.0) {
+                report
+                    .finding(
+                        Warning,
+                        "autopilot-blocked",
+                        "Autopilot could not replace a member that is lost.",
+                    )
+                    .saw(format!("{} {evidence}", node.name()))
+                    .note(remedy)
+                    .note(more);
+            }
+        }
+    }
+}
