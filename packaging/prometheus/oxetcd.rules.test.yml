@@ -23,3 +23,16 @@ tests:
         exp_alerts:
           - exp_labels: { job: pods, instance: m1, Remote: b2, severity: warning }
             exp_annotations: { summary: "m1 cannot reach member b2, which may be down; run etcdctl doctor." }
+  - name: a removed member does not fire, although etcd keeps its series
+    interval: 1m
+    input_series:
+      - { series: 'etcd_network_active_peers{instance="m1", Remote="b2"}', values: "0x10" }
+      - { series: 'etcd_network_known_peers{instance="m1", Remote="b2"}', values: "1x10" }
+      - { series: 'etcd_network_active_peers{instance="m1", Remote="c3"}', values: "0x10" }
+      - { series: 'etcd_network_known_peers{instance="m1", Remote="c3"}', values: "0x10" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: OxetcdPeerUnreachable
+        exp_alerts:
+          - exp_labels: { instance: m1, Remote: b2, severity: warning }
+            exp_annotations: { summary: "m1 cannot reach member b2, which may be down; run etcdctl doctor." }

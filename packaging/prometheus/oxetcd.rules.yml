@@ -11,7 +11,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer scrapes; run etcdctl doctor."
       - alert: OxetcdPeerUnreachable
-        expr: etcd_network_active_peers == 0
+        # An official member keeps the series of a removed member until it restarts.
+        expr: etcd_network_active_peers == 0 unless etcd_network_known_peers == 0
         for: 3m
         labels: { severity: warning }
         annotations:
