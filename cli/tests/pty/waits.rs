@@ -71,6 +71,20 @@ fn queued_commands_say_what_they_wait_for() {
 
 #[test]
 #[ignore = "full tier"]
+fn an_interactive_watch_leaves_the_typing_undisturbed() {
+    let server = Server::start();
+    let mut person = Terminal::open_with(&server, &["watch", "-i"], &PERSON);
+    person.expect("Hint: type a line");
+    person.type_line("watch --rev 1 k");
+    // This one starts later, so the first has been idle for long enough.
+    Terminal::open_with(&server, &["watch", "k"], &PERSON).expect("Waiting for changes");
+    server.put("k", "v");
+    let before = person.expect("PUT");
+    assert!(!before.contains("Waiting"), "{before}");
+}
+
+#[test]
+#[ignore = "full tier"]
 fn a_member_that_does_not_answer_is_named() {
     let dir = tempfile::tempdir().expect("a folder");
     // The kernel accepts connections for it, as for a frozen member.

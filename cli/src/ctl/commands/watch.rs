@@ -50,7 +50,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let client = session.connect().await?;
     let request = line.request().map_err(bad_args)?;
     let watch = client.require_leader().watch(request);
-    show_changes(watch, line, session.out.clone(), session.style).await?;
+    show_changes(watch, line, session.out.clone(), session.style, false).await?;
     Err(Failure::new(exit::INTERRUPTED, "watch is canceled by the server"))
 }
 
@@ -72,7 +72,7 @@ async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironme
                 let watch = watcher.watch(line.request().map_err(bad_args)?);
                 let (out, style) = (session.out.clone(), session.style);
                 tokio::task::spawn_local(async move {
-                    if let Err(failure) = show_changes(watch, line, out.clone(), style).await {
+                    if let Err(failure) = show_changes(watch, line, out.clone(), style, true).await {
                         out.flush();
                         if let Some(message) = failure.message {
                             errln!("Error: {message}");
@@ -120,9 +120,16 @@ async fn show_changes(
     WatchLine { exec, decode, .. }: WatchLine,
     out: Output,
     style: Style,
+    is_interactive: bool,
 ) -> Result<(), Failure> {
     let mut decoder = decode.then(|| Decoder::new(&out, style)).transpose()?;
-    let mut next = waiting::explain("changes; Ctrl+C ends the watch", next_update(&mut watch, &out)).await;
+    let first = next_update(&mut watch, &out);
+    // A notice would break into the next line that is being typed.
+    let mut next = if is_interactive {
+        first.await
+    } else {
+        waiting::explain("changes; Ctrl+C ends the watch", first).await
+    };
     while let Some(update) = next {
         show_update(&update, &out, style, decoder.as_mut())?;
         if !exec.is_empty() {
