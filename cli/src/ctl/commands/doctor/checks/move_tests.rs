@@ -54,6 +54,17 @@ fn a_move_needs_a_supported_release_and_cluster_version() {
 }
 
 #[test]
+fn the_archive_and_autopilot_have_no_bearing_on_a_move() {
+    let metrics = "etcd_debugging_mvcc_current_revision 5\noxetcd_archive_highest_revision 6\n\
+                   oxetcd_autopilot_blocked{reason=\"peer_auth\"} 1";
+    let mut evidence = cluster(&["3.7.1"; 2], 2, metrics);
+    let found = names(&report(&evidence));
+    assert!(found.contains("archive-ahead") && found.contains("autopilot-blocked"), "{found}");
+    evidence.survey = surveyed("3.7.1", "3.7", |_| {}).survey;
+    assert_eq!(names(&report(&evidence)), "");
+}
+
+#[test]
 fn users_of_older_releases_are_told_the_rules_that_they_lack() {
     for (releases, expected, locks_patroni_out) in [
         (["3.5.27", "3.6.8"], "WARNING stricter-permissions", true),

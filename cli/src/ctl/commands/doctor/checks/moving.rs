@@ -14,7 +14,9 @@ use super::{
 };
 
 /// Checks that have no bearing on a move, unless they are critical.
-const IRRELEVANT: [&str; 10] = [
+const IRRELEVANT: [&str; 12] = [
+    "archive-ahead",
+    "autopilot-blocked",
     "certificate",
     "even-voters",
     "forgotten-learner",
