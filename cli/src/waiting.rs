@@ -18,6 +18,13 @@ pub(crate) fn announce(what: impl Display) {
     }
 }
 
+/// [`announce`] on the line of a progress bar, which is then redrawn below.
+pub(crate) fn announce_over_bar(what: impl Display) {
+    if hint::is_enabled() {
+        errln!("\r\x1b[2KWaiting for {what}");
+    }
+}
+
 /// Runs `work`, and [announces](announce) `what` it waits for unless it ends soon.
 pub(crate) async fn explain<T>(what: &str, work: impl Future<Output = T>) -> T {
     let mut work = std::pin::pin!(work);

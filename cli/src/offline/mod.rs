@@ -81,7 +81,10 @@ pub(crate) fn stat(path: &Path) -> Result<fs::Metadata, ReadError> {
 pub(crate) fn open_reader(path: &Path, wait: Duration) -> Result<Reader, DatadirError> {
     match Reader::open(path) {
         Err(BoltError::InUse) => {
-            waiting::announce(format_args!("{}, which a running member may have locked", path.display()));
+            waiting::announce_over_bar(format_args!(
+                "{}, which a running member may have locked",
+                path.display()
+            ));
             oxetcd_datadir::open_reader(path, wait)
         }
         opened => opened.map_err(|source| DatadirError::OpenDatabase { path: path.to_owned(), source }),
@@ -90,10 +93,14 @@ pub(crate) fn open_reader(path: &Path, wait: Duration) -> Result<Reader, Datadir
 
 /// Opens the keys in a database file, or in the data directory of a stopped member, for reading.
 pub(crate) fn open_store(path: &Path, wait: Duration) -> Result<Store, ReadError> {
-    let buffer = if stat(path)?.is_dir() {
-        Offline::find_read_only(path, wait)?.open_buffer(wait)?
+    let data = if stat(path)?.is_dir() {
+        Offline::find_read_only(path, wait)?
     } else {
-        Arc::new(Buffer::new(Arc::new(FileEngine::new(open_reader(path, wait)?))))
+        Offline::File(path.to_owned())
+    };
+    let buffer = match &data {
+        Offline::File(file) => Arc::new(Buffer::new(Arc::new(FileEngine::new(open_reader(file, wait)?)))),
+        Offline::Engine(_) => data.open_buffer(wait)?,
     };
     let (store, _compaction) = Store::open(buffer, &mut |_, _| {})?;
     Ok(store)

@@ -102,9 +102,12 @@ fn a_member_that_does_not_answer_is_named() {
 #[ignore = "full tier"]
 fn a_locked_database_is_named() {
     let server = Server::start();
-    for command in ["hashkv", "snapshot status"] {
-        let args: Vec<_> = command.split(' ').chain(["data/member/snap/db"]).collect();
+    for command in
+        ["hashkv data", "hashkv data/member/snap/db", "snapshot status data/member/snap/db", "export data k"]
+    {
+        let args: Vec<_> = command.split(' ').collect();
         let mut person = Terminal::run(env!("CARGO_BIN_EXE_etcdutl"), &args, server.dir.path(), &PERSON);
-        person.expect("Waiting for data/member/snap/db, which a running member may have locked");
+        // The line is cleared first, because `export` shows a spinner.
+        person.expect("\r\x1b[2KWaiting for data/member/snap/db, which a running member may have locked");
     }
 }
