@@ -20,7 +20,7 @@ const OBSTACLES: [(&str, &str, [&str; 2]); 2] = [
         "has no place under --max-learners for a member that joins",
         [
             "Remove the learners that are gone or lack --autopilot, or raise --max-learners on all members.",
-            "Restart them one at a time, while all voters are healthy.",
+            "For that, restart the members one at a time, while all voters are healthy.",
         ],
     ),
 ];
