@@ -6,6 +6,7 @@ use crate::{
     error::{NAME, engine},
     files::{self, Dir},
     open,
+    removed::Removed,
     shared::{Shared, full_key},
     size,
     space::Space,
@@ -45,6 +46,7 @@ pub struct RocksDb {
     unchecked: Mutex<Option<RocksCheckpoint>>,
     /// Cached value of the record [`LIVE`].
     live_bytes: AtomicU64,
+    removed: Mutex<Removed>,
 }
 
 /// The writer's state.
@@ -88,6 +90,7 @@ impl RocksDb {
             writer: Mutex::new(writer),
             unchecked: Mutex::new(token.map(|_| RocksCheckpoint::of(&shared))),
             live_bytes: AtomicU64::new(read_live_bytes(&shared)?),
+            removed: Mutex::default(),
             shared,
         };
         if token.is_some() {
@@ -117,7 +120,10 @@ impl RocksDb {
         let (mut changes, mut live_bytes) = (WriteBatch::default(), self.live_bytes.load(Ordering::Relaxed));
         for (key, value) in last {
             let old = self.shared.db.get_pinned(&key).map_err(|error| self.shared.failed(error))?;
-            live_bytes = live_bytes.saturating_sub(old.map_or(0, |old| (key.len() + old.len()) as u64));
+            if let Some(old) = old {
+                live_bytes = live_bytes.saturating_sub((key.len() + old.len()) as u64);
+                self.removed.lock().add(&key, &old);
+            }
             match value {
                 Some(value) => {
                     live_bytes += (key.len() + value.len()) as u64;
@@ -226,7 +232,7 @@ impl Engine for RocksDb {
     }
 
     fn size(&self) -> Result<Size> {
-        size::measure(&self.shared, self.live_bytes.load(Ordering::Relaxed))
+        size::measure(&self.shared, self.live_bytes.load(Ordering::Relaxed), &self.removed)
     }
 
     fn defragment(&self) -> Result<()> {

@@ -3,9 +3,12 @@
 //! The disk holds two things that are not in use: replaced files that an iterator still reads, and, within the current
 //! files, removed records that no compaction has dropped yet or that a checkpoint still sees. RocksDB counts the former.
 //! The latter are taken to compress like the rest: if the live records are half of what the files hold, so are their bytes.
+//! If they [compressed better](crate::removed), the difference is in use too. Otherwise the figure would rise when they are
+//! dropped, and a defragmentation could raise NOSPACE. If they compressed worse, the figure is too high until then, which is safe.
 
-use crate::shared::Shared;
+use crate::{removed::Removed, shared::Shared};
 use oxetcd_storage::{Result, Size};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
 /// The sequence number and type that RocksDB stores with each key.
@@ -20,23 +23,25 @@ pub(crate) fn total_bytes(shared: &Shared) -> Result<u64> {
 }
 
 /// The size of a database whose keys and values have `live_bytes` uncompressed.
-pub(crate) fn measure(shared: &Shared, live_bytes: u64) -> Result<Size> {
+pub(crate) fn measure(shared: &Shared, live_bytes: u64, removed: &Mutex<Removed>) -> Result<Size> {
     let total_bytes = total_bytes(shared)?;
-    let stored_bytes = consistently(shared, || {
-        let files = CurrentFiles::of(shared)?;
-        Ok(files.share_of(live_bytes) + shared.property("rocksdb.cur-size-all-mem-tables")?)
+    let (files, memtable_bytes) = consistently(shared, || {
+        Ok((CurrentFiles::of(shared)?, shared.property("rocksdb.cur-size-all-mem-tables")?))
     })?;
+    let mut removed = removed.lock();
+    removed.limit_to((files.record_bytes + memtable_bytes).saturating_sub(live_bytes));
+    let stored_bytes = files.share_of(live_bytes, &removed) + memtable_bytes;
     Ok(Size { total_bytes, in_use_bytes: stored_bytes.min(live_bytes).min(total_bytes) })
 }
 
 /// Repeats `read` until no flush or compaction has ended during it, which would make it miss the bytes that moved.
-fn consistently(shared: &Shared, read: impl Fn() -> Result<u64>) -> Result<u64> {
+fn consistently<T>(shared: &Shared, read: impl Fn() -> Result<T>) -> Result<T> {
     let version = || shared.property("rocksdb.current-super-version-number");
     loop {
         let before = version()?;
-        let bytes = read()?;
+        let figures = read()?;
         if version()? == before {
-            return Ok(bytes);
+            return Ok(figures);
         }
     }
 }
@@ -76,10 +81,11 @@ impl CurrentFiles {
     }
 
     /// The bytes that hold records of `live_bytes`.
-    fn share_of(&self, live_bytes: u64) -> u64 {
+    fn share_of(&self, live_bytes: u64, removed: &Removed) -> u64 {
         if live_bytes >= self.record_bytes {
             return self.bytes;
         }
-        (self.bytes as f64 * live_bytes as f64 / self.record_bytes as f64) as u64
+        let average_share = self.bytes as f64 / self.record_bytes as f64;
+        ((live_bytes as f64 * average_share) as u64 + removed.bytes_below(average_share)).min(self.bytes)
     }
 }

@@ -72,6 +72,46 @@ fn a_long_scan_of_a_checkpoint_releases_replaced_files() -> Result<()> {
     Ok(())
 }
 
+/// Deletes every other record, after which a defragmentation shows what is really in use. Returns the figures before and after it.
+fn in_use_around_defragmentation(value_of: impl Fn(u64) -> Vec<u8>) -> Result<(u64, u64)> {
+    const RECORDS: u64 = 1600;
+    let dir = tempfile::tempdir()?;
+    let engine = OnRocksDb.open(dir.path())?;
+    for number in 0..RECORDS {
+        let key = number.to_be_bytes().to_vec();
+        engine.commit(Batch::new().put(Table::Key, key, value_of(number)), Durability::Buffered)?;
+    }
+    engine.defragment()?;
+    for number in (0..RECORDS).step_by(2) {
+        engine
+            .commit(Batch::new().delete(Table::Key, number.to_be_bytes().to_vec()), Durability::Buffered)?;
+        // A member measures after each commit.
+        engine.size()?;
+    }
+    let before = engine.size()?.in_use_bytes;
+    engine.defragment()?;
+    Ok((before, engine.size()?.in_use_bytes))
+}
+
+#[test]
+fn dropping_removed_records_does_not_raise_the_bytes_in_use() -> Result<()> {
+    // The random percentage of the removed records and of the live ones.
+    for percents in [[0, 100], [10, 50], [30, 30], [100, 10]] {
+        let (before, after) = in_use_around_defragmentation(|number| {
+            let mut random = fastrand::Rng::with_seed(number);
+            let mut value = vec![b'v'; if number % 100 < 2 { 300_000 } else { random.usize(1..20_000) }];
+            let random_bytes = value.len() * percents[number as usize % 2] / 100;
+            random.fill(&mut value[..random_bytes]);
+            value
+        })?;
+        assert!(after < before + before / 20, "{after} after {before}, with {percents:?}");
+        if percents[0] <= percents[1] {
+            assert!(before < after + after / 5, "{before} before {after}, with {percents:?}");
+        }
+    }
+    Ok(())
+}
+
 #[test]
 fn files_that_an_open_does_not_sample_count_in_full() -> Result<()> {
     const RANDOM_BYTES: usize = 20_000;
