@@ -1,6 +1,10 @@
 //! Progress replies: on request for a whole stream, and periodically for the watchers that have asked for them.
 
-use crate::{ReplyBody, WatchReply, reply::NO_WATCH_ID, state::State};
+use crate::{
+    ReplyBody, WatchReply,
+    reply::NO_WATCH_ID,
+    state::{SentProgress, State},
+};
 
 impl State {
     /// Answers a progress request of `stream` once `store_revision` is published.
@@ -42,9 +46,21 @@ impl State {
             && keys.values().all(|key| watchers[*key].is_current(*current))
             && streams[stream].sink.try_send(reply).is_ok();
         if is_sent {
-            keys.values().for_each(|key| watchers[*key].resume.advance_past(*current));
+            let sent = &mut streams[stream].progress;
+            *sent = SentProgress { replies: sent.replies + 1, revision: *current };
         }
         is_sent
+    }
+
+    /// Moves the resume points of the watchers of `stream` past its last progress reply, if they existed then.
+    pub(crate) fn update_resume_points(&mut self, stream: usize) {
+        let sent = self.streams[stream].progress;
+        for key in self.streams[stream].watchers.values() {
+            let watcher = &mut self.watchers[*key];
+            if watcher.earlier_progress_replies < sent.replies && watcher.resume.revision <= sent.revision {
+                watcher.resume.advance_past(sent.revision);
+            }
+        }
     }
 
     /// Sends progress to the current watchers of `stream` that have asked for it, and got nothing since the last tick.

@@ -51,6 +51,7 @@ impl Stream {
     #[doc(hidden)]
     pub fn resumption(&self) -> Resumption {
         self.hub.locked(|state| {
+            state.update_resume_points(self.key);
             let compacted = self.history().compacted_revision();
             let keys = state.streams[self.key].watchers.values();
             let outcomes = keys.map(|key| state.watchers[*key].resumption(state.current, compacted));
@@ -63,6 +64,7 @@ impl Stream {
     #[doc(hidden)]
     pub fn check_creations(&self) {
         let mut unchecked: Vec<Creation> = self.hub.locked(|state| {
+            state.update_resume_points(self.key);
             let watchers = state.streams[self.key].watchers.values().map(|key| &state.watchers[*key]);
             watchers.filter(|watcher| watcher.resume.repeats_event.is_none()).map(Creation::of).collect()
         });
@@ -86,6 +88,7 @@ impl Stream {
     #[doc(hidden)]
     pub fn prepare_resumption(&self) {
         self.hub.locked(|state| {
+            state.update_resume_points(self.key);
             for (id, key) in &state.streams[self.key].watchers {
                 let watcher = &mut state.watchers[*key];
                 if watcher.gets_parting_progress(state.current) {

@@ -32,10 +32,20 @@ pub(crate) struct StreamState {
     /// reply: etcd does the same, and its client relies on it.
     pub(crate) retired: BTreeSet<i64>,
     pub(crate) next_id: i64,
+    pub(crate) progress: SentProgress,
     /// Watchers waiting for sink capacity, longest wait first.
     blocked: BTreeMap<Ticket, usize>,
     /// Number of its watchers that are ready or being read for. Each may soon need one slot in the sink.
     queued: usize,
+}
+
+/// The progress replies that were sent for a whole stream. Each moves the resume points of all its watchers, but these are
+/// updated only when they are needed, so that a reply costs no second pass over the watchers.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SentProgress {
+    pub(crate) replies: u64,
+    /// That of the last reply.
+    pub(crate) revision: i64,
 }
 
 /// The progress requests of one stream that wait for the hub to reach the store's revision.
@@ -99,6 +109,7 @@ impl State {
             watchers: BTreeMap::new(),
             retired: BTreeSet::new(),
             next_id: 0,
+            progress: SentProgress::default(),
             blocked: BTreeMap::new(),
             queued: 0,
         })
@@ -121,6 +132,7 @@ impl State {
             options,
             next,
             resume,
+            earlier_progress_replies: owner.progress.replies,
             status,
             progress_due: true,
             needs_scan: false,

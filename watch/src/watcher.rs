@@ -69,8 +69,10 @@ pub(crate) struct Watcher {
     /// The first revision not yet delivered. A synced watcher has received all published revisions, so for it this is
     /// only a lower bound, which holds back a watcher with a future start revision.
     pub(crate) next: i64,
-    /// Where its client would resume it, after all replies that were queued.
+    /// Where its client would resume it, after all replies that were queued, but for its stream's progress replies: see `State::update_resume_points`.
     pub(crate) resume: ResumePoint,
+    /// How many of those preceded its creation.
+    pub(crate) earlier_progress_replies: u64,
     pub(crate) status: Status,
     /// Whether the next tick sends it progress: nothing was sent since the last one.
     pub(crate) progress_due: bool,

@@ -116,6 +116,20 @@ fn a_stream_is_as_safe_as_its_worst_watcher() {
 }
 
 #[test]
+fn a_progress_reply_moves_only_the_watchers_that_got_it() {
+    let world = World::new();
+    world.put("a", "1");
+    let client = world.client();
+    client.watch(("a", ""), 0);
+    client.stream.request_progress();
+    assert_eq!(verdict(&client), Resumption::Safe);
+    client.watch(("a", "z"), 0);
+    assert_eq!(verdict(&client), Resumption::Unsafe);
+    client.stream.request_progress();
+    assert_eq!(verdict(&client), Resumption::Safe);
+}
+
+#[test]
 fn a_stream_stays_until_it_has_the_stored_history() {
     let world = World::new();
     world.put("a", "1");
