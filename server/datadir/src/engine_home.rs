@@ -30,7 +30,7 @@ use std::{
 };
 
 /// The file of [`BOLT`].
-const DATABASE: &str = "db";
+pub(crate) const DATABASE: &str = "db";
 
 /// An open engine and its directory.
 pub struct Opened {

@@ -51,6 +51,7 @@ async fn engines_start_from_the_cache_after_a_stop_or_a_kill_but_not_after_anoth
         drop(opened);
         let server = start();
         assert!(!server.process().log().contains(LOADED), "{engine}");
+        assert!(server.process().log().contains("another program or engine wrote the database last"));
         assert!(!has_first_key(&server).await, "{engine}");
     }
 }

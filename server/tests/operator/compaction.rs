@@ -94,9 +94,11 @@ async fn a_compaction_with_room_does_not_wait_for_a_snapshot() -> Result<(), Box
     for _ in 0..20 {
         client.put("k", vec![1; 1 << 20], None).await?;
     }
-    let _unread = Client::connect([server.url()], None).await?.snapshot().await?;
+    let unread = Client::connect([server.url()], None).await?.snapshot().await?;
     client.compact(20, None).await?;
     server.wait_for_log("finished scheduled compaction");
     assert!(!server.process().log().contains("the compaction waits"));
+    drop(unread);
+    server.wait_for_log(r#""error":"the client disconnected""#);
     Ok(())
 }

@@ -6,7 +6,11 @@
 
 mod file;
 
-use crate::{Finding, engine::reserve_bytes};
+use crate::{
+    Finding,
+    engine::{BOLT, reserve_bytes},
+    engine_home::DATABASE,
+};
 use file::{SPARE_BYTES, SegmentEnd, SegmentWriter};
 use oxetcd_api::LeaseId;
 use oxetcd_limits::CodePath;
@@ -94,7 +98,12 @@ impl IndexCache {
         {
             None if !self.exists() => "it is missing".to_owned(),
             None if self.is_evidence() => "another program or engine has written the data since".to_owned(),
-            None => "another program wrote the database last, or the disk is nearly full".to_owned(),
+            None if buffer.engine().name() == BOLT
+                && !self.allows_resuming(&self.snap_dir.join(DATABASE)) =>
+            {
+                "the disk is nearly full".to_owned()
+            }
+            None => "another program or engine wrote the database last".to_owned(),
             Some(Err(error)) => error.to_string(),
             Some(Ok((index, end))) => match index.open(end.coverage, buffer.clone(), leased)? {
                 None => "it does not cover the last compaction".to_owned(),

@@ -69,7 +69,9 @@ fn stream_with_timeout(export: OpenView, timeout: Duration) -> Result<SnapshotSt
         let sent = send(&export, &client);
         drop(export);
         *reported.lock() = sent.err().map(|error| {
-            tracing::warn!(error = %error, "failed to send the snapshot");
+            // The writer of the format words the stream's errors as a file's.
+            let cause = std::error::Error::source(&error).unwrap_or(&error);
+            tracing::warn!(error = %cause, "failed to send the snapshot");
             Error::Snapshot(Box::new(error))
         });
     })
