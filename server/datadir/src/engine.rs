@@ -154,7 +154,7 @@ pub(crate) fn record_footprint(name: &str, bytes: u64) -> u64 {
 
 /// Estimates the free disk space that a member on the engine `name` needs beside `data_bytes` of its files. sled and
 /// RocksDB cannot survive a failed write, so they refuse writes before the disk is full.
-pub(crate) fn reserve_bytes(name: &str, data_bytes: u64) -> u64 {
+pub fn reserve_bytes(name: &str, data_bytes: u64) -> u64 {
     find(name).map_or(0, |engine| (engine.reserve_bytes)(data_bytes))
 }
 

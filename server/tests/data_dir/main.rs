@@ -19,4 +19,5 @@ mod older;
 mod past;
 mod received;
 mod rehearsal;
+mod small_disk;
 mod state;

@@ -12,7 +12,7 @@
 use super::{HeldDir, export_pace::ExportPace, install};
 use crate::{DataError, FatalError};
 use oxetcd_consensus::{Disk, Wal, WalOptions};
-use oxetcd_datadir::{Database, Export, FileAccess, replace_file};
+use oxetcd_datadir::{Database, Export, FileAccess, replace_file, reserve_bytes};
 use oxetcd_machine::meta;
 use oxetcd_storage::{Buffer, Checkpoint, Error, Result as Stored, Table, Visit};
 use std::{
@@ -27,7 +27,7 @@ use std::{
 
 /// The file is synced after this many bytes. A single sync at the end could overrun the timeout.
 const FLUSH_BYTES: usize = 16 << 20;
-/// Disk space that the export leaves free.
+/// Disk space that the export leaves free beside the engine's reserve, without which the next start would fail.
 const SPARE_BYTES: u64 = 64 << 20;
 
 /// Exports the database at shutdown.
@@ -91,22 +91,30 @@ impl StopExport {
         if is_current(path, index) {
             return Ok(None);
         }
-        self.check_space(path, record_bytes)?;
+        let engine = buffer.engine();
+        let spare_bytes = SPARE_BYTES + reserve_bytes(engine.name(), engine.size()?.total_bytes);
+        self.check_space(path, record_bytes + spare_bytes)?;
         let pace = ExportPace::new(record_bytes, self.timeout).ok_or(DataError::ExportTimeout)?;
         let began = Instant::now();
         let view = PacedView { view: buffer.checkpoint()?, began, pace: RefCell::new(pace) };
         let export = Export::new(Box::new(view))?;
         // Hold the WAL's lock: the official etcd may be waiting for this process to exit.
         let (log, ..) = Wal::open_indexed(self.disk.clone(), &self.wal_dir, self.wal_options)?;
-        let written = self.write_file(path, &export, began + self.timeout);
+        let written = self.write_file(path, &export, spare_bytes, began + self.timeout);
         log.seal()?;
         written.map(|()| Some(index))
     }
 
     /// Replaces the database at `path` by `export`, if the disk has room for both.
-    fn write_file(&self, path: &Path, export: &Export, deadline: Instant) -> Result<(), FatalError> {
+    fn write_file(
+        &self,
+        path: &Path,
+        export: &Export,
+        spare_bytes: u64,
+        deadline: Instant,
+    ) -> Result<(), FatalError> {
         let layout = export.plan()?;
-        self.check_space(path, layout.bytes())?;
+        self.check_space(path, layout.bytes() + spare_bytes)?;
         replace_file(path, |file| {
             if let Some(access) = self.access.as_ref().filter(|_| !path.exists()) {
                 access.apply(file);
@@ -117,8 +125,7 @@ impl StopExport {
         Ok(())
     }
 
-    fn check_space(&self, path: &Path, bytes: u64) -> Result<(), FatalError> {
-        let needed = bytes + SPARE_BYTES;
+    fn check_space(&self, path: &Path, needed: u64) -> Result<(), FatalError> {
         match oxetcd_space::free_bytes(self.snap_dir.path()).filter(|free| *free < needed) {
             Some(free) => Err(DataError::ExportNoSpace { path: path.to_owned(), needed, free }.into()),
             None => Ok(()),

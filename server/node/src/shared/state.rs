@@ -147,6 +147,11 @@ impl Shared {
         self.snap_dir.as_ref().map_or(Ok(()), crate::bootstrap::HeldDir::check)
     }
 
+    /// The free space beside the engine's files, if it has any and the file system tells.
+    pub(crate) fn free_disk_bytes(&self) -> Option<u64> {
+        oxetcd_space::free_bytes(self.snap_dir.as_ref()?.path())
+    }
+
     /// Updates the transport's peers to match the member list.
     pub(crate) fn sync_peers(&self) {
         let machine = self.machine.load();

@@ -29,8 +29,11 @@ pub(crate) fn run(shared: &Shared) -> oxetcd_storage::Result<()> {
     if let Err(error @ Error::Corrupt(_)) = &done {
         shared.check_engine_read(error);
     }
-    done.inspect(|()| tracing::info!("finished defragment"))
-        .inspect_err(|error| tracing::warn!(%error, "failed to defragment"))
+    done.inspect(|()| tracing::info!("finished defragment")).inspect_err(|error| {
+        // The copy needs about the bytes in use.
+        let (in_use_bytes, free_bytes) = (shared.size().in_use_bytes, shared.free_disk_bytes());
+        tracing::warn!(%error, in_use_bytes, free_bytes, "failed to defragment");
+    })
 }
 
 /// Defragments if the member still has no room in its quota. A compaction that deletes scattered records

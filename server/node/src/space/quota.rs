@@ -54,6 +54,20 @@ pub(crate) async fn check(shared: &Shared, cost_bytes: u64) -> Result<(), Error>
     Err(Error::NoSpace)
 }
 
+/// Warns if the disk would be full before the quota is. NOSPACE only refuses puts, while a full disk stops the member.
+pub(crate) fn warn_if_beyond_disk(shared: &Shared, quota_bytes: u64) {
+    let Some(free_bytes) = shared.free_disk_bytes() else { return };
+    let database_bytes = shared.size().total_bytes;
+    if quota_bytes > database_bytes.saturating_add(free_bytes) {
+        tracing::warn!(
+            quota_bytes,
+            database_bytes,
+            free_bytes,
+            "the disk will be full before the quota is reached, which stops the member: lower --quota-backend-bytes, or enlarge the disk"
+        );
+    }
+}
+
 /// Raises the alarm whenever applied puts leave this member over its quota. Without puts it does not, so that an alarm
 /// that was disarmed stays so, as in etcd.
 pub(crate) async fn monitor(shared: Arc<Shared>, quota_bytes: u64) {

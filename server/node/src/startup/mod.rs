@@ -258,6 +258,7 @@ fn spawn_monitors(config: &Config, shared: &Arc<Shared>) {
         CorruptionCheck { member, interval, compacted_interval }.run()
     });
     if let Some(quota_bytes) = config.storage.quota_bytes {
+        crate::space::quota::warn_if_beyond_disk(shared, quota_bytes);
         shared.monitor("quota", move |shared| crate::space::quota::monitor(shared, quota_bytes));
         if config.storage.auto_disarm_nospace {
             shared.monitor("auto-disarm", move |member| AutoDisarm { member, quota_bytes }.run());
