@@ -43,10 +43,10 @@ impl OnSmallDisk {
 #[test]
 #[ignore = "full tier"]
 fn a_quota_beyond_the_disk_gets_a_warning() {
-    for (quota_mib, is_beyond) in [(290, false), (310, true)] {
+    for (quota_mib, is_beyond) in [(250, false), (310, true)] {
         let quota = format!("--quota-backend-bytes={}", quota_mib * MIB);
         let Some(member) = OnSmallDisk::start(&[&quota]) else { return };
-        let log = member.server.terminate_and_read();
+        let log = member.server.process().log();
         assert_eq!(log.contains("the disk will be full before the quota is reached"), is_beyond, "{log}");
     }
 }

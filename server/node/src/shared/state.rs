@@ -147,7 +147,7 @@ impl Shared {
         self.snap_dir.as_ref().map_or(Ok(()), crate::bootstrap::HeldDir::check)
     }
 
-    /// The free space beside the engine's files, if it has any and the file system tells.
+    /// The free space in the data directory; `None` on an external database.
     pub(crate) fn free_disk_bytes(&self) -> Option<u64> {
         oxetcd_space::free_bytes(self.snap_dir.as_ref()?.path())
     }

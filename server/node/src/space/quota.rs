@@ -58,11 +58,13 @@ pub(crate) async fn check(shared: &Shared, cost_bytes: u64) -> Result<(), Error>
 pub(crate) fn warn_if_beyond_disk(shared: &Shared, quota_bytes: u64) {
     let Some(free_bytes) = shared.free_disk_bytes() else { return };
     let database_bytes = shared.size().total_bytes;
-    if quota_bytes > database_bytes.saturating_add(free_bytes) {
+    let reserve_bytes = oxetcd_datadir::reserve_bytes(shared.machine().buffer().engine().name(), quota_bytes);
+    if quota_bytes > database_bytes.saturating_add(free_bytes).saturating_sub(reserve_bytes) {
         tracing::warn!(
             quota_bytes,
             database_bytes,
             free_bytes,
+            reserve_bytes,
             "the disk will be full before the quota is reached, which stops the member: lower --quota-backend-bytes, or enlarge the disk"
         );
     }
