@@ -6,7 +6,6 @@ use crate::{
     error::{NAME, engine},
     files::{self, Dir},
     open,
-    removed::Removed,
     shared::{Shared, full_key},
     size,
     space::Space,
@@ -46,7 +45,8 @@ pub struct RocksDb {
     unchecked: Mutex<Option<RocksCheckpoint>>,
     /// Cached value of the record [`LIVE`].
     live_bytes: AtomicU64,
-    removed: Mutex<Removed>,
+    /// The size of the records that were removed while a checkpoint was open: see [`size`].
+    pinned_bytes: AtomicU64,
 }
 
 /// The writer's state.
@@ -90,7 +90,7 @@ impl RocksDb {
             writer: Mutex::new(writer),
             unchecked: Mutex::new(token.map(|_| RocksCheckpoint::of(&shared))),
             live_bytes: AtomicU64::new(read_live_bytes(&shared)?),
-            removed: Mutex::default(),
+            pinned_bytes: AtomicU64::new(0),
             shared,
         };
         if token.is_some() {
@@ -118,11 +118,13 @@ impl RocksDb {
         let last: BTreeMap<_, _> =
             batch.ops().iter().map(|op| (full_key(op.table, &op.key), &op.value)).collect();
         let (mut changes, mut live_bytes) = (WriteBatch::default(), self.live_bytes.load(Ordering::Relaxed));
+        let has_checkpoint = Arc::strong_count(&self.shared) > 1;
         for (key, value) in last {
             let old = self.shared.db.get_pinned(&key).map_err(|error| self.shared.failed(error))?;
-            if let Some(old) = old {
-                live_bytes = live_bytes.saturating_sub((key.len() + old.len()) as u64);
-                self.removed.lock().add(&key, &old);
+            let old_bytes = old.map_or(0, |old| (key.len() + old.len()) as u64);
+            live_bytes = live_bytes.saturating_sub(old_bytes);
+            if has_checkpoint {
+                self.pinned_bytes.fetch_add(old_bytes, Ordering::Relaxed);
             }
             match value {
                 Some(value) => {
@@ -232,7 +234,7 @@ impl Engine for RocksDb {
     }
 
     fn size(&self) -> Result<Size> {
-        size::measure(&self.shared, self.live_bytes.load(Ordering::Relaxed), &self.removed)
+        size::measure(&self.shared, self.live_bytes.load(Ordering::Relaxed), &self.pinned_bytes)
     }
 
     fn defragment(&self) -> Result<()> {

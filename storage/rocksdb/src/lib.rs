@@ -13,8 +13,6 @@ mod malloc;
 #[cfg(feature = "engine")]
 mod open;
 #[cfg(feature = "engine")]
-mod removed;
-#[cfg(feature = "engine")]
 mod shared;
 #[cfg(feature = "engine")]
 mod size;

@@ -21,7 +21,7 @@ const MANIFEST_SUM: &str = "manifest-sum";
 /// A member reserves at least 150 descriptors for its log, its peers and its engine.
 const OPEN_FILES: i32 = 64;
 /// The block size. A block holds several Kubernetes objects, which compress much better together than alone.
-pub(crate) const BLOCK_BYTES: usize = 16 << 10;
+const BLOCK_BYTES: usize = 16 << 10;
 
 fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [ColumnFamilyDescriptor; 1])> {
     let mut table = BlockBasedOptions::default();

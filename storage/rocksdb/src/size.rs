@@ -1,15 +1,18 @@
 //! The size of the database, and the part of it that the quota counts.
 //!
-//! The disk holds two things that are not in use: replaced files that an iterator still reads, and, within the current
-//! files, removed records that no compaction has dropped yet or that a checkpoint still sees. RocksDB counts the former.
-//! The latter are taken to compress like the rest: if the live records are half of what the files hold, so are their bytes.
-//! If they [compressed better](crate::removed), the difference is in use too. Otherwise the figure would rise when they are
-//! dropped, and a defragmentation could raise NOSPACE. If they compressed worse, the figure is too high until then, which is safe.
+//! The bytes in use are the smaller of two upper bounds: the live records, uncompressed, and the current files, with the
+//! removed records that no compaction has dropped yet. Their share of the files is not estimated: it is next to nothing
+//! if they compressed well or resembled a live neighbour, and a figure that is too low rises at a defragmentation, into NOSPACE.
+//!
+//! The exception is what was removed while a checkpoint was open, which not even a defragmentation can drop. So that a
+//! backup raises no alarm, these records are taken to compress like the rest, and are subtracted.
 
-use crate::{removed::Removed, shared::Shared};
+use crate::shared::Shared;
 use oxetcd_storage::{Result, Size};
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicU64, Ordering},
+};
 
 /// The sequence number and type that RocksDB stores with each key.
 const ENTRY_SUFFIX_BYTES: u64 = 8;
@@ -22,15 +25,17 @@ pub(crate) fn total_bytes(shared: &Shared) -> Result<u64> {
     })
 }
 
-/// The size of a database whose keys and values have `live_bytes` uncompressed.
-pub(crate) fn measure(shared: &Shared, live_bytes: u64, removed: &Mutex<Removed>) -> Result<Size> {
+/// The size of a database whose keys and values have `live_bytes` uncompressed. `pinned_bytes` are those that were removed
+/// under a checkpoint; they are lowered to what RocksDB may still hold.
+pub(crate) fn measure(shared: &Shared, live_bytes: u64, pinned_bytes: &AtomicU64) -> Result<Size> {
     let total_bytes = total_bytes(shared)?;
     let (files, memtable_bytes) = consistently(shared, || {
         Ok((CurrentFiles::of(shared)?, shared.property("rocksdb.cur-size-all-mem-tables")?))
     })?;
-    let mut removed = removed.lock();
-    removed.limit_to((files.record_bytes + memtable_bytes).saturating_sub(live_bytes));
-    let stored_bytes = files.share_of(live_bytes, &removed) + memtable_bytes;
+    let removed_bytes = (files.record_bytes + memtable_bytes).saturating_sub(live_bytes);
+    let pinned_bytes = pinned_bytes.fetch_min(removed_bytes, Ordering::Relaxed);
+    let counted_bytes = files.record_bytes.saturating_sub(pinned_bytes).max(live_bytes);
+    let stored_bytes = files.share_of(counted_bytes) + memtable_bytes;
     Ok(Size { total_bytes, in_use_bytes: stored_bytes.min(live_bytes).min(total_bytes) })
 }
 
@@ -80,12 +85,11 @@ impl CurrentFiles {
         Ok(CurrentFiles { bytes: levels.values().sum::<u64>() + unknown_bytes, record_bytes })
     }
 
-    /// The bytes that hold records of `live_bytes`.
-    fn share_of(&self, live_bytes: u64, removed: &Removed) -> u64 {
-        if live_bytes >= self.record_bytes {
+    /// The bytes that hold average records of `record_bytes`.
+    fn share_of(&self, record_bytes: u64) -> u64 {
+        if record_bytes >= self.record_bytes {
             return self.bytes;
         }
-        let average_share = self.bytes as f64 / self.record_bytes as f64;
-        ((live_bytes as f64 * average_share) as u64 + removed.bytes_below(average_share)).min(self.bytes)
+        (self.bytes as f64 * record_bytes as f64 / self.record_bytes as f64) as u64
     }
 }

@@ -95,19 +95,16 @@ fn in_use_around_defragmentation(value_of: impl Fn(u64) -> Vec<u8>) -> Result<(u
 
 #[test]
 fn dropping_removed_records_does_not_raise_the_bytes_in_use() -> Result<()> {
-    // The random percentage of the removed records and of the live ones.
-    for percents in [[0, 100], [10, 50], [30, 30], [100, 10]] {
+    // The random percentage of the removed records and of the live ones, and how many neighbours have the same random bytes.
+    for (percents, alike) in [([0, 100], 1), ([10, 50], 1), ([30, 30], 1), ([100, 10], 1), ([100, 100], 2)] {
         let (before, after) = in_use_around_defragmentation(|number| {
-            let mut random = fastrand::Rng::with_seed(number);
-            let mut value = vec![b'v'; if number % 100 < 2 { 300_000 } else { random.usize(1..20_000) }];
+            let mut random = fastrand::Rng::with_seed(number / alike);
+            let mut value = vec![b'v'; if number % 800 < 2 { 300_000 } else { random.usize(1..8000) }];
             let random_bytes = value.len() * percents[number as usize % 2] / 100;
             random.fill(&mut value[..random_bytes]);
             value
         })?;
         assert!(after < before + before / 20, "{after} after {before}, with {percents:?}");
-        if percents[0] <= percents[1] {
-            assert!(before < after + after / 5, "{before} before {after}, with {percents:?}");
-        }
     }
     Ok(())
 }
