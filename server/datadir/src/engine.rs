@@ -8,6 +8,8 @@ use std::{path::Path, sync::Arc};
 pub(crate) const AUTO: &str = "auto";
 /// The engine that works on `member/snap/db` in place.
 pub(crate) const BOLT: &str = "bolt";
+/// The file of [`BOLT`].
+pub(crate) const DATABASE: &str = "db";
 /// The engine that keeps nothing on disk.
 pub(crate) const MEMORY: &str = "memory";
 

@@ -13,7 +13,7 @@
 use crate::{
     DatadirError,
     dirs::is_mount_point,
-    engine::{AUTO, BOLT, EngineOptions, MEMORY, Tuning, folder_engines, open_compiled},
+    engine::{AUTO, BOLT, DATABASE, EngineOptions, MEMORY, Tuning, folder_engines, open_compiled},
     engine_name::check_known,
     index_cache::IndexCache,
     scratch::Scratch,
@@ -28,9 +28,6 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
-
-/// The file of [`BOLT`].
-pub(crate) const DATABASE: &str = "db";
 
 /// An open engine and its directory.
 pub struct Opened {

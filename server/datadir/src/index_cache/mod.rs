@@ -8,8 +8,7 @@ mod file;
 
 use crate::{
     Finding,
-    engine::{BOLT, reserve_bytes},
-    engine_home::DATABASE,
+    engine::{BOLT, DATABASE, reserve_bytes},
 };
 use file::{SPARE_BYTES, SegmentEnd, SegmentWriter};
 use oxetcd_api::LeaseId;
