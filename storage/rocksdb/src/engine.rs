@@ -7,7 +7,7 @@ use crate::{
     files::{self, Dir},
     open,
     shared::{Shared, full_key},
-    size,
+    size::{self, Pinned},
     space::Space,
     token::Session,
 };
@@ -45,8 +45,7 @@ pub struct RocksDb {
     unchecked: Mutex<Option<RocksCheckpoint>>,
     /// Cached value of the record [`LIVE`].
     live_bytes: AtomicU64,
-    /// The size of the records that were removed while a checkpoint was open: see [`size`].
-    pinned_bytes: AtomicU64,
+    pinned: Mutex<Pinned>,
 }
 
 /// The writer's state.
@@ -90,7 +89,7 @@ impl RocksDb {
             writer: Mutex::new(writer),
             unchecked: Mutex::new(token.map(|_| RocksCheckpoint::of(&shared))),
             live_bytes: AtomicU64::new(read_live_bytes(&shared)?),
-            pinned_bytes: AtomicU64::new(0),
+            pinned: Mutex::default(),
             shared,
         };
         if token.is_some() {
@@ -118,13 +117,13 @@ impl RocksDb {
         let last: BTreeMap<_, _> =
             batch.ops().iter().map(|op| (full_key(op.table, &op.key), &op.value)).collect();
         let (mut changes, mut live_bytes) = (WriteBatch::default(), self.live_bytes.load(Ordering::Relaxed));
-        let has_checkpoint = Arc::strong_count(&self.shared) > 1;
+        let has_checkpoint = size::has_checkpoint(&self.shared);
         for (key, value) in last {
             let old = self.shared.db.get_pinned(&key).map_err(|error| self.shared.failed(error))?;
             let old_bytes = old.map_or(0, |old| (key.len() + old.len()) as u64);
             live_bytes = live_bytes.saturating_sub(old_bytes);
             if has_checkpoint {
-                self.pinned_bytes.fetch_add(old_bytes, Ordering::Relaxed);
+                self.pinned.lock().bytes += old_bytes;
             }
             match value {
                 Some(value) => {
@@ -234,7 +233,7 @@ impl Engine for RocksDb {
     }
 
     fn size(&self) -> Result<Size> {
-        size::measure(&self.shared, self.live_bytes.load(Ordering::Relaxed), &self.pinned_bytes)
+        size::measure(&self.shared, self.live_bytes.load(Ordering::Relaxed), &self.pinned)
     }
 
     fn defragment(&self) -> Result<()> {

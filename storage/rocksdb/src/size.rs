@@ -9,10 +9,8 @@
 
 use crate::shared::Shared;
 use oxetcd_storage::{Result, Size};
-use std::{
-    collections::BTreeMap,
-    sync::atomic::{AtomicU64, Ordering},
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The sequence number and type that RocksDB stores with each key.
 const ENTRY_SUFFIX_BYTES: u64 = 8;
@@ -25,15 +23,37 @@ pub(crate) fn total_bytes(shared: &Shared) -> Result<u64> {
     })
 }
 
-/// The size of a database whose keys and values have `live_bytes` uncompressed. `pinned_bytes` are those that were removed
-/// under a checkpoint; they are lowered to what RocksDB may still hold.
-pub(crate) fn measure(shared: &Shared, live_bytes: u64, pinned_bytes: &AtomicU64) -> Result<Size> {
+/// The records that were removed while a checkpoint was open, in uncompressed bytes.
+#[derive(Default)]
+pub(crate) struct Pinned {
+    pub(crate) bytes: u64,
+    /// All removed records that RocksDB held at the last measurement.
+    removed_bytes: u64,
+}
+
+impl Pinned {
+    /// Returns how many of the `removed_bytes` that RocksDB now holds are pinned. Once no checkpoint is open, whatever it drops is
+    /// taken to be pinned records: otherwise later removals would inherit their exception.
+    fn among(&mut self, removed_bytes: u64, has_checkpoint: bool) -> u64 {
+        let dropped_bytes = if has_checkpoint { 0 } else { self.removed_bytes.saturating_sub(removed_bytes) };
+        *self = Pinned { bytes: self.bytes.saturating_sub(dropped_bytes).min(removed_bytes), removed_bytes };
+        self.bytes
+    }
+}
+
+/// Whether a checkpoint is open. Only those share the database with the engine.
+pub(crate) fn has_checkpoint(shared: &Arc<Shared>) -> bool {
+    Arc::strong_count(shared) > 1
+}
+
+/// The size of a database whose keys and values have `live_bytes` uncompressed.
+pub(crate) fn measure(shared: &Arc<Shared>, live_bytes: u64, pinned: &Mutex<Pinned>) -> Result<Size> {
     let total_bytes = total_bytes(shared)?;
     let (files, memtable_bytes) = consistently(shared, || {
         Ok((CurrentFiles::of(shared)?, shared.property("rocksdb.cur-size-all-mem-tables")?))
     })?;
     let removed_bytes = (files.record_bytes + memtable_bytes).saturating_sub(live_bytes);
-    let pinned_bytes = pinned_bytes.fetch_min(removed_bytes, Ordering::Relaxed);
+    let pinned_bytes = pinned.lock().among(removed_bytes, has_checkpoint(shared));
     let counted_bytes = files.record_bytes.saturating_sub(pinned_bytes).max(live_bytes);
     let stored_bytes = files.share_of(counted_bytes) + memtable_bytes;
     Ok(Size { total_bytes, in_use_bytes: stored_bytes.min(live_bytes).min(total_bytes) })
@@ -59,7 +79,7 @@ struct CurrentFiles {
 }
 
 impl CurrentFiles {
-    /// Reads no file. RocksDB knows the compression of only 20 of the files that it found at the open, and of all later ones. The others count as
+    /// Reads no file. RocksDB knows the compression of the files that it has written, and at first of only 20 that it found at the open. The others count as
     /// uncompressed, which overstates the live share. A guess from the sample could understate it severalfold, and void the quota.
     fn of(shared: &Shared) -> Result<Self> {
         let mut levels = BTreeMap::<i32, u64>::new();

@@ -10,6 +10,7 @@ use std::{
     fs,
     ops::ControlFlow,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 struct OnRocksDb;
@@ -106,6 +107,45 @@ fn dropping_removed_records_does_not_raise_the_bytes_in_use() -> Result<()> {
         })?;
         assert!(after < before + before / 20, "{after} after {before}, with {percents:?}");
     }
+    Ok(())
+}
+
+#[test]
+fn later_removals_are_not_taken_for_those_under_an_earlier_checkpoint() -> Result<()> {
+    const GROUP_BYTES: u64 = 600_000;
+    let dir = tempfile::tempdir()?;
+    let engine = OnRocksDb.open(dir.path())?;
+    // Writes or removes a group of 30 records, and measures as a member does.
+    let change = |group: u8, byte: Option<fn() -> u8>| {
+        let mut batch = Batch::new();
+        for key in (0..30).map(|number| vec![group, number]) {
+            match byte {
+                Some(byte) => {
+                    batch.put(Table::Key, key, (0..GROUP_BYTES / 30).map(|_| byte()).collect::<Vec<_>>())
+                }
+                None => batch.delete(Table::Key, key),
+            };
+        }
+        engine.commit(&batch, Durability::Buffered).and_then(|()| engine.size()).map(drop)
+    };
+    let [random, zero]: [fn() -> u8; 2] = [|| fastrand::u8(..), || 0];
+    change(0, Some(random))?;
+    change(1, Some(zero))?;
+    change(2, Some(zero))?;
+    engine.defragment()?;
+    // This group stays in the memtable, so the next flush drops it and nothing else.
+    change(3, Some(random))?;
+    let checkpoint = engine.checkpoint()?;
+    change(3, None)?;
+    drop(checkpoint);
+    change(2, None)?;
+    // The first fills the memtable, and the second starts its flush.
+    change(4, Some(zero))?;
+    change(5, None)?;
+    let is_flushed = || engine.size().is_ok_and(|size| size.total_bytes < 2 * GROUP_BYTES);
+    assert!(oxetcd_testkit::poll::until(Duration::from_secs(60), Duration::from_millis(1), is_flushed));
+    let size = engine.size()?;
+    assert!(size.in_use_bytes > GROUP_BYTES, "{size:?}");
     Ok(())
 }
 
