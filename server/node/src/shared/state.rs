@@ -61,6 +61,9 @@ pub struct Shared {
     pub(crate) gate: Option<Arc<crate::log::raft::PeerGate>>,
     pub(crate) member_id: u64,
     pub(crate) cluster_id: u64,
+    /// Where the engine's files are; `None` on an external database. It is dropped before `machine`, because a stop takes the
+    /// engine's release for the end of all files.
+    pub(crate) snap_dir: Option<crate::bootstrap::HeldDir>,
     /// The state machine. A snapshot from the leader replaces it.
     pub machine: ArcSwap<Machine>,
     pub(crate) clock: Clock,
@@ -115,8 +118,6 @@ pub struct Shared {
     pub(crate) snapshot_readers: Arc<()>,
     /// Held during a defragmentation.
     pub(crate) defragmenting: Mutex<()>,
-    /// Where the engine's files are; `None` on an external database.
-    pub(crate) snap_dir: Option<crate::bootstrap::HeldDir>,
     /// Revision up to which compactions are done.
     pub(crate) compacted: watch::Sender<i64>,
 }
