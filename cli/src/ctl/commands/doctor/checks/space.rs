@@ -127,21 +127,17 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
             .note("Save the history, and discard it. Current values stay, but reads and watches of older revisions then fail.")
             .run(compaction(cluster, revision));
     }
-    // etcd serves nothing while it defragments, so the leader goes last. oxetcd members need no defragmentation,
-    // because their quota ignores free pages.
+    // etcd serves nothing while it defragments, so the leader goes last.
     full.sort_by_key(|node| node.is_leader());
-    for (node, url) in
-        full.iter().filter(|node| node.engine().is_none()).filter_map(|node| Some((node, node.url?)))
-    {
+    for node in &full {
+        let Some((url, reason)) = node.url.zip(reason_to_defragment(node)) else { continue };
         if node.is_learner() {
             finding.note(format!(
                 "Stop the learner {}, and run etcdutl defrag on its data directory.",
                 node.name()
             ));
         } else {
-            finding
-                .note("Shrink the files, one at a time. A member serves nothing meanwhile, and needs disk space for a copy.")
-                .run(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
+            finding.note(reason).run(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
         }
     }
     if !alarms.is_empty() {
@@ -149,6 +145,20 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
     }
     finding.note("If that frees too little, delete keys and run doctor again, or raise --quota-backend-bytes on every member.");
     revision.is_some()
+}
+
+/// The comment on a defragmentation, if a compaction alone may leave the member's quota used up. On the other engines, the
+/// quota ignores free pages.
+fn reason_to_defragment(node: &Node) -> Option<&'static str> {
+    match node.engine().as_deref() {
+        None => Some(
+            "Shrink the files, one at a time. A member serves nothing meanwhile, and needs disk space for a copy.",
+        ),
+        Some("rocksdb") => Some(
+            "On RocksDB, removed records can count until the files are rewritten. That needs disk space for a copy.",
+        ),
+        Some(_) => None,
+    }
 }
 
 /// The history may be the only copy of keys that were deleted by mistake, so it is discarded only once it is saved. A second

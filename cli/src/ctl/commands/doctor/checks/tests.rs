@@ -203,6 +203,20 @@ fn free_pages_suggest_defrag_only_on_etcd() {
 }
 
 #[test]
+fn of_our_engines_only_rocksdb_is_defragmented_after_its_compaction() {
+    for (engine, expected) in [("bolt", &["compaction"][..]), ("rocksdb", &["compaction", "defrag"])] {
+        let full = format!(
+            "etcd_mvcc_db_total_size_in_use_in_bytes 950\noxetcd_engine_info{{engine=\"{engine}\"}} 1"
+        );
+        let text = leader_report(DAY_S, [&full; 2]).to_string();
+        let commands = text.split("etcdctl ").filter_map(|rest| rest.split(' ').next());
+        let found: Vec<_> = commands.filter(|name| ["compaction", "defrag"].contains(name)).collect();
+        assert_eq!(found, expected, "{text}");
+        assert!(!text.contains("serves nothing"), "{text}");
+    }
+}
+
+#[test]
 fn a_missing_metric_is_unknown() {
     for line in HEALTHY.lines() {
         let leader = [0; 2].map(|_| sample(1, 100, DAY_S, &HEALTHY.replace(line, "")));
