@@ -43,9 +43,13 @@ impl OnSmallDisk {
 #[test]
 #[ignore = "full tier"]
 fn a_quota_beyond_the_disk_gets_a_warning() {
-    for (quota_mib, is_beyond) in [(250, false), (310, true)] {
+    let cases = [("bolt", 250, false), ("bolt", 310, true), ("memory", 310, false)];
+    // sled needs 80 MiB free.
+    let with_reserve =
+        [("sled", 200, false), ("sled", 250, true)].into_iter().filter(|_| cfg!(feature = "sled"));
+    for (engine, quota_mib, is_beyond) in cases.into_iter().chain(with_reserve) {
         let quota = format!("--quota-backend-bytes={}", quota_mib * MIB);
-        let Some(member) = OnSmallDisk::start(&[&quota]) else { return };
+        let Some(member) = OnSmallDisk::start(&[&quota, &format!("--backend={engine}")]) else { return };
         let log = member.server.process().log();
         assert_eq!(log.contains("the disk will be full before the quota is reached"), is_beyond, "{log}");
     }

@@ -56,9 +56,11 @@ pub(crate) async fn check(shared: &Shared, cost_bytes: u64) -> Result<(), Error>
 
 /// Warns if the disk would be full before the quota is. NOSPACE only refuses puts, while a full disk stops the member.
 pub(crate) fn warn_if_beyond_disk(shared: &Shared, quota_bytes: u64) {
-    let Some(free_bytes) = shared.free_disk_bytes() else { return };
+    let engine = shared.machine().buffer().engine().name();
+    // On `memory`, it is the write-ahead log that fills the disk, whatever the quota.
+    let Some(free_bytes) = shared.free_disk_bytes().filter(|_| engine != "memory") else { return };
     let database_bytes = shared.size().total_bytes;
-    let reserve_bytes = oxetcd_datadir::reserve_bytes(shared.machine().buffer().engine().name(), quota_bytes);
+    let reserve_bytes = oxetcd_datadir::reserve_bytes(engine, quota_bytes);
     if quota_bytes > database_bytes.saturating_add(free_bytes).saturating_sub(reserve_bytes) {
         tracing::warn!(
             quota_bytes,
