@@ -2,7 +2,7 @@
 
 use crate::{shared::Shared, space::quota};
 use oxetcd_storage::Error;
-use std::{path::Path, sync::atomic::Ordering, time::Instant};
+use std::{sync::atomic::Ordering, time::Instant};
 
 /// Disk space that an automatic defragmentation leaves to the write-ahead log and to commits.
 const SPARE_BYTES: u64 = 256 << 20;
@@ -38,13 +38,13 @@ pub(crate) fn run(shared: &Shared) -> oxetcd_storage::Result<()> {
 
 /// Defragments if the member still has no room in its quota. A compaction that deletes scattered records
 /// leaves their pages in use.
-pub(crate) fn if_still_full(shared: &Shared, data_dir: &Path) {
+pub(crate) fn if_still_full(shared: &Shared) {
     let in_use_bytes = shared.size().in_use_bytes;
     if shared.limits().quota_bytes.is_none_or(|quota_bytes| quota::has_room(in_use_bytes, quota_bytes)) {
         return;
     }
     let needed_bytes = in_use_bytes + SPARE_BYTES;
-    if let Some(free_bytes) = oxetcd_space::free_bytes(data_dir).filter(|free| *free < needed_bytes) {
+    if let Some(free_bytes) = shared.free_disk_bytes().filter(|free| *free < needed_bytes) {
         return tracing::warn!(
             free_bytes,
             needed_bytes,

@@ -12,7 +12,6 @@ use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::Durability;
 use std::{
     collections::VecDeque,
-    path::PathBuf,
     sync::{Arc, Weak},
     thread::JoinHandle,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -41,7 +40,6 @@ struct Worker {
     caching: Option<IndexCaching>,
     batch_limit: usize,
     pause: Duration,
-    data_dir: PathBuf,
     queue: Receiver<Job>,
     /// Jobs that arrived during a pause.
     waiting: VecDeque<Job>,
@@ -63,7 +61,6 @@ impl CompactLoop {
             caching: index_cache.map_or(Ok(None), |cache| IndexCaching::start(shared, cache))?,
             batch_limit: config.storage.compaction_batch_limit,
             pause: config.storage.compaction_sleep_interval,
-            data_dir: config.member.data_dir.clone(),
             queue,
             waiting: VecDeque::new(),
         };
@@ -208,7 +205,7 @@ impl Worker {
         // This may free enough space to end a NOSPACE alarm.
         shared.measure();
         if is_local && job.removed() > 0 && (was_full || machine.alarms().no_space()) {
-            defrag::if_still_full(shared, &self.data_dir);
+            defrag::if_still_full(shared);
         }
         shared.compacted.send_if_modified(|done| {
             let newer = revision > *done;
