@@ -31,7 +31,7 @@ pub struct Size {
     /// Bytes of its files (or of memory).
     pub total_bytes: u64,
     /// Bytes of those that hold live data; the rest is reused by later writes. The quota counts these, so space that
-    /// only an open [`Checkpoint`] still needs is not among them.
+    /// only an open [`Checkpoint`] still needs is not among them. An engine that compresses may give an upper bound.
     pub in_use_bytes: u64,
 }
 

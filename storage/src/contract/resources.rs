@@ -23,6 +23,7 @@ fn delete(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
 }
 
 /// Deleted records stop counting against the quota without a defragmentation, and a reopening does not bring them back.
+/// The records here do not compress. An engine that compresses may count deleted ones, up to the uncompressed size of the live ones.
 pub fn deleted_records_are_not_in_use<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let in_use = |engine: &dyn Engine| engine.size().expect("size").in_use_bytes;
