@@ -131,13 +131,14 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
     full.sort_by_key(|node| node.is_leader());
     for node in &full {
         let Some((url, reason)) = node.url.zip(reason_to_defragment(node)) else { continue };
-        if node.is_learner() {
+        if !node.is_learner() {
+            finding.note(reason).run(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
+        } else if node.engine().is_none() {
+            // Learners refuse the request. Ours need no stop: they defragment themselves if a compaction leaves them full.
             finding.note(format!(
                 "Stop the learner {}, and run etcdutl defrag on its data directory.",
                 node.name()
             ));
-        } else {
-            finding.note(reason).run(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
         }
     }
     if !alarms.is_empty() {
