@@ -174,27 +174,59 @@ async fn no_proposal_is_withdrawn_from_a_log_that_does_not_mark_them() -> Outcom
     .await
 }
 
+/// A stop takes the engine's release for the end of all files, whichever thread held the shared state last.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_directory_is_closed_before_the_engine_is_released() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let config = Config::parse_flags([format!("--data-dir={}", dir.path().display())])?;
+    let path = dir.path().canonicalize()?;
+    let is_open = move || {
+        let descriptors = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
+        descriptors.filter_map(|entry| entry.path().read_link().ok()).any(|target| target == path)
+    };
+    let (sender, was_open_at_release) = std::sync::mpsc::channel();
+    let probe = scopeguard::guard(is_open.clone(), move |is_open| _ = sender.send(is_open()));
+    let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
+    // The buffer drops its observer when it is released.
+    buffer.observe_commits(move |_| _ = std::hint::black_box(&probe));
+    let parts = parts(&config, buffer, Arc::default())?;
+    let member = super::share(&config, parts, crossbeam_channel::unbounded().0)?;
+    assert!(is_open());
+    drop(member);
+    assert_eq!(was_open_at_release.try_recv(), Ok(false));
+    Ok(())
+}
+
+fn parts(
+    config: &Config,
+    buffer: Arc<Buffer>,
+    log: Arc<MemoryLog>,
+) -> Result<Parts, Box<dyn std::error::Error>> {
+    Ok(Parts {
+        member_id: ID,
+        cluster_id: 1,
+        machine: Machine::open(buffer, super::lease_config(config))?.0,
+        compaction: None,
+        log,
+        index_cache: None,
+        peer_inbox: Inbox::new().0,
+        peer_host: Box::new(|host| Arc::new(host)),
+        install: Box::new(|_, _| unreachable!("this log sends no snapshots")),
+        gate: None,
+        snap_dir: Some(HeldDir::open(&config.member.data_dir)?),
+        metrics: Metrics::new(config.observe.metrics),
+        dialer: Dialer::default(),
+    })
+}
+
 /// Starts a member, runs `test`, and stops it.
 pub(crate) async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Outcome) -> Outcome {
     let dir = tempfile::tempdir()?;
     let config = Config::parse_flags([format!("--data-dir={}", dir.path().display())])?;
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
     let log = Arc::new(MemoryLog::default());
-    let parts = Parts {
-        member_id: ID,
-        cluster_id: 1,
-        machine: Machine::open(buffer, super::lease_config(&config))?.0,
-        compaction: None,
-        log: log.clone(),
-        index_cache: None,
-        peer_inbox: Inbox::new().0,
-        peer_host: Box::new(|host| Arc::new(host)),
-        install: Box::new(|_, _| unreachable!("this log sends no snapshots")),
-        gate: None,
-        snap_dir: Some(HeldDir::open(dir.path())?),
-        metrics: Metrics::new(config.observe.metrics),
-        dialer: Dialer::default(),
-    };
+    let parts = parts(&config, buffer, log.clone())?;
     let (running, stopped) = std::sync::mpsc::channel::<()>();
     let Started { shared, threads, watching: _watching } =
         start(&config, parts, |_| ("log", move || _ = stopped.recv()))?;
