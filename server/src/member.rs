@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 ///
 /// After [`Member::shutdown`] its files and sockets are closed. Dropping it closes them too, and blocks until then; that cuts
 /// requests off, but loses no acknowledged write. Both wait up to ten seconds for work that cannot be cancelled, such as
-/// a defragmentation, and log a warning if it goes on.
+/// a defragmentation, and log a warning if it goes on. A deleted file may stay open while its space is being freed.
 pub struct Member {
     pub(crate) node: Node,
     running: RunningNode,

@@ -33,7 +33,8 @@ pub(crate) struct Pinned {
 
 impl Pinned {
     /// Returns how many of the `removed_bytes` that RocksDB now holds are pinned. Once no checkpoint is open, whatever it drops is
-    /// taken to be pinned records: otherwise later removals would inherit their exception.
+    /// taken to be pinned records: otherwise later removals would inherit their exception. They still can, until they are dropped
+    /// themselves, if the records of one checkpoint are dropped while the next is open.
     fn among(&mut self, removed_bytes: u64, has_checkpoint: bool) -> u64 {
         let dropped_bytes = if has_checkpoint { 0 } else { self.removed_bytes.saturating_sub(removed_bytes) };
         *self = Pinned { bytes: self.bytes.saturating_sub(dropped_bytes).min(removed_bytes), removed_bytes };
