@@ -219,7 +219,9 @@ fn of_our_engines_only_rocksdb_is_defragmented_after_its_compaction() {
 #[test]
 fn only_a_learner_of_etcd_is_stopped_for_a_defragmentation() {
     for (engine, is_stopped) in [("", true), ("oxetcd_engine_info{engine=\"rocksdb\"} 1\n", false)] {
-        let full = format!("etcd_mvcc_db_total_size_in_use_in_bytes 950\n{engine}{HEALTHY}");
+        let full = format!(
+            "etcd_mvcc_db_total_size_in_bytes 950\netcd_mvcc_db_total_size_in_use_in_bytes 950\n{engine}{HEALTHY}"
+        );
         let samples = |id, metrics: &str| [0; 2].map(|_| sample(id, 100, 1.0, metrics));
         let text = report(samples(1, HEALTHY), samples(2, &full)).to_string();
         assert!(text.contains("The quota is nearly used up"), "{text}");
