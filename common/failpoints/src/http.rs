@@ -2,7 +2,10 @@
 //!
 //! It has a thread of its own and no runtime, so it responds while the member sleeps.
 
-use crate::registry::{CONTROL, NAMES, SETTINGS, remove, set, set_all};
+use crate::{
+    registry::{CONTROL, NAMES, SETTINGS, remove, set, set_all},
+    report,
+};
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
     net::{TcpListener, TcpStream},
@@ -14,7 +17,7 @@ const MAX_REQUEST_BYTES: u64 = 64 << 10;
 pub(crate) fn serve(listener: &TcpListener) {
     for socket in listener.incoming() {
         if let Err(error) = socket.and_then(|socket| exchange(&socket)) {
-            eprintln!("failpoints: {error}");
+            report(format_args!("failpoints: {error}"));
         }
     }
 }

@@ -20,3 +20,8 @@ pub fn start_from_environment() -> io::Result<()> {
     }
     Ok(())
 }
+
+/// Prints a line with one write. `eprintln!` writes in pieces, and the member's log would get between them.
+fn report(line: std::fmt::Arguments) {
+    let _ = io::Write::write_all(&mut io::stderr(), format!("{line}\n").as_bytes());
+}

@@ -1,6 +1,6 @@
 //! The failure points of this process, and what each is set to.
 
-use crate::term::Term;
+use crate::{report, term::Term};
 use parking_lot::{Condvar, Mutex};
 use std::{collections::BTreeMap, io};
 
@@ -120,7 +120,7 @@ pub fn returned(name: &str) -> Option<String> {
         }),
         Term::Panic => {
             let _responded = CONTROL.lock();
-            eprintln!("panic: failpoint panic: {name}");
+            report(format_args!("panic: failpoint panic: {name}"));
             std::process::exit(2);
         }
     }
