@@ -139,3 +139,36 @@ async fn a_request_needs_the_password_and_the_permission_of_each_api() -> Result
     check(WRONG_ROOT, "PUT", "keys/both", 401);
     Ok(())
 }
+
+#[test]
+fn a_key_never_counts_as_a_user_or_a_role() {
+    use base64::{Engine, engine::general_purpose::STANDARD};
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &["--bcrypt-cost", "4"]);
+    let none = Value::Null;
+    // The password is "example".
+    let hash = "$2a$04$abcdefghijklmnopqrstuuw84ri8rZhg76MlXdEfW3l8WxMZx6diS";
+    let user = json!({"user": "note", "password": hash, "roles": ["root"]});
+    let role = json!({"role": "note", "permissions": {"kv": {"read": ["/*"], "write": ["/*"]}}});
+    for (key, record) in [("user", user), ("role", role)] {
+        let value: String = record.to_string().bytes().map(|byte| format!("%{byte:02X}")).collect();
+        assert_eq!(status(&server, "", "PUT", &format!("/v2/keys/{key}?value={value}"), &none), 201);
+    }
+    let root = json!({"user": "root", "password": "secret"});
+    assert_eq!(status(&server, "", "PUT", "/v2/auth/users/root", &root), 201);
+    let ann = json!({"user": "ann", "password": "pw", "roles": ["../../1/role"]});
+    assert_eq!(status(&server, "", "PUT", "/v2/auth/users/ann", &ann), 200);
+    assert_eq!(status(&server, "", "PUT", "/v2/auth/roles/guest", &json!({"role": "guest"})), 201);
+    assert_eq!(status(&server, "", "PUT", "/v2/auth/enable", &none), 200);
+
+    assert_eq!(status(&server, ROOT, "GET", "/v2/keys/user", &none), 200);
+    assert_eq!(status(&server, ANN, "GET", "/v2/keys/user", &none), 401);
+    for login in
+        ["../../1/user:example", "ann/../../../1/user:example", "./root:secret", "root/:secret", ":", "..:"]
+    {
+        let who = format!("Authorization: Basic {}", STANDARD.encode(login));
+        for path in ["/v2/keys/user", "/v2/auth/users"] {
+            assert_eq!(status(&server, &who, "GET", path, &none), 401, "{login} {path}");
+        }
+    }
+}

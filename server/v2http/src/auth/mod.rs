@@ -5,6 +5,7 @@
 
 mod access;
 mod model;
+mod path;
 mod store;
 
 use crate::{DENIED, JSON, body, reply::V2Response};

@@ -1,13 +1,14 @@
 //! Users and roles are stored in the v2 tree itself, under `/2`, which client keys cannot reach.
 
-use super::model::{List, ROOT, Refusal, Role, User};
+use super::{
+    model::{List, ROOT, Refusal, Role, User},
+    path::{Name, Path},
+};
 use crate::errors::to_v2;
 use oxetcd_api::etcdserverpb::Request;
 use oxetcd_node::{Node, unix_nanos};
 use oxetcd_v2::{Code, Event, V2Error};
 use serde::{Serialize, de::DeserializeOwned};
-
-const AUTH_DIR: &str = "/2";
 
 /// Why an operation on users or roles failed.
 #[derive(Debug)]
@@ -40,22 +41,22 @@ fn refused<T>(status: u16, message: impl std::fmt::Display) -> Result<T, AuthErr
 }
 
 impl Store<'_> {
-    fn get(&self, path: &str) -> Result<Event, V2Error> {
-        self.0.v2().get(&format!("{AUTH_DIR}{path}"), false)
+    fn get(&self, path: Path<'_>) -> Result<Event, V2Error> {
+        self.0.v2().get(&path.to_string(), false)
     }
 
-    fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, AuthError> {
+    fn read<T: DeserializeOwned>(&self, path: Path<'_>) -> Result<T, AuthError> {
         let value = self.get(path)?.node.and_then(|node| node.value).ok_or(AuthError::Corrupt)?;
         serde_json::from_str(&value).map_err(|_| AuthError::Corrupt)
     }
 
     /// Whether v2 auth is enabled.
     pub(super) fn is_enabled(&self) -> bool {
-        self.read("/enabled").unwrap_or(false)
+        self.read(Path::Enabled).unwrap_or(false)
     }
 
     /// Names below a directory.
-    fn names(&self, path: &str) -> Result<Vec<String>, AuthError> {
+    fn names(&self, path: Path<'_>) -> Result<Vec<String>, AuthError> {
         let nodes = match self.get(path) {
             Ok(event) => event.node.map(|node| node.nodes).unwrap_or_default(),
             Err(error) if error.code == Code::KeyNotFound => Vec::new(),
@@ -67,21 +68,21 @@ impl Store<'_> {
 
     /// Names of all users.
     pub(super) fn users(&self) -> Result<Vec<String>, AuthError> {
-        let mut names = self.names("/users")?;
+        let mut names = self.names(Path::Users)?;
         names.sort();
         Ok(names)
     }
 
     /// Names of all roles, always including root.
     pub(super) fn roles(&self) -> Result<Vec<String>, AuthError> {
-        let mut names = self.names("/roles")?;
+        let mut names = self.names(Path::Roles)?;
         names.push(ROOT.to_owned());
         names.sort();
         Ok(names)
     }
 
     pub(super) fn user(&self, name: &str) -> Result<User, AuthError> {
-        match self.read::<User>(&format!("/users/{name}")) {
+        match self.read::<User>(Path::User(valid(name)?)) {
             Err(AuthError::Tree(error)) if error.code == Code::KeyNotFound => {
                 refused(404, format_args!("User {name} does not exist."))
             }
@@ -93,7 +94,7 @@ impl Store<'_> {
         if name == ROOT {
             return Ok(Role::root());
         }
-        match self.read(&format!("/roles/{name}")) {
+        match self.read(Path::Role(valid(name)?)) {
             Err(AuthError::Tree(error)) if error.code == Code::KeyNotFound => {
                 refused(404, format_args!("Role {name} does not exist."))
             }
@@ -103,18 +104,18 @@ impl Store<'_> {
 }
 
 impl Store<'_> {
-    async fn write(&self, path: &str, request: Request) -> Result<(), V2Error> {
-        let (path, time) = (Some(format!("{AUTH_DIR}{path}")), Some(unix_nanos()));
-        self.0.v2().write(Request { path, time, ..request }).await.map(drop).map_err(to_v2)
+    async fn write(&self, path: Path<'_>, request: Request) -> Result<(), V2Error> {
+        let request = Request { path: Some(path.to_string()), time: Some(unix_nanos()), ..request };
+        self.0.v2().write(request).await.map(drop).map_err(to_v2)
     }
 
     /// Creates the directories if they are missing.
     async fn prepare(&self) -> Result<(), V2Error> {
-        if self.0.v2().get(&format!("{AUTH_DIR}/enabled"), false).is_ok() {
+        if self.get(Path::Enabled).is_ok() {
             return Ok(());
         }
-        for path in ["", "/users", "/roles", "/enabled"] {
-            let file = path == "/enabled";
+        for path in [Path::Root, Path::Users, Path::Roles, Path::Enabled] {
+            let file = matches!(path, Path::Enabled);
             let request = Request {
                 method: Some("PUT".to_owned()),
                 dir: Some(!file),
@@ -130,14 +131,14 @@ impl Store<'_> {
         Ok(())
     }
 
-    async fn put(&self, path: &str, value: &impl Serialize, exists: bool) -> Result<(), V2Error> {
+    async fn put(&self, path: Path<'_>, value: &impl Serialize, exists: bool) -> Result<(), V2Error> {
         self.prepare().await?;
         let (method, val) = (Some("PUT".to_owned()), Some(oxetcd_v2::to_json(value)));
         self.write(path, Request { method, val, prev_exist: Some(exists), ..Request::default() }).await
     }
 
     /// Unlike etcd, this creates no directories: a request that fails must not become the cluster's first v2 write.
-    async fn delete(&self, path: &str) -> Result<(), V2Error> {
+    async fn delete(&self, path: Path<'_>) -> Result<(), V2Error> {
         let method = Some("DELETE".to_owned());
         self.write(path, Request { method, prev_exist: Some(true), ..Request::default() }).await
     }
@@ -158,7 +159,7 @@ impl Store<'_> {
             return refused(400, format_args!("Cannot create user {} with an empty password", user.user));
         }
         user.password = self.hashed(&user.password).await?;
-        match self.put(&format!("/users/{}", user.user), &user, false).await {
+        match self.put(Path::User(valid(&user.user)?), &user, false).await {
             Err(error) if error.code == Code::NodeExist => {
                 refused(409, format_args!("User {} already exists.", user.user))
             }
@@ -186,7 +187,7 @@ impl Store<'_> {
         if new == old {
             return refused(400, "User not updated. Use grant/revoke/password to update the user.");
         }
-        self.put(&format!("/users/{}", new.user), &new, true).await?;
+        self.put(Path::User(valid(&wanted.user)?), &new, true).await?;
         Ok(new)
     }
 
@@ -194,7 +195,7 @@ impl Store<'_> {
         if name == ROOT && self.is_enabled() {
             return refused(403, "Cannot delete root user while auth is enabled.");
         }
-        match self.delete(&format!("/users/{name}")).await {
+        match self.delete(Path::User(valid(name)?)).await {
             Err(error) if error.code == Code::KeyNotFound => {
                 refused(404, format_args!("User {name} does not exist"))
             }
@@ -204,7 +205,7 @@ impl Store<'_> {
 
     pub(super) async fn create_role(&self, role: &Role) -> Result<(), AuthError> {
         not_root(&role.role)?;
-        match self.put(&format!("/roles/{}", role.role), role, false).await {
+        match self.put(Path::Role(valid(&role.role)?), role, false).await {
             Err(error) if error.code == Code::NodeExist => {
                 refused(409, format_args!("Role {} already exists.", role.role))
             }
@@ -220,13 +221,13 @@ impl Store<'_> {
         if new == old {
             return refused(400, "Role not updated. Use grant/revoke to update the role.");
         }
-        self.put(&format!("/roles/{}", new.role), &new, true).await?;
+        self.put(Path::Role(valid(&wanted.role)?), &new, true).await?;
         Ok(new)
     }
 
     pub(super) async fn delete_role(&self, name: &str) -> Result<(), AuthError> {
         not_root(name)?;
-        match self.delete(&format!("/roles/{name}")).await {
+        match self.delete(Path::Role(valid(name)?)).await {
             Err(error) if error.code == Code::KeyNotFound => {
                 refused(404, format_args!("Role {name} doesn't exist."))
             }
@@ -246,7 +247,7 @@ impl Store<'_> {
         if self.role(super::model::GUEST).is_err() {
             self.create_role(&Role::of_all(super::model::GUEST)).await?;
         }
-        Ok(self.put("/enabled", &true, true).await?)
+        Ok(self.put(Path::Enabled, &true, true).await?)
     }
 
     /// Disables v2 auth: every client may do everything again.
@@ -254,8 +255,13 @@ impl Store<'_> {
         if !self.is_enabled() {
             return refused(409, "already disabled");
         }
-        Ok(self.put("/enabled", &false, true).await?)
+        Ok(self.put(Path::Enabled, &false, true).await?)
     }
+}
+
+/// Validates the name of a user or a role. Nothing is stored under an invalid name, so the status is 404.
+fn valid(name: &str) -> Result<Name<'_>, Refusal> {
+    Name::parse(name).ok_or_else(|| Refusal::new(404, format_args!("No user or role can be named {name:?}.")))
 }
 
 fn not_root(role: &str) -> Result<(), AuthError> {
