@@ -11,7 +11,9 @@ use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::Node;
-use oxetcd_transport::server::{Account, Drained, Handler, Listener, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{
+    Account, Drained, Handler, Listener, Remote, ResponseFuture, boxed, redirect_to_clean_path,
+};
 use std::{net::Ipv4Addr, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, body::Body};
@@ -96,17 +98,17 @@ impl Apis {
     /// Serves a request that is not gRPC.
     pub(crate) async fn plain(self: Arc<Self>, request: Request<Drained>, remote: Remote) -> Response<Body> {
         let (path, access) = (request.uri().path(), &self.http.access);
-        let refusal = access.refusal(&request).or_else(|| access.certificate_refusal(&request));
-        if let Some(refusal) = refusal.or_else(|| access.foreign_write(&request)) {
+        if let Some(refusal) = access.client_refusal(&request) {
             return refusal.into_response();
         }
-        if self.console && path == Decode::PATH {
-            return self.decode.answer(request).await.into_response();
-        }
-        if self.console
-            && let Some(file) = oxetcd_console::respond(request.method(), browser::console_path(&request))
-        {
-            return file.map(|text| Body::new(http_body_util::Full::<Bytes>::from(text)));
+        let redirect = redirect_to_clean_path(&request);
+        if self.console && redirect.is_none() {
+            if path == Decode::PATH {
+                return self.decode.answer(request).await.into_response();
+            }
+            if let Some(file) = oxetcd_console::respond(request.method(), browser::console_path(&request)) {
+                return file.map(|text| Body::new(http_body_util::Full::<Bytes>::from(text)));
+            }
         }
         let gateway = self.gateway.as_ref().filter(|gateway| gateway.serves(path));
         if gateway.is_some()
@@ -119,11 +121,14 @@ impl Apis {
         let mut response = if request.method() == Method::OPTIONS {
             // A browser's preflight.
             Text::ok("").with_type("").into_response()
-        } else if let Some(gateway) = gateway {
-            response_of(gateway.serve(request, remote)).await
         } else if let Some(v2) = self.v2.as_ref().filter(|v2| v2.serves(path)) {
+            // The v2 API redirects its own paths, by the rules of etcd 3.5.
             let serve = |request| response_of(v2.serve(request));
             audited(self.http.audit.as_ref(), request.map(Drained::into_inner), remote, serve).await
+        } else if let Some(redirect) = redirect {
+            redirect
+        } else if let Some(gateway) = gateway {
+            response_of(gateway.serve(request, remote)).await
         } else {
             self.http.answer(request, remote).await
         };

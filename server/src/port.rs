@@ -1,10 +1,10 @@
 //! The protocols of a client port: gRPC and HTTP together, or on separate ports with `--listen-client-http-urls`.
 
 use crate::{apis::Apis, http::Text};
-use http::{StatusCode, header::CONTENT_TYPE};
+use http::StatusCode;
 use hyper::{Request, body::Incoming};
 use oxetcd_admission::Memory;
-use oxetcd_transport::server::{Account, Drained, Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Drained, Handler, Remote, ResponseFuture, boxed, is_grpc};
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
@@ -38,7 +38,8 @@ pub(crate) struct Port {
 
 /// Whether `path` only tells the member's state.
 fn is_monitoring(path: &str) -> bool {
-    matches!(path.split('/').nth(1), Some("health" | "livez" | "readyz" | "metrics" | "version"))
+    let first_segment = path.split('/').find(|segment| !segment.is_empty());
+    matches!(first_segment, Some("health" | "livez" | "readyz" | "metrics" | "version"))
 }
 
 impl Handler for Port {
@@ -52,9 +53,7 @@ impl Handler for Port {
         remote: Remote,
         account: Option<Account>,
     ) -> ResponseFuture {
-        let content_type = request.headers().get(CONTENT_TYPE);
-        let is_grpc = content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
-        match (self.speaks, is_grpc) {
+        match (self.speaks, is_grpc(&request)) {
             (_, false) if !self.accepts_http2() && !is_monitoring(request.uri().path()) => {
                 Drained::serve(request, |_| {
                     let text = "this member is a learner, and takes clients once autopilot has promoted it";

@@ -56,6 +56,15 @@ pub struct Accepted<S> {
     pub identity: Identity,
 }
 
+impl<S> Accepted<S> {
+    /// The common name of the client's verified certificate, even if it does not count as a user name.
+    #[doc(hidden)]
+    pub fn certificate_common_name(&self) -> Option<String> {
+        let leaf = self.stream.get_ref().1.peer_certificates()?.first()?;
+        Some(Certificate::parse(leaf).ok()?.common_name).filter(|name| !name.is_empty())
+    }
+}
+
 /// A failed handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejected {

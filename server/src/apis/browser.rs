@@ -7,7 +7,7 @@
 //! Invariant: such a call grants no additional access. It has the same path, checks and credentials as the
 //! call in protobuf.
 
-use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use oxetcd_tls::Identity;
 use std::sync::Arc;
 
@@ -37,7 +37,6 @@ pub(super) fn is_json_call<B>(request: &Request<B>) -> bool {
     let has = |name: &str, wanted: &str| request.headers().get(name).is_some_and(|value| value == wanted);
     has("content-type", JSON_CALL)
         && has("sec-fetch-site", "same-origin")
-        && request.version() == Version::HTTP_2
         && certificate_user(request).is_some()
 }
 

@@ -69,8 +69,9 @@ impl Handler for WaitingHttp {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
         let this = self.clone();
         Drained::serve(request, move |request| {
-            let response = this.access.certificate_refusal(&request).unwrap_or_else(|| this.route(&request));
-            boxed(async { response.into_response() })
+            let intercepted = this.access.intercept(&request);
+            let response = intercepted.unwrap_or_else(|| this.route(&request).into_response());
+            boxed(async { response })
         })
     }
 

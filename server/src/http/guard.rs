@@ -6,10 +6,12 @@
 //! that.
 
 use super::Text;
-use http::{HeaderMap, HeaderValue, Request, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use oxetcd_config::Config;
 use oxetcd_tls::Identity;
+use oxetcd_transport::server::redirect_to_clean_path;
 use std::{collections::BTreeSet, sync::Arc};
+use tonic::body::Body;
 
 /// etcd's error for a gateway request whose certificate names a user.
 const NAME_IGNORED: &str =
@@ -39,8 +41,28 @@ impl Access {
         Access { origins: config.listen.cors.clone(), hosts: config.listen.host_whitelist.clone() }
     }
 
+    /// The response to a plain HTTP request on a client port, if its host name or its origin is not allowed.
+    pub(crate) fn client_refusal<B>(&self, request: &Request<B>) -> Option<Text> {
+        self.host_refusal(request)
+            .or_else(|| self.certificate_refusal(request))
+            .or_else(|| self.foreign_write(request))
+    }
+
+    /// The response to a request on a peer or metrics port that must not be routed: a refusal or a redirect.
+    ///
+    /// Members and probes call these ports by names that `--host-whitelist` need not list. So only requests
+    /// with an `Origin` are checked, which a browser adds to every request that can change something.
+    pub(crate) fn intercept<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
+        if request.headers().contains_key(header::ORIGIN)
+            && let Some(refusal) = self.client_refusal(request)
+        {
+            return Some(refusal.into_response());
+        }
+        redirect_to_clean_path(request)
+    }
+
     /// The response to an unencrypted request whose host name is not allowed.
-    pub(crate) fn refusal<B>(&self, request: &Request<B>) -> Option<Text> {
+    fn host_refusal<B>(&self, request: &Request<B>) -> Option<Text> {
         if request.extensions().get::<Arc<Identity>>().is_some() {
             return None;
         }
@@ -59,7 +81,7 @@ impl Access {
 
     /// The response to a write or a WebSocket handshake from an origin that is neither this server nor allowed. Browsers
     /// send both without a preflight, so CORS headers alone would not prevent them.
-    pub(crate) fn foreign_write<B>(&self, request: &Request<B>) -> Option<Text> {
+    fn foreign_write<B>(&self, request: &Request<B>) -> Option<Text> {
         let origin = foreign_origin(request)?;
         let reads = request.method().is_safe() && !request.headers().contains_key(header::SEC_WEBSOCKET_KEY);
         let allowed = reads || self.allows_any_origin() || self.lists(origin);
@@ -73,7 +95,7 @@ impl Access {
     }
 
     /// The response to a request that [borrows a certificate](Access::borrows_certificate).
-    pub(crate) fn certificate_refusal<B>(&self, request: &Request<B>) -> Option<Text> {
+    fn certificate_refusal<B>(&self, request: &Request<B>) -> Option<Text> {
         self.borrows_certificate(request).then(|| Text::error(StatusCode::FORBIDDEN, Access::UNLISTED_ORIGIN))
     }
 
@@ -174,7 +196,7 @@ mod tests {
 
     fn called(access: &Access, host: &str) -> bool {
         let request = Request::builder().header(header::HOST, host).body(()).expect("a request");
-        access.refusal(&request).is_none()
+        access.host_refusal(&request).is_none()
     }
 
     #[test]
@@ -188,7 +210,7 @@ mod tests {
         }
         let mut secure = Request::builder().header(header::HOST, "evil.example").body(()).expect("a request");
         secure.extensions_mut().insert(Arc::new(Identity::default()));
-        assert!(listed.refusal(&secure).is_none(), "over TLS any name will do");
+        assert!(listed.host_refusal(&secure).is_none(), "over TLS any name will do");
         assert!(called(&access(&[], &["*"]), "evil.example") && called(&access(&[], &[]), ""));
     }
 

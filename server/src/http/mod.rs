@@ -173,8 +173,8 @@ fn internal(error: impl std::fmt::Display) -> Text {
 impl Handler for Http {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         let this = self.clone();
-        Drained::serve(request, |request| match this.access.certificate_refusal(&request) {
-            Some(refusal) => boxed(async { refusal.into_response() }),
+        Drained::serve(request, |request| match this.access.intercept(&request) {
+            Some(response) => boxed(async { response }),
             None => boxed(async move { this.answer(request, remote).await }),
         })
     }

@@ -3,7 +3,7 @@
 use super::{Http, internal};
 use hyper::{Request, body::Incoming};
 use oxetcd_node::peer_routes::{AUTOPILOT, LEASE_RENEW};
-use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::{runtime::Handle, task::JoinSet};
 
@@ -17,11 +17,12 @@ pub(crate) struct PeerHttp {
 
 impl Handler for PeerHttp {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
+        // Raft's routes need these checks too: one CA often signs the certificates of members and browsers.
+        if let Some(response) = self.http.access.intercept(&request) {
+            return Drained::serve(request, |_| boxed(async { response }));
+        }
         let path = request.uri().path();
-        let is_raft = path == "/raft" || path.starts_with("/raft/");
-        // Raft's routes need the origin check too: one CA often signs the certificates of members and
-        // browsers.
-        if is_raft && !self.http.access.borrows_certificate(&request) {
+        if path == "/raft" || path.starts_with("/raft/") {
             let peers = self.http.member.cluster().transport().clone();
             return boxed(async move { peers.handle(request).await.map(tonic::body::Body::new) });
         }

@@ -63,9 +63,17 @@ impl V2Api {
         let request = Request::from_parts(head, received);
         let route = match Route::of(request.uri().path(), request.uri().query()) {
             Ok(route) => route,
-            Err(redirect) => return redirect.answer(request.method()).into_response(),
+            Err(redirect) => return redirect.answer(request.method()),
         };
         audit::note(&request, &route);
+        // Writes are authorized by this member's state alone. If it lagged behind, it would accept a v3 token or
+        // password that the cluster has revoked.
+        if !reads
+            && member.users().is_enabled()
+            && let Err(error) = member.v2().sync().await
+        {
+            return V2Response::refusal(&errors::to_v2(error)).into_response();
+        }
         if route.area == Area::Machines && reads && !auth::Caller::of(&request).may_use_members(member).await
         {
             return V2Response::message(401, DENIED).into_response();

@@ -2,9 +2,10 @@
 //!
 //! That router redirects a path that is not clean (`//`, `.`, `..`) to the clean one, for any method.
 
-use crate::reply::V2Response;
-use http::Method;
-use oxetcd_gotext::url::{escape_path, unescape_path};
+use http::{Method, Response, StatusCode};
+use oxetcd_gotext::url::{clean_path, escape_path, unescape_path};
+use oxetcd_transport::server::redirect;
+use tonic::body::Body;
 
 /// Parts of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +56,7 @@ impl Route {
     pub(super) fn of(path: &str, query: Option<&str>) -> Result<Route, Redirect> {
         // A path that cannot be decoded is treated as empty.
         let path = unescape_path(path).unwrap_or_default();
-        let clean = cleaned(&path);
+        let clean = clean_path(&path);
         if clean != path {
             let query = query.map(|query| format!("?{query}")).unwrap_or_default();
             return Err(Redirect(escape_path(&clean) + &query));
@@ -69,39 +70,11 @@ impl Route {
     }
 }
 
-/// The clean path; a slash at the end stays.
-fn cleaned(path: &str) -> String {
-    let clean = oxetcd_v2::clean(path);
-    if path.ends_with('/') && clean != "/" { clean + "/" } else { clean }
-}
-
 impl Redirect {
-    /// The 301 response.
-    pub(super) fn answer(&self, method: &Method) -> V2Response {
-        let text = html(&self.0);
-        let reply = match *method {
-            Method::GET => V2Response::html(301, format!("<a href=\"{text}\">Moved Permanently</a>.\n\n")),
-            Method::HEAD => V2Response::html(301, String::new()),
-            _ => V2Response::bare(301),
-        };
-        reply.with("location", &self.0)
+    /// The response, whose status is 301 as in etcd 3.5.
+    pub(super) fn answer(&self, method: &Method) -> Response<Body> {
+        redirect(method, StatusCode::MOVED_PERMANENTLY, &self.0)
     }
-}
-
-/// Escapes HTML as Go does.
-fn html(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for char in text.chars() {
-        match char {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&#34;"),
-            '\'' => out.push_str("&#39;"),
-            char => out.push(char),
-        }
-    }
-    out
 }
 
 #[cfg(test)]

@@ -34,11 +34,6 @@ impl V2Response {
         if status < 400 { reply } else { reply.with("x-content-type-options", "nosniff") }
     }
 
-    /// An HTML response.
-    pub(super) fn html(status: u16, body: String) -> Self {
-        V2Response { status, body, headers: vec![("content-type", "text/html; charset=utf-8".to_owned())] }
-    }
-
     /// A response without a body.
     pub(super) fn bare(status: u16) -> Self {
         V2Response { status, body: String::new(), headers: Vec::new() }

@@ -12,11 +12,13 @@
 //! # Ok::<(), oxetcd_gotext::url::ParseError>(())
 //! ```
 
+mod clean;
 mod error;
 mod escape;
 mod parts;
 mod validate;
 
+pub use clean::clean_path;
 pub use error::{MemberUrlError, ParseError, SyntaxError};
 pub use escape::{escape_path, escape_query, unescape_path, unescape_query};
 pub use parts::{Parts, split_host_port};

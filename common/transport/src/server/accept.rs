@@ -4,14 +4,14 @@
 //! and connections still open after a grace period are closed.
 
 use super::{
-    Account, Remote, Server, activity::Activity, connection::Connection, executor::Placements, http1_only,
-    listener::Listener, refusals::Refusal,
+    Account, Remote, Server, TlsClient, activity::Activity, connection::Connection, executor::Placements,
+    http1_only, listener::Listener, refusals::Refusal,
 };
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::server::graceful::GracefulShutdown;
 use oxetcd_admission::Memory;
-use oxetcd_tls::{Accepted, Identity, ServerTls};
+use oxetcd_tls::{Accepted, ServerTls};
 use std::{convert::Infallible, future::Future, sync::Arc, time::Duration};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -146,16 +146,17 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
             };
             match established {
                 Some(established) if !accepts_http2 => {
-                    let (stream, identity) = established.into_parts();
-                    stop.run_until_cancelled(http1_only::serve(server, stream, remote, identity).boxed())
+                    let (stream, tls_client) = established.into_parts();
+                    stop.run_until_cancelled(http1_only::serve(server, stream, remote, tls_client).boxed())
                         .await;
                 }
                 Some(Established::Plain(connection)) => {
                     server.serve_tracked(connection, remote, None, shutdown, activity).await
                 }
                 Some(Established::Secure(accepted)) => {
-                    let Accepted { stream, identity } = *accepted;
-                    server.serve_tracked(Box::new(stream), remote, Some(identity), shutdown, activity).await;
+                    let tls_client = TlsClient::of(&accepted);
+                    let stream = Box::new(accepted.stream);
+                    server.serve_tracked(stream, remote, Some(tls_client), shutdown, activity).await;
                 }
                 None => {}
             }
@@ -181,10 +182,13 @@ enum Established {
 }
 
 impl Established {
-    fn into_parts(self) -> (Box<dyn http1_only::Stream>, Option<Identity>) {
+    fn into_parts(self) -> (Box<dyn http1_only::Stream>, Option<TlsClient>) {
         match self {
             Established::Plain(connection) => (Box::new(connection), None),
-            Established::Secure(accepted) => (Box::new(accepted.stream), Some(accepted.identity)),
+            Established::Secure(accepted) => {
+                let tls_client = TlsClient::of(&accepted);
+                (Box::new(accepted.stream), Some(tls_client))
+            }
         }
     }
 }

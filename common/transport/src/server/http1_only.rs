@@ -3,11 +3,10 @@
 //! A gRPC client uses every address at which HTTP/2 answers, and picks another only if the connection fails. So these connections
 //! speak only HTTP/1.1, which is enough for probes. Each serves one request, so that none outlasts the restriction.
 
-use super::{Remote, Server, dated};
+use super::{Remote, Server, TlsClient, dated};
 use futures::TryFutureExt;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use oxetcd_tls::Identity;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -21,12 +20,11 @@ pub(super) async fn serve(
     server: Arc<Server>,
     stream: Box<dyn Stream>,
     remote: Remote,
-    identity: Option<Identity>,
+    tls_client: Option<TlsClient>,
 ) {
-    let identity = identity.map(Arc::new);
     let service = service_fn(move |mut request: Request<Incoming>| {
-        if let Some(identity) = &identity {
-            request.extensions_mut().insert(identity.clone());
+        if let Some(tls_client) = &tls_client {
+            tls_client.attach(&mut request);
         }
         (server.handler)(request, remote, None).map_ok(dated)
     });

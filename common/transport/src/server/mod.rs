@@ -23,10 +23,12 @@ mod probe;
 mod refusals;
 mod remote;
 mod retired;
+mod routing;
 mod socket;
 pub mod streaming;
 pub mod tcp;
 pub mod timeout;
+mod tls_client;
 pub mod unary;
 
 #[allow(deprecated)]
@@ -48,6 +50,8 @@ pub use refusals::refusal_counts;
 pub use remote::Remote;
 #[expect(deprecated, reason = "earlier releases have them here")]
 pub use retired::{Budget, Scheduler, Shortage};
+pub use routing::{is_grpc, redirect, redirect_to_clean_path};
+pub use tls_client::certificate_name;
 
 use crate::limits::{self, server::*};
 use activity::Activity;
@@ -76,6 +80,7 @@ use std::{
     task::Poll,
     time::{Duration, SystemTime},
 };
+use tls_client::TlsClient;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::body::Body;
 
@@ -160,18 +165,20 @@ impl Server {
         identity: Option<Identity>,
         shutdown: Option<Watcher>,
     ) {
-        self.serve_tracked(stream, remote, identity, shutdown, Activity::new(false)).await;
+        self.serve_tracked(stream, remote, identity.map(TlsClient::from), shutdown, Activity::new(false))
+            .await;
     }
 
     async fn serve_tracked<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         self: Arc<Self>,
         stream: S,
         remote: Remote,
-        identity: Option<Identity>,
+        tls_client: Option<TlsClient>,
         shutdown: Option<Watcher>,
         activity: Activity,
     ) {
-        let (identity, open, batch) = (identity.map(Arc::new), OpenRequests::default(), Batch::default());
+        let open = OpenRequests::default();
+        let batch = Batch::default();
         let executor = Executor::new(batch.clone());
         let (server, counter, arrivals) = (self.clone(), open.clone(), executor.clone());
         let account = self.memory.as_ref().map(|memory| Account::open(memory, remote));
@@ -180,8 +187,8 @@ impl Server {
         let acquiring = Acquiring::default();
         let (owed_flush, stream) = (stream.owed_flush(), HalfClose::new(stream, acquiring.clone()));
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
-            if let Some(identity) = &identity {
-                request.extensions_mut().insert(identity.clone());
+            if let Some(tls_client) = &tls_client {
+                tls_client.attach(&mut request);
             }
             let account = account.as_ref().map(Account::for_call);
             arrivals.expect(

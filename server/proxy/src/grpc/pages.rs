@@ -4,7 +4,7 @@ use super::{metrics::Metrics, upstream::Upstream};
 use http::{HeaderValue, Response, StatusCode};
 use http_body_util::Full;
 use oxetcd_api::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use oxetcd_client::Code;
+use oxetcd_client::{Code, ErrorKind};
 use std::time::Duration;
 use tonic::body::Body;
 
@@ -52,13 +52,19 @@ async fn member_metrics(upstream: &Upstream) -> std::io::Result<String> {
     Err(last)
 }
 
-/// Reads a key. A denied permission also proves that the cluster responds.
+/// Reads a key. The proxy may have no user, or none that may read it. A member checks that only after a quorum
+/// has confirmed the read, so such a refusal also proves that the cluster responds.
 async fn check_read(upstream: &Upstream) -> Result<(), Unhealthy> {
     let range = RangeRequest { key: "a".into(), ..Default::default() };
     let client = upstream.client().with_timeout(READ_TIMEOUT);
     match client.range(range).await {
-        Err(error) if error.code() != Code::PermissionDenied => Err(Unhealthy::Read(error)),
-        _ => Ok(()),
+        Ok(_) => Ok(()),
+        Err(error)
+            if error.code() == Code::PermissionDenied || error.kind() == Some(ErrorKind::UserEmpty) =>
+        {
+            Ok(())
+        }
+        Err(error) => Err(Unhealthy::Read(error)),
     }
 }
 

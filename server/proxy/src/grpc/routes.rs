@@ -17,7 +17,8 @@ use hyper::body::Incoming;
 use oxetcd_api::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest};
 use oxetcd_client::leasing::Leasing;
 use oxetcd_transport::server::{
-    Drained, Handler, Remote, ResponseFuture, boxed, inflated, is_compressed,
+    Drained, Handler, Remote, ResponseFuture, boxed, inflated, is_compressed, is_grpc,
+    redirect_to_clean_path,
     unary::{self, Reply},
 };
 use prost::Message;
@@ -49,8 +50,7 @@ pub(crate) struct Port {
 impl Handler for Port {
     fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
         let routes = self.routes.clone();
-        let kind = request.headers().get("content-type").map(|kind| kind.as_bytes());
-        if self.serves_grpc && kind.is_some_and(|kind| kind.starts_with(b"application/grpc")) {
+        if self.serves_grpc && is_grpc(&request) {
             boxed(async move { routes.handle(request).await })
         } else {
             Drained::serve(request, |request| boxed(async move { routes.page(request).await }))
@@ -109,7 +109,7 @@ impl Routes {
         }
     }
 
-    /// Handles a gRPC or plain HTTP request.
+    /// Handles a gRPC call.
     async fn handle(&self, request: Request<Incoming>) -> Response<Body> {
         let request = request.map(Body::new);
         let Some(meter) = &self.metrics.meter else { return self.call(request).await };
@@ -161,7 +161,10 @@ impl Routes {
 
     /// Handles a plain HTTP request.
     async fn page(&self, request: Request<Drained>) -> Response<Body> {
-        pages::page(request.uri().path(), &self.upstream, &self.metrics).await
+        match redirect_to_clean_path(&request) {
+            Some(redirect) => redirect,
+            None => pages::page(request.uri().path(), &self.upstream, &self.metrics).await,
+        }
     }
 
     /// The metadata and the single message of a request.
