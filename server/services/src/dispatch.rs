@@ -61,7 +61,7 @@ impl Dispatch {
     ) -> Context {
         let mut credentials = Credentials::from_request(request);
         if let Some(audit) = self.audit.clone() {
-            credentials.seen = Some(UserSlot::default());
+            credentials.seen = Some(UserSlot::for_request(request));
             let user = credentials.seen.clone();
             call.audit(Audited { audit, path: path(), remote, user, message: None, kept: Vec::new() });
         }

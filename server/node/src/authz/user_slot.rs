@@ -1,5 +1,6 @@
 //! The caller's identity: recorded when its token is checked, read when the call has ended.
 
+use oxetcd_transport::server::certificate_name;
 use std::sync::{Arc, OnceLock};
 
 /// A slot for the user name, shared by the call and the code that authenticates it.
@@ -8,11 +9,25 @@ pub struct UserSlot(Arc<Noted>);
 
 #[derive(Debug, Default)]
 struct Noted {
+    certificate: Option<String>,
     user: OnceLock<String>,
     granted_lease: OnceLock<i64>,
 }
 
 impl UserSlot {
+    /// A slot that already holds the name of the certificate with which `request` came.
+    #[doc(hidden)]
+    pub fn for_request<B>(request: &http::Request<B>) -> UserSlot {
+        let certificate = certificate_name(request.extensions()).map(str::to_owned);
+        UserSlot(Arc::new(Noted { certificate, ..Noted::default() }))
+    }
+
+    /// The common name of the connection's client certificate, whether or not it has identified the user.
+    #[doc(hidden)]
+    pub fn certificate(&self) -> Option<&str> {
+        self.0.certificate.as_deref()
+    }
+
     /// Records `user` as the caller. Only the first call has an effect.
     pub fn note(&self, user: &str) {
         self.0.user.get_or_init(|| user.to_owned());

@@ -33,7 +33,8 @@ impl HttpCall {
     /// Starts the record, and adds extensions to `request` in which its handler leaves the user and the names
     /// to log.
     pub fn begin<B>(audit: &Arc<Audit>, request: &mut Request<B>, remote: Remote) -> Self {
-        let (user, details) = (UserSlot::default(), HttpDetails::default());
+        let user = UserSlot::for_request(request);
+        let details = HttpDetails::default();
         request.extensions_mut().insert(user.clone());
         request.extensions_mut().insert(details.names.clone());
         let method = format!("{} {}", request.method(), request.uri().path());

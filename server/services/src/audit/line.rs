@@ -37,6 +37,9 @@ impl Lines {
         if let Some(user) = record.user.as_ref().and_then(|seen| seen.user()) {
             name(lines, "user", user.as_bytes());
         }
+        if let Some(certificate) = record.user.as_ref().and_then(|seen| seen.certificate()) {
+            name(lines, "certificate", certificate.as_bytes());
+        }
         name(lines, "method", record.path.trim_start_matches('/').as_bytes());
         details::push(lines, &record.path, request);
         if let Some(lease) = record.user.as_ref().and_then(|seen| seen.granted_lease().get()) {
