@@ -93,6 +93,45 @@ async fn list_members_and_log_in(leader: &str, follower: &str, failpoints: &Fail
     resume_during(failpoints, vec![login, anonymous]).await;
 }
 
+/// The state machine accepts an administrator's old token, so a lagging follower must not propose its requests.
+async fn administer_with_a_revoked_token(leader: &str, follower: &str, failpoints: &Failpoints) {
+    let token = ask_until(|| ask::log_in_as_root(follower, "secret")).await;
+    let change = |password: &str| {
+        let password = password.to_owned();
+        let change =
+            pb::AuthUserChangePasswordRequest { name: "root".into(), password, ..Default::default() };
+        with_token(&token, change)
+    };
+    failpoints.pause(APPLY);
+    let mut auth = AuthClient::new(ask::connect(leader).await.unwrap());
+    auth.user_change_password(change("new")).await.unwrap();
+
+    let channel = ask::connect(follower).await.unwrap();
+    let is_refused = |outcome: Result<(), Status>| match outcome {
+        Err(refusal) if refusal.code() == Code::Unauthenticated => Ok(true),
+        outcome => outcome.map(|()| false),
+    };
+    let calls = vec![
+        sees("a password change", || async {
+            is_refused(
+                AuthClient::new(channel.clone()).user_change_password(change("stolen")).await.map(drop),
+            )
+        }),
+        sees("a compaction", || async {
+            let compaction = with_token(&token, pb::CompactionRequest { revision: 1, physical: false });
+            is_refused(KvClient::new(channel.clone()).compact(compaction).await.map(drop))
+        }),
+    ];
+    resume_during(failpoints, calls).await;
+    ask_until(|| ask::log_in_as_root(leader, "new")).await;
+}
+
+fn with_token<T>(token: &str, message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.metadata_mut().insert("token", token.parse().unwrap());
+    request
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn linearizable_calls_wait_for_the_apply_loop() {
@@ -112,4 +151,5 @@ async fn linearizable_calls_wait_for_the_apply_loop() {
     let [leader_url, follower_url] = [leader, follower].map(|index| cluster.member(index).url());
     read_keys(&leader_url, &follower_url, &controls[follower]).await;
     list_members_and_log_in(&leader_url, &follower_url, &controls[follower]).await;
+    administer_with_a_revoked_token(&leader_url, &follower_url, &controls[follower]).await;
 }

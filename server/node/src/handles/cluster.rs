@@ -32,13 +32,13 @@ impl<'a> Cluster<'a> {
         peer_urls: &[String],
         is_learner: bool,
     ) -> Result<(Member, Vec<Member>), Error> {
-        context.require_admin(self.0).await?;
+        context.require_admin_to_propose(self.0).await?;
         membership::add(self.0, peer_urls, is_learner).await
     }
 
     /// Removes a member.
     pub async fn remove(self, context: &Context, id: u64) -> Result<Vec<Member>, Error> {
-        context.require_admin(self.0).await?;
+        context.require_admin_to_propose(self.0).await?;
         membership::remove(self.0, id).await
     }
 
@@ -49,15 +49,14 @@ impl<'a> Cluster<'a> {
         id: u64,
         peer_urls: Vec<String>,
     ) -> Result<Vec<Member>, Error> {
-        context.require_admin(self.0).await?;
+        context.require_admin_to_propose(self.0).await?;
         membership::update(self.0, id, peer_urls).await
     }
 
     /// Makes a learner a voter. A follower forwards the request, with the caller's token, to the leader.
     pub async fn promote(self, context: &Context, id: u64) -> Result<Vec<Member>, Error> {
-        context.require_admin(self.0).await?;
-        let token = context.credentials.as_ref().and_then(|credentials| credentials.token.as_deref());
-        membership::promote(self.0, id, token).await
+        context.require_admin_to_propose(self.0).await?;
+        membership::promote(self.0, id, context.token()).await
     }
 
     /// Checks that a learner could be promoted now. Only the leader can tell; others fail with [`Error::NotLeader`].
@@ -67,7 +66,7 @@ impl<'a> Cluster<'a> {
 
     /// Raises the cluster version to the lowest version among the members.
     pub async fn raise_version(self, context: &Context) -> Result<(), Error> {
-        context.require_admin(self.0).await?;
+        context.require_admin_to_propose(self.0).await?;
         version_monitor::raise(self.0).await.map(drop)
     }
 

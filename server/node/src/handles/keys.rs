@@ -189,7 +189,7 @@ impl Keys<'_> {
         context: &Context,
         request: CompactionRequest,
     ) -> Result<CompactionResponse, Error> {
-        context.require_admin(self.0).await?;
+        context.require_admin_to_propose(self.0).await?;
         let mut span = spans::compact(context.span.as_ref(), &request);
         write(self.0, context, 0, &mut span, entry!(compaction: request)).await?;
         if request.physical {

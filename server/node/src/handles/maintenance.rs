@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     Error,
-    authz::{self, Context},
+    authz::Context,
     coordination::{downgrade, transfer},
     overload::background,
     shared::OpenView,
@@ -38,9 +38,9 @@ pub struct Maintenance<'a>(pub(super) &'a Arc<Shared>);
 impl Maintenance<'_> {
     /// Lists, raises or clears alarms. Any user may list them.
     pub async fn alarm(self, context: &Context, request: AlarmRequest) -> Result<AlarmResponse, Error> {
-        let caller = context.require_user(self.0).await?;
+        context.require_user(self.0).await?;
         if request.action() != AlarmAction::Get {
-            authz::permissions(&self.0.machine(), caller).admin()?;
+            context.require_admin_to_propose(self.0).await?;
         }
         response!(self.0, Alarm, write(self.0, context, 0, &mut None, entry!(alarm: request)).await?)
     }
@@ -135,7 +135,7 @@ impl Maintenance<'_> {
         context: &Context,
         request: DowngradeRequest,
     ) -> Result<DowngradeResponse, Error> {
-        context.require_admin(self.0).await?;
+        context.require_admin_to_propose(self.0).await?;
         if !self.0.log.admits_etcd() {
             return Err(Error::Unsupported(
                 "no older etcd runs on an external database: restore a snapshot instead",

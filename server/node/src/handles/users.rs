@@ -1,7 +1,7 @@
 //! The handle for users and roles.
 //!
 //! Every request goes through the log, reads too, and is authorized when it is applied. Passwords are hashed or verified
-//! here first, so that only hashes are proposed.
+//! here first, so that only hashes are proposed. Stale tokens are rejected here too.
 
 use super::{
     regrant,
@@ -32,7 +32,7 @@ macro_rules! proposed {
     ($(#[$doc:meta] $method:ident($request:ident) -> $response:ident, $field:ident $(, $kind:ident => $name:ident)?;)*) => {
         $(#[$doc]
         pub async fn $method(self, context: &Context, request: pb::$request) -> Result<pb::$response, Error> {
-            let _applied = write(self.0, context, 0, &mut None, entry!($field: request)).await?;
+            let _applied = self.propose(context, entry!($field: request)).await?;
             $(let Response::$kind($name) = _applied else { return Err(Error::UnexpectedResponse) };)?
             Ok(pb::$response { header: self.0.complete_header(None) $(, $name)? })
         })*
@@ -86,7 +86,7 @@ impl Users<'_> {
         request: pb::AuthRoleAddRequest,
     ) -> Result<pb::AuthRoleAddResponse, Error> {
         check_length("role", &request.name)?;
-        write(self.0, context, 0, &mut None, entry!(auth_role_add: request)).await?;
+        self.propose(context, entry!(auth_role_add: request)).await?;
         Ok(pb::AuthRoleAddResponse { header: self.0.complete_header(None) })
     }
 
@@ -104,7 +104,7 @@ impl Users<'_> {
                 return Err(Error::PermissionKept(regrant::advice(&request.name, grant)));
             }
         }
-        write(self.0, context, 0, &mut None, entry!(auth_role_grant_permission: request)).await?;
+        self.propose(context, entry!(auth_role_grant_permission: request)).await?;
         Ok(pb::AuthRoleGrantPermissionResponse { header: self.0.complete_header(None) })
     }
 
@@ -119,7 +119,7 @@ impl Users<'_> {
         if !request.options.is_some_and(|options| options.no_password) {
             request.hashed_password = self.hash(context, password).await?;
         }
-        write(self.0, context, 0, &mut None, entry!(auth_user_add: request)).await?;
+        self.propose(context, entry!(auth_user_add: request)).await?;
         Ok(pb::AuthUserAddResponse { header: self.0.complete_header(None) })
     }
 
@@ -132,7 +132,7 @@ impl Users<'_> {
         if !request.password.is_empty() {
             request.hashed_password = self.hash(context, std::mem::take(&mut request.password)).await?;
         }
-        write(self.0, context, 0, &mut None, entry!(auth_user_change_password: request)).await?;
+        self.propose(context, entry!(auth_user_change_password: request)).await?;
         Ok(pb::AuthUserChangePasswordResponse { header: self.0.complete_header(None) })
     }
 
@@ -213,10 +213,19 @@ impl Users<'_> {
         self.0.machine().auth().may_write(user, key, &[]).is_ok()
     }
 
+    /// Proposes a request on users or roles, unless the caller's token is stale.
+    async fn propose(
+        self,
+        context: &Context,
+        entry: impl FnOnce() -> pb::InternalRaftRequest,
+    ) -> Result<Response, Error> {
+        context.confirm_token(self.0).await?;
+        write(self.0, context, 0, &mut None, entry).await
+    }
+
     /// Hashes a password, but only for a caller that may set one, because hashing is expensive.
     async fn hash(self, context: &Context, password: String) -> Result<String, Error> {
-        let caller = context.caller(self.0).await?;
-        authz::permissions(&self.0.machine(), caller).admin()?;
+        context.require_admin(self.0).await?;
         Ok(STANDARD.encode(self.0.logins().passwords().hash_new(password).await?))
     }
 }

@@ -86,17 +86,28 @@ impl Caller {
         if by_v2 && need == V3Need::Nothing {
             return true;
         }
-        let user = match self.authorization.as_deref().and_then(basic) {
-            Some((name, password)) => member.users().identify_by_password(&name, &password).await,
-            None => member.users().identify(&Context::new(self.v3.clone())).await.ok().flatten(),
+        let users = member.users();
+        let (user, is_admin) = match self.authorization.as_deref().and_then(basic) {
+            Some((name, password)) => {
+                let user = users.identify_by_password(&name, &password).await;
+                let is_admin = user.as_ref().is_some_and(|user| users.is_admin(user));
+                (user, is_admin)
+            }
+            None => {
+                let context = Context::new(self.v3.clone());
+                let user = users.identify(&context).await.ok().flatten();
+                // Unlike `is_admin`, this rejects a stale token.
+                let is_admin = user.is_some() && users.require_admin(&context).await.is_ok();
+                (user, is_admin)
+            }
         };
         let Some(user) = user else { return false };
         self.note(&user.name);
-        member.users().is_admin(&user)
+        is_admin
             || by_v2
                 && match need {
                     V3Need::Nothing | V3Need::User => true,
-                    V3Need::Write(key) => member.users().may_write(&user, key.as_bytes()),
+                    V3Need::Write(key) => users.may_write(&user, key.as_bytes()),
                     V3Need::Admin => false,
                 }
     }

@@ -42,7 +42,7 @@ impl Redirector {
             shared: shared.clone(),
             session: session.clone(),
             client: context.client,
-            token: context.credentials.as_ref().and_then(|credentials| credentials.token.clone()),
+            token: context.token().map(str::to_owned),
             requires_leader,
             history_requested: Mutex::default(),
             stays: Notify::new(),
