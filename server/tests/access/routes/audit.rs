@@ -23,9 +23,14 @@ struct Audited {
 
 impl Audited {
     async fn start() -> Audited {
+        Audited::start_with(&[]).await
+    }
+
+    async fn start_with(flags: &[&str]) -> Audited {
         let (dir, failpoints) = (tempfile::tempdir().unwrap(), oxetcd_testkit::free_address().to_string());
         let flag = format!("--audit-log={}", dir.path().join("audit").display());
-        let world = World::start_with(false, &[&flag], &[("GOFAIL_HTTP", &failpoints)]).await;
+        let world =
+            World::start_with(false, &[&[&*flag], flags].concat(), &[("GOFAIL_HTTP", &failpoints)]).await;
         Audited { world, dir, failpoints }
     }
 
@@ -56,6 +61,7 @@ impl Audited {
 fn may_have_effect(row: &Row) -> bool {
     let starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| row.path().starts_with(prefix));
     let is_exempt = matches!(row.protocol, Protocol::Http("GET" | "OPTIONS"))
+        || row.port == Port::Proxy
         || starts_with(&WITHOUT_EFFECT)
         || row.port == Port::Peer && starts_with(&BETWEEN_MEMBERS);
     !is_exempt && !row.verdicts.contains(&Verdict::Absent)
@@ -77,7 +83,7 @@ async fn every_route_is_recorded_with_its_user_and_keys() {
             Protocol::Http(verb) if !path.starts_with("/v3/") => format!("{verb} {path}"),
             _ => rpc.clone(),
         };
-        audited.world.send(row, Caller::Root).await;
+        audited.world.send(row, Caller::Root, None).await;
         let line = audited.take(&method, |line| line["method"] == method).await;
         let needs_user = row.verdicts[Caller::Anonymous as usize] == Verdict::Refused;
         assert!(!needs_user || line["user"] == "root", "{row:?}: {line}");
@@ -143,4 +149,34 @@ async fn names_that_the_server_chose_are_recorded() {
     client.send(POST, "/v3/lease/grant", r#"{"TTL":77}"#).await;
     let line = audited.take("LeaseGrant", |line| line["ttl_s"] == 77).await;
     assert!(line["granted_lease"].is_string(), "{line}");
+}
+
+#[tokio::test]
+async fn client_certificate_is_recorded_even_if_it_names_no_user() {
+    for flag in ["--client-cert-auth=true", "--client-cert-auth=false"] {
+        let audited = Audited::start_with(&[flag]).await;
+        let world = &audited.world;
+        world.client(Caller::Root, &world.http, "").send(POST, "/v3/auth/disable", "{}").await;
+        let line = audited.take(flag, |line| line["method"] == "etcdserverpb.Auth/AuthDisable").await;
+        assert_eq!(line.get("certificate"), None, "{line}");
+
+        let client = world.client(Caller::UserCertificate, &world.http, "");
+        for (protocol, path, method) in [
+            (Protocol::Grpc, "/etcdserverpb.KV/Put", "etcdserverpb.KV/Put"),
+            (POST, "/v3/kv/deleterange", "etcdserverpb.KV/DeleteRange"),
+            (Protocol::WebSocket, "/v3/kv/range", "etcdserverpb.KV/Range"),
+            (POST, "/v3/watch", "CreateWatcher"),
+            (PUT, "/v2/keys/k", "PUT /v2/keys/k"),
+            (PUT, "/config/local/log", "PUT /config/local/log"),
+        ] {
+            let body = if path == "/v3/watch" {
+                r#"{"create_request":{"key":"L2s="}}"#
+            } else {
+                r#"{"key":"L2s="}"#
+            };
+            client.send(protocol, path, body).await;
+            let line = audited.take(method, |line| line["method"] == method).await;
+            assert_eq!(line["certificate"], "user", "{flag}: {line}");
+        }
+    }
 }

@@ -76,6 +76,8 @@ async fn every_http_route_is_in_the_table() {
             }
         }
     }
+    // Every listener redirects an unclean path, whether or not it leads to a route.
+    paths.retain(|path| oxetcd_gotext::url::clean_path(path) == *path);
     let dir = tempfile::tempdir().expect("a directory");
     let flags = ["--listen-metrics-urls=http://127.0.0.1:0", "--enable-pprof", "--unsafe-no-fsync"];
     let server = Server::start(dir.path(), &flags);

@@ -4,16 +4,19 @@
 //! foreign origins that only we have.
 
 mod audit;
+mod boundary;
 mod discovery;
 mod table;
 mod wire;
 
 use crate::{
     access::pki::{Pki, data_dir, subject},
+    operator::proxies::{Between, proxy_at},
     support::Server,
 };
 use oxetcd_testkit::{is_ours, server_program};
-use table::{Port, Protocol, Row, Verdict};
+use std::sync::OnceLock;
+use table::{Port, Protocol, Row, Variant, Verdict};
 use wire::Client;
 
 const POST: Protocol = Protocol::Http("POST");
@@ -36,9 +39,14 @@ enum Caller {
     ForeignOrigin,
     ForeignOriginWithCertificate,
     OwnOriginWithCertificate,
+    RevokedSimpleToken,
+    JwtOfOldPassword,
+    ExpiredJwt,
+    JwtOfOldUsers,
 }
 
-const CALLERS: [Caller; 10] = [
+/// The callers of a member with simple tokens.
+const CALLERS: [Caller; 11] = [
     Caller::Anonymous,
     Caller::BadToken,
     Caller::User,
@@ -49,7 +57,11 @@ const CALLERS: [Caller; 10] = [
     Caller::ForeignOrigin,
     Caller::ForeignOriginWithCertificate,
     Caller::OwnOriginWithCertificate,
+    Caller::RevokedSimpleToken,
 ];
+/// The callers that only a member with JWTs has.
+const JWT_CALLERS: [Caller; 3] = [Caller::JwtOfOldPassword, Caller::ExpiredJwt, Caller::JwtOfOldUsers];
+const JWT_SECRET: &str = "a secret of some length";
 
 /// The addresses of one kind of listener.
 #[derive(Clone)]
@@ -79,6 +91,9 @@ struct World {
     peer: Listener,
     root_token: String,
     user_token: String,
+    stale_tokens: Vec<(Caller, String)>,
+    /// Started at its first request.
+    proxy: OnceLock<Between>,
 }
 
 impl World {
@@ -100,11 +115,58 @@ impl World {
         command.args([metrics.flag("listen-metrics-urls"), peer.flag("listen-peer-urls")]);
         command.args(separate_http.then(|| http.flag("listen-client-http-urls")));
         let server = Server::launch(command).expect("a member");
-        let (root_token, user_token) = Default::default();
-        let mut world = World { server, pki, grpc, http, metrics, peer, root_token, user_token };
+        let (root_token, user_token, stale_tokens, proxy) = Default::default();
+        let mut world =
+            World { server, pki, grpc, http, metrics, peer, root_token, user_token, stale_tokens, proxy };
         world.add_users().await;
         world.enable_auth().await;
+        world.change_root_password().await;
         world
+    }
+
+    /// Sends a request as root, logs in again, and returns the token that root had before.
+    async fn outdate_token(&mut self, path: &str, body: &str) -> String {
+        let response = self.client(Caller::Root, &self.http, path).send(POST, path, body).await;
+        assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
+        self.user_token = self.log_in("user").await;
+        let token = self.log_in("root").await;
+        std::mem::replace(&mut self.root_token, token)
+    }
+
+    /// Sets root's password again. The member cannot tell that it is the same.
+    async fn change_root_password(&mut self) {
+        let token =
+            self.outdate_token("/v3/auth/user/changepw", r#"{"name":"root","password":"secret"}"#).await;
+        self.stale_tokens.push((Caller::RevokedSimpleToken, token.clone()));
+        self.stale_tokens.push((Caller::JwtOfOldPassword, token));
+    }
+
+    /// A member that issues JWTs, and has tokens for the [`JWT_CALLERS`].
+    async fn start_with_jwts() -> World {
+        let secret = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&secret, JWT_SECRET).expect("written");
+        let flag = format!("--auth-token=jwt,priv-key={},sign-method=HS256,ttl=1h", secret.path().display());
+        let mut world = World::start(false, &[&flag]).await;
+        let token = world.outdate_token("/v3/auth/user/add", r#"{"name":"new","password":"secret"}"#).await;
+        world.stale_tokens.push((Caller::JwtOfOldUsers, token));
+        let claims = serde_json::json!({"username": "root", "revision": 1000, "exp": 1});
+        let key = jsonwebtoken::EncodingKey::from_secret(JWT_SECRET.as_bytes());
+        let expired = jsonwebtoken::encode(&jsonwebtoken::Header::default(), &claims, &key).expect("signed");
+        world.stale_tokens.push((Caller::ExpiredJwt, expired));
+        world
+    }
+
+    fn listener(&self, port: Port, protocol: Protocol) -> Listener {
+        match port {
+            Port::Client if protocol == Protocol::Grpc => self.grpc.clone(),
+            Port::Client => self.http.clone(),
+            Port::Metrics => self.metrics.clone(),
+            Port::Peer => self.peer.clone(),
+            Port::Proxy => {
+                let proxy = self.proxy.get_or_init(|| proxy_at(&self.grpc.plain, &[]));
+                Listener { plain: proxy.address.clone(), tls: String::new() }
+            }
+        }
     }
 
     async fn set_up(&self, protocol: Protocol, path: &str, body: &str) -> String {
@@ -159,27 +221,31 @@ impl World {
             Caller::OwnOriginWithCertificate => {
                 (root, Some("as-"), Some(format!("https://{}", listener.tls)))
             }
+            Caller::RevokedSimpleToken
+            | Caller::JwtOfOldPassword
+            | Caller::ExpiredJwt
+            | Caller::JwtOfOldUsers => {
+                let found = self.stale_tokens.iter().find(|(owner, _)| *owner == caller);
+                (Some(&*found.expect("a token").1), None, None)
+            }
         };
         let headers = [("authorization", authorization.map(str::to_owned)), ("origin", origin)];
         Client {
             address: if certificate.is_some() { &listener.tls } else { &listener.plain }.clone(),
             tls: certificate.map(|name| self.pki.caller(name)),
             headers: headers.into_iter().filter_map(|(name, value)| Some((name, value?))).collect(),
+            variant: None,
         }
     }
 
     /// Sends the row's request, and undoes what would change the verdicts of other rows.
-    async fn send(&mut self, row: &Row, caller: Caller) -> String {
-        let listener = match row.port {
-            Port::Client if row.protocol == Protocol::Grpc => &self.grpc,
-            Port::Client => &self.http,
-            Port::Metrics => &self.metrics,
-            Port::Peer => &self.peer,
-        };
+    async fn send(&mut self, row: &Row, caller: Caller, variant: Option<Variant>) -> String {
+        let listener = self.listener(row.port, row.protocol);
         let path = row.path();
         // An empty request in its protobuf envelope: without one, etcd drops the connection.
         let body = if path == "/leases/internal" { "\n\0" } else { row.body };
-        let response = self.client(caller, listener, &path).send(row.protocol, &path, body).await;
+        let client = Client { variant, ..self.client(caller, &listener, &path) };
+        let response = client.send(row.protocol, &path, body).await;
         if path.to_lowercase().ends_with("disable") && verdict(&path, &response) == Verdict::Admitted {
             self.enable_auth().await;
         } else if path == "/v2/auth/enable" {
@@ -190,7 +256,7 @@ impl World {
 }
 
 fn verdict(path: &str, response: &str) -> Verdict {
-    const REFUSALS: [&str; 9] = [
+    const REFUSALS: [&str; 10] = [
         "HTTP/1.1 401",
         "HTTP/1.1 403",
         "HTTP/1.1 400 Bad Request at the handshake",
@@ -198,6 +264,7 @@ fn verdict(path: &str, response: &str) -> Verdict {
         "etcdserver: permission denied",
         "etcdserver: user name is empty",
         "etcdserver: invalid auth token",
+        "etcdserver: revision of auth store is old",
         "PermissionDenied: ",
         "Unauthenticated: ",
     ];
@@ -207,10 +274,12 @@ fn verdict(path: &str, response: &str) -> Verdict {
     // etcd refuses these two without naming the cause.
     let is_silent_refusal = path.starts_with("/members/promote/") && has(&"HTTP/1.1 500")
         || path.to_lowercase().ends_with("observe") && !has(&"/ke/") && !has(&"result");
-    if REFUSALS.iter().any(has) || is_silent_refusal {
+    if REFUSALS.iter().any(has) {
         Verdict::Refused
     } else if ABSENCES.iter().any(has) {
         Verdict::Absent
+    } else if is_silent_refusal {
+        Verdict::Refused
     } else {
         Verdict::Admitted
     }
@@ -219,31 +288,47 @@ fn verdict(path: &str, response: &str) -> Verdict {
 /// Over a WebSocket, etcd 3.7.1 answers only the methods that take a stream: the others wait for the body to end.
 fn etcd_answers(row: &Row) -> bool {
     let takes_stream = ["/v3/watch", "/v3/lease/keepalive"].contains(&&*row.path());
-    !row.is_ours && (row.protocol != Protocol::WebSocket || takes_stream)
+    !row.is_ours && row.port != Port::Proxy && (row.protocol != Protocol::WebSocket || takes_stream)
 }
 
-async fn check(mut world: World, applies: impl Fn(&Row) -> bool) {
+/// The verdict that the table gives; `None` if the request cannot be made, or etcd has no such rule.
+fn expected(row: &Row, caller: Caller, variant: Option<Variant>) -> Option<Verdict> {
+    let names_a_user = matches!(caller, Caller::UserCertificate | Caller::RootCertificate);
+    let borrows_certificate = caller == Caller::ForeignOriginWithCertificate;
+    let needs_tls = names_a_user || borrows_certificate || caller == Caller::OwnOriginWithCertificate;
+    let is_only_ours = borrows_certificate || JWT_CALLERS.contains(&caller) || variant.is_some();
+    if needs_tls && row.port == Port::Proxy || is_only_ours && !is_ours() {
+        return None;
+    }
+    let is_gateway =
+        row.port == Port::Client && row.protocol != Protocol::Grpc && row.path().starts_with("/v3");
+    match row.protocol {
+        Protocol::WebSocket if variant.is_some() => None,
+        Protocol::Grpc if variant.is_some() && !borrows_certificate => Some(Verdict::Absent),
+        // As in etcd, a proxy lists itself, and asks no member.
+        _ if row.port == Port::Proxy && row.path().ends_with("/MemberList") => Some(Verdict::Admitted),
+        _ if names_a_user && is_gateway => Some(Verdict::Refused),
+        _ => Some(row.verdicts[caller as usize]),
+    }
+}
+
+async fn check(
+    world: &mut World,
+    callers: &[Caller],
+    variant: Option<Variant>,
+    applies: impl Fn(&Row) -> bool,
+) {
     let mut wrong = Vec::new();
     for row in table::rows().iter().filter(|row| applies(row) && (is_ours() || etcd_answers(row))) {
-        assert_eq!(row.verdicts.len(), CALLERS.len(), "{row:?}");
+        assert_eq!(row.verdicts.len(), CALLERS.len() + JWT_CALLERS.len(), "{row:?}");
         let path = row.path();
-        for (caller, mut expected) in CALLERS.into_iter().zip(row.verdicts.iter().copied()) {
-            if caller == Caller::ForeignOriginWithCertificate && !is_ours() {
-                continue;
-            }
-            let names_a_user = matches!(caller, Caller::UserCertificate | Caller::RootCertificate);
-            if names_a_user
-                && row.port == Port::Client
-                && path.starts_with("/v3")
-                && row.protocol != Protocol::Grpc
-            {
-                expected = Verdict::Refused;
-            }
-            let response = world.send(row, caller).await;
+        for &caller in callers {
+            let Some(expected) = expected(row, caller, variant) else { continue };
+            let response = world.send(row, caller, variant).await;
             if verdict(&path, &response) != expected {
-                let (port, protocol) = (row.port, row.protocol);
+                let Row { port, protocol, .. } = row;
                 wrong.push(format!(
-                    "{port:?} {protocol:?} {path}, {caller:?}: not {expected:?}: {response:.400?}"
+                    "{port:?} {protocol:?} {variant:?} {path}, {caller:?}: not {expected:?}: {response:.400?}"
                 ));
             }
         }
@@ -254,13 +339,29 @@ async fn check(mut world: World, applies: impl Fn(&Row) -> bool) {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn route_access_matches_table() {
-    check(World::start(false, &[]).await, |_| true).await;
+    check(&mut World::start(false, &[]).await, &CALLERS, None, |_| true).await;
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn stale_jwts_have_the_access_in_the_table() {
+    check(&mut World::start_with_jwts().await, &JWT_CALLERS, None, |_| true).await;
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn http_version_and_content_type_grant_no_access() {
+    let mut world = World::start(false, &[]).await;
+    let callers = [Caller::Anonymous, Caller::RootCertificate, Caller::ForeignOriginWithCertificate];
+    for variant in table::variants() {
+        check(&mut world, &callers, Some(variant), |row| !row.path().starts_with("/v3beta")).await;
+    }
 }
 
 #[tokio::test]
 #[ignore = "full tier"]
 async fn route_access_matches_table_with_separate_http_port() {
-    let world = World::start(true, &[]).await;
+    let mut world = World::start(true, &[]).await;
     let http_at_grpc = Client::plain(&world.grpc.plain);
     if is_ours() {
         assert!(http_at_grpc.send(POST, "/v3/kv/range", "{}").await.starts_with("HTTP/1.1 415"));
@@ -270,7 +371,7 @@ async fn route_access_matches_table_with_separate_http_port() {
     }
     // The services are the same as on a shared port: one of them stands for all.
     let is_rpc = |row: &Row| row.protocol == Protocol::Grpc || row.path().starts_with("/v3");
-    check(world, |row| {
+    check(&mut world, &CALLERS, None, |row| {
         row.port == Port::Client && (!is_rpc(row) || row.path().to_lowercase().contains("cluster"))
     })
     .await;

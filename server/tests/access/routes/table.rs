@@ -8,6 +8,8 @@ pub enum Port {
     Client,
     Metrics,
     Peer,
+    /// The listener of a gRPC proxy, which has no credentials of its own.
+    Proxy,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,9 +53,28 @@ impl Row {
     }
 }
 
+/// A way to send a request that is not gRPC.
+#[derive(Clone, Copy, Debug)]
+pub struct Variant {
+    pub version: &'static str,
+    pub content_type: &'static str,
+}
+
+fn lines() -> impl Iterator<Item = &'static str> {
+    include_str!("table.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+pub fn variants() -> Vec<Variant> {
+    let parse = |line: &'static str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["variant", version, content_type] => Some(Variant { version, content_type }),
+        _ => None,
+    };
+    lines().filter_map(parse).collect()
+}
+
 pub fn rows() -> Vec<Row> {
     let (mut rules, mut rows) = (HashMap::new(), Vec::new());
-    for line in include_str!("table.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for line in lines().filter(|line| !line.starts_with("variant")) {
         let words: Vec<&str> = line.split_whitespace().collect();
         if let ["rule", class, marks @ ..] = &words[..] {
             rules.insert(*class, marks.iter().map(|mark| verdict(mark)).collect::<Vec<_>>());
@@ -74,6 +95,7 @@ pub fn rows() -> Vec<Row> {
             continue;
         }
         add(Port::Client, Protocol::Grpc, format!("/{methods}"));
+        add(Port::Proxy, Protocol::Grpc, format!("/{methods}"));
         for path in paths.split(',').filter(|path| *path != "-") {
             add(Port::Client, Protocol::Http("POST"), format!("/v3/{path}"));
             add(Port::Client, Protocol::Http("POST"), format!("/v3beta/{path}"));
@@ -97,6 +119,7 @@ fn port(name: &str) -> Port {
         "client" => Port::Client,
         "metrics" => Port::Metrics,
         "peer" => Port::Peer,
+        "proxy" => Port::Proxy,
         _ => panic!("no port: {name}"),
     }
 }

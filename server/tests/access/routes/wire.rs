@@ -1,20 +1,24 @@
 //! Sends one request by any protocol, and returns the start of the response as text.
 
-use super::table::Protocol;
+use super::table::{Protocol, Variant};
 use crate::{
     access::talk::{LIMIT, Socket, channel, connect},
     support::raw::Raw,
 };
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
-use oxetcd_testkit::http::send_async;
+use http_body_util::{BodyExt, Full};
 use oxetcd_tls::TlsOptions;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage};
 use std::sync::LazyLock;
-use tokio::{io::AsyncReadExt, net::TcpStream};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 use tokio_tungstenite::tungstenite::{self, Message, client::IntoClientRequest};
 use tonic::{Status, client::Grpc, transport::Channel};
+use tower::ServiceExt;
 
 pub static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(oxetcd_api::DESCRIPTORS).expect("descriptors"));
@@ -25,6 +29,8 @@ pub struct Client {
     pub address: String,
     pub tls: Option<TlsOptions>,
     pub headers: Vec<(&'static str, String)>,
+    /// Replaces gRPC and the default of plain HTTP, which is HTTP/1.1 without a content type.
+    pub variant: Option<Variant>,
 }
 
 impl Client {
@@ -36,12 +42,17 @@ impl Client {
     pub async fn send(&self, protocol: Protocol, path: &str, body: &str) -> String {
         let response = async {
             match protocol {
+                Protocol::Grpc if self.variant.is_some() => {
+                    let message = encoded(path, body);
+                    let length = u32::try_from(message.len()).expect("a short message").to_be_bytes();
+                    self.http("POST", path, &[&[0][..], &length, &message].concat()).await
+                }
                 Protocol::Grpc => match self.grpc(path, body).await {
                     Ok(message) => String::from_utf8_lossy(&message).into_owned(),
                     Err(status) => format!("{:?}: {}", status.code(), status.message()),
                 },
                 Protocol::WebSocket => self.websocket(path, body).await,
-                Protocol::Http(method) => self.http(method, path, body).await,
+                Protocol::Http(method) => self.http(method, path, body.as_bytes()).await,
             }
         };
         let response = tokio::time::timeout(LIMIT, response).await;
@@ -55,17 +66,54 @@ impl Client {
         }
     }
 
-    async fn http(&self, method: &str, path: &str, body: &str) -> String {
-        let mut headers = vec![("Host", self.address.as_str())];
-        headers.extend(self.headers.iter().map(|(name, value)| (*name, value.as_str())));
+    async fn http(&self, method: &str, path: &str, body: &[u8]) -> String {
+        let mut headers = self.headers.clone();
+        headers.extend(self.variant.map(|variant| ("content-type", variant.content_type.to_owned())));
+        let version = self.variant.map_or("1.1", |variant| variant.version);
+        if version == "2" {
+            return self.http2(method, path, &headers, body).await;
+        }
+        if !headers.iter().any(|(name, _)| *name == "host") {
+            headers.push(("host", self.address.clone()));
+        }
+        let mut head = format!("{method} {path} HTTP/{version}\r\nConnection: close\r\n");
+        for (name, value) in headers {
+            head += &format!("{name}: {value}\r\n");
+        }
+        head += &format!("Content-Length: {}\r\n\r\n", body.len());
         let mut socket = self.socket().await;
-        send_async(&mut socket, (method, path), &headers, body.as_bytes()).await.expect("sent");
+        socket.write_all(&[head.as_bytes(), body].concat()).await.expect("sent");
+        socket.flush().await.expect("sent");
         let mut response = Vec::new();
-        // A stream does not end: its first line will do.
-        let has_line = |response: &[u8]| response.windows(2).any(|pair| pair == b"}\n");
         while !has_line(&response) && socket.read_buf(&mut response).await.is_ok_and(|read| read > 0) {}
-        assert!(response.starts_with(b"HTTP/1.1 "), "{method} {path}: {response:?}");
+        assert!(response.starts_with(b"HTTP/1."), "{method} {path}: {response:?}");
+        String::from_utf8_lossy(&response).replacen("HTTP/1.0", "HTTP/1.1", 1)
+    }
+
+    /// Returns the response in the form of HTTP/1.1, without its headers.
+    async fn http2(&self, method: &str, path: &str, headers: &[(&str, String)], body: &[u8]) -> String {
+        let mut request = http::Request::builder().method(method).uri(path);
+        for (name, value) in headers {
+            request = request.header(*name, value.replace(&self.address, "localhost"));
+        }
+        let body = tonic::body::Body::new(Full::new(Bytes::copy_from_slice(body)));
+        let response = self.channel().await.oneshot(request.body(body).expect("a request")).await;
+        let (head, mut body) = response.expect("a response").into_parts();
+        let mut response = format!("HTTP/1.1 {}\r\n\r\n", head.status).into_bytes();
+        while !has_line(&response)
+            && let Some(Ok(frame)) = body.frame().await
+        {
+            response.extend(frame.into_data().unwrap_or_default());
+        }
         String::from_utf8_lossy(&response).into_owned()
+    }
+
+    async fn channel(&self) -> Channel {
+        let channel = match &self.tls {
+            Some(tls) => channel(&self.address, tls).await,
+            None => Channel::from_shared(format!("http://{}", self.address)).expect("a URL").connect().await,
+        };
+        channel.expect("a connection")
     }
 
     async fn websocket(&self, path: &str, body: &str) -> String {
@@ -91,11 +139,7 @@ impl Client {
     }
 
     async fn grpc(&self, path: &str, body: &str) -> Result<Bytes, Status> {
-        let channel = match &self.tls {
-            Some(tls) => channel(&self.address, tls).await,
-            None => Channel::from_shared(format!("http://{}", self.address)).expect("a URL").connect().await,
-        };
-        let mut client = Grpc::new(channel.expect("a connection"));
+        let mut client = Grpc::new(self.channel().await);
         client.ready().await.expect("a connection");
         let mut request = tonic::Request::new(futures::stream::iter([encoded(path, body)]));
         for (name, value) in &self.headers {
@@ -106,6 +150,11 @@ impl Client {
         let mut responses = client.streaming(request, path.parse().expect("a path"), Raw).await?.into_inner();
         Ok(responses.message().await?.unwrap_or_default())
     }
+}
+
+/// Whether `response` holds a line of JSON. A stream does not end, so its first line must do.
+fn has_line(response: &[u8]) -> bool {
+    response.windows(2).any(|pair| pair == b"}\n")
 }
 
 /// The request of the method at `path`; empty for a method without a descriptor.
