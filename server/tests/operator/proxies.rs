@@ -2,8 +2,9 @@
 
 use crate::support::{Server, http_get, run};
 use etcd_client::{Client, EventType, GetOptions, WatchOptions};
-use oxetcd_testkit::{Process, free_address, server_program};
+use oxetcd_testkit::{Process, free_address, relay::Relay, server_program};
 use std::{process::Command, time::Duration};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
@@ -86,6 +87,40 @@ async fn a_gateway_passes_connections_on_to_members_that_can_be_reached() -> Out
         let refused = run(&["gateway", "start", endpoints]);
         assert!(!refused.status.success() && refused.output.contains(expected), "{}", refused.output);
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gateway_reaches_members_after_a_rolling_restart() -> Outcome {
+    // Each member greets its clients with its number.
+    let members = [0, 1].map(|number| {
+        let member = Relay::start(move |connection| async move {
+            let mut client = connection.client;
+            let _ = client.write_u8(number).await;
+        });
+        member.set_target("unused:1");
+        member
+    });
+    let endpoints = format!("--endpoints={},{}", members[0].address(), members[1].address());
+    let gateway =
+        Between::start("gateway", "ready to proxy client requests", &[&endpoints, "--retry-delay=1h"]);
+    let greeting = async || {
+        let mut client = tokio::net::TcpStream::connect(&gateway.address).await.expect("the gateway listens");
+        tokio::time::timeout(PATIENCE, client.read_u8()).await.expect("an answer in time").ok()
+    };
+    for (member, other) in members.iter().zip([1, 0]) {
+        member.refuse_dials(true).await;
+        for _ in 0..2 {
+            assert_eq!(greeting().await, Some(other));
+        }
+        member.refuse_dials(false).await;
+    }
+    for member in &members {
+        member.refuse_dials(true).await;
+    }
+    assert_eq!(greeting().await, None, "a client is not kept waiting while all members are down");
+    members[1].refuse_dials(false).await;
+    assert_eq!(greeting().await, Some(1));
     Ok(())
 }
 

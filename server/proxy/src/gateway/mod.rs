@@ -1,7 +1,7 @@
 //! A TCP proxy in front of a cluster: forwards each client connection to a reachable member.
 //!
 //! The traffic is not inspected, so TLS and authentication are end to end between client and member. An unreachable member is
-//! deactivated, and retried periodically.
+//! deactivated, and retried periodically, or as soon as a client finds no active member.
 
 mod remotes;
 
@@ -13,6 +13,7 @@ use std::{io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
     io::copy_bidirectional,
     net::{TcpStream, lookup_host},
+    task::JoinSet,
 };
 
 /// The timeout for connecting to a member.
@@ -121,21 +122,49 @@ async fn reject_loop(listen: &str, remotes: &[Remote]) -> Result<(), StartError>
 }
 
 async fn forward(mut client: Connection, remotes: Arc<Remotes>, retry_delay: Duration) {
+    let Some(mut member) = connect(&remotes, retry_delay).await else { return };
+    let _ = member.set_nodelay(true);
+    // An error closes both connections, so it needs no other report.
+    let _ = copy_bidirectional(&mut client, &mut member).await;
+}
+
+/// Connects to an active member, or as a last resort to a deactivated one. Returns `None` if none can be reached.
+async fn connect(remotes: &Arc<Remotes>, retry_delay: Duration) -> Option<TcpStream> {
+    let mut failed = Vec::new();
     while let Some(remote) = remotes.pick() {
-        match dial(&remote.address()).await {
-            Ok(mut member) => {
-                let _ = member.set_nodelay(true);
-                // An error closes both connections, so it needs no other report.
-                let _ = copy_bidirectional(&mut client, &mut member).await;
-                return;
-            }
+        let address = remote.address();
+        match dial(&address).await {
+            Ok(member) => return Some(member),
             Err(error) => {
                 remotes.set_active(&remote, false);
-                let address = remote.address();
                 tracing::warn!(address, interval = ?retry_delay, %error, "deactivated endpoint");
+                failed.push(remote);
             }
         }
     }
+    // After a rolling restart every member is deactivated, although all are up. They are dialed at once, because a dead
+    // host takes the whole timeout. None is filtered by its state, which another connection may have just changed.
+    let mut dials = JoinSet::new();
+    for remote in remotes.all().into_iter().filter(|remote| !failed.contains(remote)) {
+        dials.spawn(activate(remote, remotes.clone()));
+    }
+    while let Some(dialed) = dials.join_next().await {
+        if let Ok(Ok(member)) = dialed {
+            // The other dials go on, so that later connections are spread over all members that are back.
+            dials.detach_all();
+            return Some(member);
+        }
+    }
+    None
+}
+
+/// Dials a deactivated member, and activates it if it answers.
+async fn activate(remote: Remote, remotes: Arc<Remotes>) -> io::Result<TcpStream> {
+    let address = remote.address();
+    let member = dial(&address).await?;
+    remotes.set_active(&remote, true);
+    tracing::info!(address, "activated");
+    Ok(member)
 }
 
 async fn dial(address: &str) -> io::Result<TcpStream> {
@@ -151,17 +180,13 @@ async fn monitor(remotes: Arc<Remotes>, interval: Duration) {
         tokio::time::sleep(interval).await;
         for remote in remotes.inactive() {
             let address = remote.address();
-            match dial(&address).await {
-                Ok(_) => {
-                    remotes.set_active(&remote, true);
-                    tracing::info!(address, "activated");
-                }
-                Err(error) => tracing::warn!(
+            if let Err(error) = activate(remote, remotes.clone()).await {
+                tracing::warn!(
                     address,
                     ?interval,
                     %error,
                     "failed to activate endpoint (stay inactive for another interval)"
-                ),
+                );
             }
         }
     }

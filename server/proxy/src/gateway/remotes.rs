@@ -94,6 +94,10 @@ impl Remotes {
         }
     }
 
+    pub(crate) fn all(&self) -> Vec<Remote> {
+        self.0.lock().remotes.iter().map(|(remote, _)| remote.clone()).collect()
+    }
+
     pub(crate) fn inactive(&self) -> Vec<Remote> {
         let state = self.0.lock();
         state.remotes.iter().filter(|(_, active)| !active).map(|(remote, _)| remote.clone()).collect()
