@@ -35,7 +35,8 @@ pub(super) fn apply(
                 );
             }
             Err(error) => {
-                let (variable, value) = (key.clone(), value.to_owned());
+                let variable = key.clone();
+                let value = secrets::redacted(flag.name, value).into_owned();
                 result = Err(ConfigError::InvalidVariable { variable, value, source: error.into() });
             }
         }
@@ -60,9 +61,9 @@ fn check_unused(
         }
         if key != "ETCD_VERSION" {
             let notice = Notice::new(Level::Warn, "unrecognized environment variable");
-            notices.push(
-                notice.with("environment-variable", format!("{key}={}", secrets::redacted(key, value))),
-            );
+            // The value may be a secret under any name. That it is empty explains why a flag's variable is unused.
+            let value = if value.is_empty() { "" } else { secrets::HIDDEN };
+            notices.push(notice.with("environment-variable", format!("{key}={value}")));
         }
     }
     Ok(())

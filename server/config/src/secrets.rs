@@ -2,7 +2,8 @@
 
 use std::{borrow::Cow, ops::Range};
 
-const HIDDEN: &str = "***";
+/// Stands for a secret in a message.
+pub(super) const HIDDEN: &str = "***";
 
 /// The value of a flag or environment variable, with any password redacted.
 pub(super) fn redacted<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
@@ -13,8 +14,14 @@ pub(super) fn redacted<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
         _ if value.contains("AGE-SECRET-KEY-") => HIDDEN.into(),
         _ if name.ends_with("archive-url") && value.contains(['@', '?']) => HIDDEN.into(),
         // The value may be `name:password`.
-        Some((user, _)) if name.ends_with("discovery-user") => format!("{user}:{HIDDEN}").into(),
+        Some((user, _)) if name.ends_with("user") || name.ends_with("username") => {
+            format!("{user}:{HIDDEN}").into()
+        }
         _ if name.contains("datastore") || is_database_url(value) => redacted_url(value).into(),
+        // A value that is itself a flag is redacted by its own name.
+        _ if value.contains("://") && value.contains('@') && !value.starts_with('-') => {
+            redacted_url(value).into()
+        }
         _ => value.into(),
     }
 }
@@ -93,5 +100,6 @@ mod tests {
              --discovery-user=root:*** --initial-cluster m=http://h:1 --cors"
         );
         assert_eq!(super::redacted("ETCD_ROOT_PASSWORD", "secret"), HIDDEN);
+        assert_eq!(super::redacted("discovery-proxy", "http://me:secret@proxy:1"), "http://me:***@proxy:1");
     }
 }

@@ -4,6 +4,7 @@ use super::Subcommand;
 use crate::{
     flag::{Flag, Kind},
     hints,
+    secrets::redacted_argument,
     settings::Settings,
     value::{Value, ValueError},
 };
@@ -62,8 +63,10 @@ pub(super) fn parse(command: &Subcommand, args: &[String]) -> Result<Settings, U
     while let Some(arg) = rest.next() {
         let Some(body) = arg.strip_prefix("--") else {
             return Err(match arg.strip_prefix('-') {
-                Some(body) => UsageError::UnknownShorthand(body.to_owned()),
-                None => UsageError::UnknownCommand { argument: arg.clone(), command: command.name },
+                Some(body) => UsageError::UnknownShorthand(redacted_argument(body)),
+                None => {
+                    UsageError::UnknownCommand { argument: redacted_argument(arg), command: command.name }
+                }
             });
         };
         let (name, value) = match body.split_once('=') {
@@ -79,7 +82,7 @@ pub(super) fn parse(command: &Subcommand, args: &[String]) -> Result<Settings, U
         };
         let value = Value::parse(flag.kind, value, None).map_err(|error| UsageError::InvalidValue {
             flag: flag.name,
-            value: value.to_owned(),
+            value: redacted_argument(value),
             source: error.into(),
         })?;
         put(&mut settings, flag, value);

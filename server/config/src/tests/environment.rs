@@ -38,7 +38,7 @@ fn unknown_variables_get_a_warning_and_empty_ones_are_ignored() {
     let notices = notices(&config);
     for expected in [
         "unrecognized environment variable: ETCD_NAME=",
-        "unrecognized environment variable: ETCD_SERVICE_HOST=10.0.0.1",
+        "unrecognized environment variable: ETCD_SERVICE_HOST=***",
         "cannot set special environment variable: ETCD_VERSION",
     ] {
         assert!(notices.iter().any(|notice| notice == expected), "{expected:?} is not in {notices:?}");
@@ -77,4 +77,11 @@ fn a_password_is_not_logged() {
     assert!(said.contains("ETCD_DISCOVERY_PASSWORD") && !said.contains("secret"), "{said}");
     let exit = load(&[], &["ETCD_DISCOVERY_PASSWORD=secret", "ETCD_LISTEN_PEER_URLS=ftp://x:1"]);
     assert!(!exit.expect_err("no such scheme").stderr.contains("secret"));
+}
+
+#[test]
+fn secrets_under_unknown_names_are_not_logged() {
+    let env = ["ETCD_ROOT_PW=secret", "ETCD_USER=root:secret", "ETCD_S3_KEY=secret"];
+    let said = format!("{:?}", load(&[], &env).expect("unknown variables are no mistake").notices);
+    assert!(said.contains("ETCD_ROOT_PW") && !said.contains("secret"), "{said}");
 }

@@ -81,8 +81,10 @@ impl Ending {
         let settings =
             started.and_then(Value::as_object).map(|fields| fields.iter().filter_map(of).collect());
         let about = |line: &Value| {
-            let fields = ["msg", "variable-name", "variable-value", "environment-variable"];
-            let text = fields.map(|field| line[field].as_str().unwrap_or_default()).join(" ");
+            let field = |name: &str| line[name].as_str().unwrap_or_default();
+            // Ours hides the value of an unrecognized variable, which may be a secret.
+            let unused = field("environment-variable").split('=').next().unwrap_or_default();
+            let text = [field("msg"), field("variable-name"), field("variable-value"), unused].join(" ");
             text.contains("environment variable").then_some(text)
         };
         let settings = settings.unwrap_or_default();
