@@ -1,4 +1,4 @@
-//! Hides command-line passwords from `ps`.
+//! Hides command-line passwords from `ps`, and from messages.
 //!
 //! Any local user can read `/proc/PID/cmdline`, so password arguments are overwritten once they have been copied, as
 //! psql and mysql do. They are visible for a few milliseconds before that; a prompt, `ETCDCTL_PASSWORD` or a
@@ -13,10 +13,34 @@ use std::{
     os::unix::fs::FileExt,
 };
 
-/// Flags whose value is a password.
-const PASSWORDS: [&[u8]; 3] = [b"--password", b"--new-user-password", b"--dest-password"];
+/// Stands for a secret in a message.
+pub(crate) const HIDDEN: &str = "***";
+
+/// Flags whose value is a password or a token.
+const PASSWORDS: [&[u8]; 4] =
+    [b"--password", b"--new-user-password", b"--dest-password", b"--auth-jwt-token"];
 /// Flags whose value is `user:password`, or a user alone.
-const USERS: [&[u8]; 4] = [b"--user", b"--dest-user", b"--username", b"-u"];
+const USERS: [&[u8]; 5] = [b"--user", b"--dest-user", b"--from-user", b"--username", b"-u"];
+
+/// The value of the flag `name` as a message may show it.
+pub(crate) fn shown_value(name: &str, value: &str) -> String {
+    let flag = format!("--{}", name.trim_start_matches('-'));
+    match value.split_once(':') {
+        _ if PASSWORDS.contains(&flag.as_bytes()) && !value.is_empty() => HIDDEN.to_owned(),
+        Some((user, _)) if USERS.contains(&flag.as_bytes()) || flag == "--u" => format!("{user}:{HIDDEN}"),
+        _ => value.to_owned(),
+    }
+}
+
+/// A flag with the wrong number of hyphens, such as `-password=secret`, as a message may show it.
+pub(crate) fn shown_argument(argument: &str) -> String {
+    match argument.split_once('=') {
+        // A URL may hold a password.
+        Some((name, value)) if value.contains("://") && value.contains('@') => format!("{name}={HIDDEN}"),
+        Some((name, value)) => format!("{name}={}", shown_value(name, value)),
+        None => argument.to_owned(),
+    }
+}
 
 /// Overwrites this process's passwords. To be called once the arguments have been copied.
 pub fn passwords() {

@@ -1,15 +1,37 @@
 //! Termination signals: for commands that run until interrupted, for those that must clean up, and for a container's first process.
 
 use crate::{args::Failure, exit};
+use rustix::process::{Signal, getpgrp};
 use std::{
+    fs::File,
+    future::poll_fn,
     io, process,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::atomic::{AtomicU32, Ordering},
+    task::Poll,
     thread,
 };
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::{self, SignalKind};
 
-/// Whether the command has created an [`Interrupt`], and so exits by itself on SIGINT and SIGTERM.
-static COMMAND_LISTENS: AtomicBool = AtomicBool::new(false);
+/// The signals that ask a process to end.
+const TERMINATION_SIGNALS: [Signal; 4] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT];
+
+/// The signals for which the command has created an [`Interrupt`], as a set of [`bit`]s.
+static HANDLED_BY_COMMAND: AtomicU32 = AtomicU32::new(0);
+
+/// The bit of `signal` in a set of signals, numbered as in the kernel's masks.
+fn bit(signal: Signal) -> u32 {
+    1 << (signal.as_raw() - 1)
+}
+
+/// The exit code that a shell reports for a process which `signal` has killed.
+fn exit_code(signal: Signal) -> u8 {
+    u8::try_from(128 + signal.as_raw()).unwrap_or(exit::ERROR)
+}
+
+/// The failure of a command that `signal` has ended before it had a result.
+pub(crate) fn ended_by(signal: Signal) -> Failure {
+    Failure::silent(exit_code(signal))
+}
 
 /// Makes termination signals end the program if it is process 1, for which the kernel drops signals that have no handler.
 /// The exit code is 128 plus the signal's number, as a shell would report it.
@@ -24,14 +46,13 @@ pub fn exit_on_signals_as_init() {
 /// Waits for the signals on a separate thread, because commands block theirs on files and standard input.
 fn spawn_signal_thread() -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-    for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
+    for signal in TERMINATION_SIGNALS {
         let _context = runtime.enter();
-        let mut signals = signal(kind)?;
-        let is_interrupt = [SignalKind::interrupt(), SignalKind::terminate()].contains(&kind);
+        let mut stream = unix::signal(SignalKind::from_raw(signal.as_raw()))?;
         runtime.spawn(async move {
-            signals.recv().await;
-            if !(is_interrupt && COMMAND_LISTENS.load(Ordering::SeqCst)) {
-                process::exit(128 + kind.as_raw_value());
+            stream.recv().await;
+            if HANDLED_BY_COMMAND.load(Ordering::SeqCst) & bit(signal) == 0 {
+                process::exit(exit_code(signal).into());
             }
         });
     }
@@ -45,38 +66,92 @@ fn spawn_signal_thread() -> io::Result<()> {
 /// # Errors
 /// When a handler cannot be installed.
 pub(crate) fn exit_on_interrupt() -> Result<(), Failure> {
-    let mut interrupt = Interrupt::listen()?;
+    exit_on_interrupt_with(|_| 0)
+}
+
+/// As [`exit_on_interrupt`], but the code is 128 plus the signal's number. For commands that wait for one result, so
+/// that a script does not take an interruption for that result.
+pub(crate) fn fail_on_interrupt() -> Result<(), Failure> {
+    exit_on_interrupt_with(exit_code)
+}
+
+fn exit_on_interrupt_with(code: fn(Signal) -> u8) -> Result<(), Failure> {
+    let mut interrupt = Interrupt::listen_for([Signal::INT, Signal::TERM])?;
     tokio::spawn(async move {
-        interrupt.received().await;
-        process::exit(0);
+        let signal = interrupt.received().await;
+        process::exit(code(signal).into());
     });
     Ok(())
 }
 
-/// Listens for SIGINT and SIGTERM. Once it is created, neither terminates the process.
+/// The result of a command that holds a lock or a leadership until `signal` arrives. SIGINT and SIGTERM are the regular
+/// ways to end it.
+pub(crate) fn released_by(signal: Signal) -> Result<(), Failure> {
+    if signal == Signal::INT || signal == Signal::TERM { Ok(()) } else { Err(ended_by(signal)) }
+}
+
+/// Whether `signal` presumably comes from Ctrl+C or Ctrl+\, which the terminal sends to the whole process group.
+pub(crate) fn is_from_keyboard(signal: Signal) -> bool {
+    let is_in_foreground = |terminal| rustix::termios::tcgetpgrp(terminal) == Ok(getpgrp());
+    (signal == Signal::INT || signal == Signal::QUIT) && File::open("/dev/tty").is_ok_and(is_in_foreground)
+}
+
+/// Whether the process ignores `signal`, as it does SIGHUP under `nohup`. If that cannot be read, it is assumed.
+#[cfg(target_os = "linux")]
+fn is_ignored(signal: Signal) -> bool {
+    let status = procfs::process::Process::myself().and_then(|process| process.status());
+    status.map_or(true, |status| status.sigign & u64::from(bit(signal)) != 0)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_ignored(_signal: Signal) -> bool {
+    true
+}
+
+/// Listens for termination signals. Once it is created, they no longer terminate the process.
 pub(crate) struct Interrupt {
-    interrupt: Signal,
-    terminate: Signal,
+    streams: Vec<(Signal, unix::Signal)>,
 }
 
 impl Interrupt {
-    /// Installs the signal handlers.
+    /// Listens for SIGINT, SIGTERM and SIGHUP. For commands that must clean up.
     ///
     /// # Errors
     /// When a handler cannot be installed.
     pub(crate) fn listen() -> Result<Self, Failure> {
-        let failed = |error| Failure::new(exit::ERROR, error);
-        let interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-        let terminate = signal(SignalKind::terminate()).map_err(failed)?;
-        COMMAND_LISTENS.store(true, Ordering::SeqCst);
-        Ok(Interrupt { interrupt, terminate })
+        let mut interrupt = Interrupt::listen_for([Signal::INT, Signal::TERM])?;
+        interrupt.add_unless_ignored(Signal::HUP)?;
+        Ok(interrupt)
     }
 
-    /// Waits for either signal. Cancel-safe.
-    pub(crate) async fn received(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-        }
+    fn listen_for(signals: [Signal; 2]) -> Result<Self, Failure> {
+        let mut interrupt = Interrupt { streams: Vec::new() };
+        signals.into_iter().try_for_each(|signal| interrupt.add(signal))?;
+        Ok(interrupt)
+    }
+
+    /// Listens for `signal` too. A signal that the caller has set to be ignored stays so, also for child processes.
+    pub(crate) fn add_unless_ignored(&mut self, signal: Signal) -> Result<(), Failure> {
+        if is_ignored(signal) { Ok(()) } else { self.add(signal) }
+    }
+
+    fn add(&mut self, signal: Signal) -> Result<(), Failure> {
+        let stream = unix::signal(SignalKind::from_raw(signal.as_raw()));
+        self.streams.push((signal, stream.map_err(|error| Failure::new(exit::ERROR, error))?));
+        HANDLED_BY_COMMAND.fetch_or(bit(signal), Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Waits for the next signal. Cancel-safe.
+    pub(crate) async fn received(&mut self) -> Signal {
+        poll_fn(|context| {
+            for (signal, stream) in &mut self.streams {
+                if stream.poll_recv(context).is_ready() {
+                    return Poll::Ready(*signal);
+                }
+            }
+            Poll::Pending
+        })
+        .await
     }
 }

@@ -18,6 +18,7 @@ mod failure;
 pub mod go;
 mod health;
 pub mod hide;
+mod input;
 mod interrupt;
 pub mod log;
 mod offline;

@@ -41,8 +41,3 @@ pub(crate) fn for_input(advice: &str) {
         remedy::show(advice);
     }
 }
-
-/// [`for_input`] for the value of a key.
-pub(crate) fn for_value() {
-    for_input("no value was given, so it is read from the terminal; end it with Ctrl+D");
-}

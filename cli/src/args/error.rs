@@ -1,6 +1,9 @@
 //! Errors in a command line, with the messages of cobra and pflag.
 
-use crate::go::{duration::DurationError, number::NumberError, quote::quote};
+use crate::{
+    go::{duration::DurationError, number::NumberError, quote::quote},
+    hide::shown_argument,
+};
 
 /// An invalid command line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,13 +20,13 @@ pub enum UsageError {
         suggestions: Vec<&'static str>,
     },
     /// This argument starts with `---` or `--=`.
-    #[error("bad flag syntax: {0}")]
+    #[error("bad flag syntax: {}", shown_argument(.0))]
     FlagSyntax(String),
     /// The command has no flag with this name.
     #[error("unknown flag: --{0}")]
     UnknownFlag(String),
     /// The command has no such one-letter flag.
-    #[error("unknown shorthand flag: '{}' in -{group}", escape_rune(*.letter))]
+    #[error("unknown shorthand flag: '{}' in -{}", escape_rune(*.letter), shown_argument(.group))]
     UnknownShorthand {
         /// The flag.
         letter: char,

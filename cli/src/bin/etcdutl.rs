@@ -1,6 +1,6 @@
 //! The `etcdutl` program.
 
-use oxetcd_cli::{args, log, print::Output, utl};
+use oxetcd_cli::{args, hide, log, print::Output, utl};
 use std::{os::unix::ffi::OsStringExt, process::ExitCode};
 
 fn main() -> ExitCode {
@@ -8,6 +8,7 @@ fn main() -> ExitCode {
     oxetcd_gotext::hint::enable_on_terminal();
     log::text_to_stderr();
     let args = std::env::args_os().skip(1).map(OsStringExt::into_vec).collect();
+    hide::passwords();
     // Most commands only do file I/O.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,

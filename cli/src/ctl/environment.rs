@@ -4,7 +4,7 @@
 //! error, because it is ambiguous. Unknown variables cause a warning; invalid values are ignored.
 
 use crate::args::{Command, Failure, Flag, Matches};
-use crate::exit;
+use crate::{exit, hide::HIDDEN};
 use std::{ffi::OsString, os::unix::ffi::OsStringExt as _};
 
 const PREFIX: &str = "ETCDCTL_";
@@ -46,7 +46,8 @@ pub(super) fn apply(
             // Already used to select the API version.
             None if name == "ETCDCTL_API" => {}
             _ => {
-                let variable = format!("{name}={}", String::from_utf8_lossy(&value));
+                // The value may be a password under any name. That it is empty explains why a flag's variable is unused.
+                let variable = format!("{name}={}", if value.is_empty() { "" } else { HIDDEN });
                 tracing::warn!(environment_variable = variable, "unrecognized environment variable");
             }
         }

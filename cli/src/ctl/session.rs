@@ -9,7 +9,7 @@ use crate::{
     args::{Failure, Flag, Invocation, Matches},
     connectivity, exit,
     go::{dial_error, os_error},
-    log,
+    hide, log,
     print::{Answer, Format, Output, Style, show},
 };
 use oxetcd_client::{Client, Config, Credentials, FileTls, TlsConnector, TlsError, TlsOptions};
@@ -90,7 +90,8 @@ impl Session {
         environment::apply(path, matches, std::env::vars_os(), known)?;
         if matches.bool(&global::DEBUG) {
             for flag in global::ALL {
-                errln!("{}={}", environment::variable(flag.name), matches.value(flag));
+                let value = hide::shown_value(flag.name, &matches.value(flag).to_string());
+                errln!("{}={value}", environment::variable(flag.name));
             }
         } else if oxetcd_gotext::hint::is_enabled() {
             log::hide_failed_calls();

@@ -15,8 +15,14 @@ pub enum SplitError {
 
 /// Parses `"key") op "value"`. Returns what was read before the first mismatch, and whether the whole pattern matched.
 pub fn scan_comparison(text: &[u8]) -> (Scanned, bool) {
+    let (scanned, rest) = scan_comparison_prefix(text);
+    (scanned, rest.is_some())
+}
+
+/// As [`scan_comparison`], but if the whole pattern matched, returns the text that follows it.
+pub(crate) fn scan_comparison_prefix(text: &[u8]) -> (Scanned, Option<&[u8]>) {
     let mut scanned = Scanned::default();
-    let complete = (|| {
+    let rest = (|| {
         let mut rest = text;
         scanned.key = quoted(&mut rest)?;
         rest = rest.strip_prefix(b")")?;
@@ -24,10 +30,9 @@ pub fn scan_comparison(text: &[u8]) -> (Scanned, bool) {
         rest = rest.strip_prefix(b" ").or_else(|| rest.strip_prefix(b"\t"))?;
         scanned.operator = word(&mut rest)?;
         scanned.value = quoted(&mut rest)?;
-        Some(())
-    })()
-    .is_some();
-    (scanned, complete)
+        Some(rest)
+    })();
+    (scanned, rest)
 }
 
 /// The fields of a comparison.
@@ -70,6 +75,14 @@ fn quoted(rest: &mut &[u8]) -> Option<Vec<u8>> {
 /// # Errors
 /// When a double-quoted word has an invalid escape.
 pub fn split_line(line: &[u8]) -> Result<Vec<Vec<u8>>, SplitError> {
+    split_line_noting_quotes(line, |_| {})
+}
+
+/// As [`split_line`], and calls `on_unclosed` with the column, from 1, of each quote that is never closed.
+pub(crate) fn split_line_noting_quotes(
+    line: &[u8],
+    on_unclosed: impl Fn(usize),
+) -> Result<Vec<Vec<u8>>, SplitError> {
     let mut words = Vec::new();
     let mut at = 0;
     while let Some(&byte) = line.get(at) {
@@ -83,6 +96,9 @@ pub fn split_line(line: &[u8]) -> Result<Vec<Vec<u8>>, SplitError> {
         let Some(end) = end else {
             // Spaces, and quotes that are never closed, are skipped.
             at += 1;
+            if !is_space(byte) {
+                on_unclosed(at);
+            }
             continue;
         };
         let word = &line[at..end];

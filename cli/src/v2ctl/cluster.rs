@@ -146,12 +146,14 @@ impl Cluster {
 
     /// A client for these endpoints, for commands without the v2 flags.
     pub(crate) fn of(endpoints: Vec<String>, tls: Option<Arc<dyn TlsConnector>>, timeout: Duration) -> Self {
+        // Each endpoint gets the whole timeout, so that a dead one leaves time for the next.
+        let total_timeout = timeout.saturating_mul(u32::try_from(endpoints.len()).unwrap_or(1));
         Cluster {
             endpoints: RefCell::new(endpoints),
             tls,
             authorization: None,
             timeout,
-            total_timeout: timeout,
+            total_timeout,
             idle: RefCell::new(None),
             debug: false,
         }
@@ -280,7 +282,8 @@ impl Cluster {
         is_sent: &Cell<bool>,
     ) -> Result<Response<Bytes>, MemberError> {
         if self.debug {
-            let body = call.body.as_ref().map(|body| format!(" -d {}", crate::go::quote::quote(body)));
+            let body =
+                call.body.as_ref().map(|body| format!(" -d {}", crate::go::quote::quote(shown_body(body))));
             errln!(
                 "cURL Command: curl -X {} {endpoint}{}{}",
                 call.method,
@@ -342,7 +345,11 @@ impl Cluster {
         {
             (connection, response)
         } else {
-            let mut connection = HttpConnection::open(&Endpoint::parse(endpoint), self.tls.as_ref()).await?;
+            // A poll has no timeout, but connecting has: a dead host must not keep the watch from the next member.
+            let address = Endpoint::parse(endpoint);
+            let opening = HttpConnection::open(&address, self.tls.as_ref());
+            let limit = if self.total_timeout.is_zero() { Duration::MAX } else { self.total_timeout };
+            let mut connection = tokio::time::timeout(limit, opening).await??;
             let response = connection.send(request).await?;
             (connection, response)
         };
@@ -364,4 +371,15 @@ pub(super) fn store_index(headers: &HeaderMap) -> Option<u64> {
 /// The `Authorization` header for HTTP basic authentication.
 fn basic(user: &str, password: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
+}
+
+/// A request's body as `--debug` shows it: without the password of a user.
+fn shown_body(body: &str) -> String {
+    match serde_json::from_str::<serde_json::Map<_, _>>(body) {
+        Ok(mut user) if user.contains_key("password") => {
+            user.insert("password".to_owned(), crate::hide::HIDDEN.into());
+            serde_json::Value::Object(user).to_string()
+        }
+        _ => body.to_owned(),
+    }
 }

@@ -89,7 +89,7 @@ pub(super) fn parse(flags: &[&'static Flag], args: &[Vec<u8>]) -> Result<Matches
         }
         let body = arg.strip_prefix(b"--").unwrap_or(&arg[1..]);
         if matches!(body.first(), None | Some(b'-' | b'=')) {
-            return Err(FlagError::Syntax(String::from_utf8_lossy(arg).into_owned()));
+            return Err(FlagError::Syntax(crate::hide::shown_argument(&String::from_utf8_lossy(arg))));
         }
         let mut parts = body.splitn(2, |byte| *byte == b'=');
         let (name, value) = (parts.next().unwrap_or_default(), parts.next());

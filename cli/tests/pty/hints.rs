@@ -28,7 +28,6 @@ fn mistakes_keep_their_error_and_exit_code_and_get_a_hint() {
         ("etcdctl get k --dial-timeout 5", "--dial-timeout takes a number with a unit"),
         ("etcdctl get", "the usage is `etcdctl get "),
         ("etcdctl put k -5", "put `--` before"),
-        ("etcdctl put k two words", "only the first word"),
         ("etcdctl put k v --lease 1", "it may have expired"),
         ("etcdctl lease grant 10s", "a TTL is a whole number of seconds"),
         ("etcdctl auth enable", "run `etcdctl user add root`"),

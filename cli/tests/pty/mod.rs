@@ -10,6 +10,7 @@ mod convert;
 mod coordination;
 #[cfg(feature = "postgres")]
 mod datastore;
+mod dead_members;
 mod deadline;
 mod directories;
 mod discovery;
@@ -32,7 +33,9 @@ mod shells;
 mod signals;
 mod store;
 mod terminal;
+mod termination;
 mod typed;
+mod unused_input;
 mod v2_failover;
 mod v2_watches;
 mod waits;

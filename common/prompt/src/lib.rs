@@ -31,8 +31,12 @@ pub fn ask_beside_output(prompt: &str) -> io::Result<String> {
 /// When I/O fails, or the answer is not UTF-8. Ctrl+C sends SIGINT to the process group, and is an error if the process survives that.
 pub fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Result<()>) -> io::Result<String> {
     if !input.as_fd().is_terminal() {
-        let line = show(prompt).and_then(|()| read_line())?;
-        return show("\n").map(|()| line);
+        let line = show(prompt).and_then(|()| read_until(io::stdin(), b"\n"))?;
+        show("\n")?;
+        if line.is_empty() {
+            let _ = writeln!(io::stderr(), "Warning: standard input has ended, so the password is empty");
+        }
+        return trimmed(line);
     }
     let before = tcgetattr(&input)?;
     let (mut quiet, interrupt) = (before.clone(), before.control_chars[VINTR as usize]);
@@ -40,7 +44,7 @@ pub fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Resul
     quiet.local_flags.remove(LocalFlags::ECHO | LocalFlags::ISIG);
     quiet.control_chars[VEOL as usize] = interrupt;
     tcsetattr(&input, SetArg::TCSAFLUSH, &quiet)?;
-    let typed = show(prompt).and_then(|()| read_until(&input, [b'\n', interrupt]));
+    let typed = show(prompt).and_then(|()| read_until(&input, &[b'\n', interrupt]));
     tcsetattr(&input, SetArg::TCSAFLUSH, &before)?;
     let typed = typed?;
     show("\n")?;
@@ -48,14 +52,15 @@ pub fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Resul
         kill_current_process_group(Signal::INT)?;
         return Err(io::ErrorKind::Interrupted.into());
     }
-    String::from_utf8(typed).map(|line| trimmed(&line)).map_err(io::Error::other)
+    trimmed(typed)
 }
 
-/// Reads up to and including one of `ends`, or to the end of the input.
-fn read_until(terminal: impl AsFd, ends: [u8; 2]) -> io::Result<Vec<u8>> {
+/// Reads up to and including one of `ends`, or to the end of the input. It reads byte by byte, so that what follows is
+/// left for the next reader, which may be another process.
+fn read_until(input: impl AsFd, ends: &[u8]) -> io::Result<Vec<u8>> {
     let (mut typed, mut byte) = (Vec::new(), [0]);
     while typed.last().is_none_or(|last| !ends.contains(last))
-        && rustix::io::retry_on_intr(|| rustix::io::read(&terminal, &mut byte))? == 1
+        && rustix::io::retry_on_intr(|| rustix::io::read(&input, &mut byte))? == 1
     {
         typed.extend(byte);
     }
@@ -67,11 +72,10 @@ fn read_until(terminal: impl AsFd, ends: [u8; 2]) -> io::Result<Vec<u8>> {
 /// # Errors
 /// When reading fails, or the line is not UTF-8.
 pub fn read_line() -> io::Result<String> {
-    let mut line = String::new();
-    io::stdin().read_line(&mut line)?;
-    Ok(trimmed(&line))
+    trimmed(read_until(io::stdin(), b"\n")?)
 }
 
-fn trimmed(line: &str) -> String {
-    line.trim_end_matches(['\r', '\n']).to_owned()
+fn trimmed(line: Vec<u8>) -> io::Result<String> {
+    let line = String::from_utf8(line).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }

@@ -2,7 +2,7 @@
 
 use super::{
     deprecated,
-    endpoint::{CLUSTER, connect},
+    endpoint::{CLUSTER, Members},
 };
 use crate::{
     args::{Command, Failure, Flag, Invocation},
@@ -33,8 +33,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     }
     let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
     let mut failed = false;
-    for endpoint in session.members(invocation.matches.bool(&CLUSTER)).await? {
-        let client = connect(&session, &endpoint).await?;
+    let mut members = Members::list(&session, invocation.matches.bool(&CLUSTER)).await?;
+    while let Some((endpoint, client)) = members.connect_to_next().await? {
         let start = Instant::now();
         let clock = crate::progress::clock("defragmenting");
         let result = client.defragment(DefragmentRequest {}).await;
@@ -54,5 +54,6 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         }
         session.out.flush();
     }
+    members.finish()?;
     if failed { Err(Failure::silent(exit::ERROR)) } else { Ok(()) }
 }

@@ -4,7 +4,7 @@ use super::{bad_args, close_session, failed, held_key::HeldKey, open_session};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{CONCURRENCY, Session},
-    interrupt::{Interrupt, exit_on_interrupt},
+    interrupt::{Interrupt, exit_on_interrupt, released_by},
     waiting,
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse};
@@ -70,13 +70,13 @@ async fn campaign(invocation: &mut Invocation, name: &[u8], proposal: Vec<u8>) -
     let campaign = waiting::explain("the leadership; Ctrl+C ends the campaign", election.campaign(proposal));
     let elected = tokio::select! {
         elected = campaign => elected.map_err(failed),
-        () = interrupt.received() => Err(failed("context canceled")),
+        _ = interrupt.received() => Err(failed("context canceled")),
     };
     let result = match elected {
         Ok(()) => tokio::select! {
             lost = lead(&session, &client, &election, &lease_session) => lost,
             closed = session.out.closed() => Err(closed),
-            () = interrupt.received() => Ok(()),
+            signal = interrupt.received() => released_by(signal),
         },
         Err(failure) => Err(failure),
     };

@@ -92,8 +92,8 @@ async fn alarms(client: &Client) -> Result<String, Error> {
 async fn status(invocation: &mut Invocation) -> Result<(), Failure> {
     let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
     let (mut list, mut failed) = (StatusList(Vec::new()), false);
-    for endpoint in session.members(invocation.matches.bool(&CLUSTER)).await? {
-        let client = connect(&session, &endpoint).await?;
+    let mut members = Members::list(&session, invocation.matches.bool(&CLUSTER)).await?;
+    while let Some((endpoint, client)) = members.connect_to_next().await? {
         match client.status(StatusRequest {}).await {
             Ok(status) => list.0.push((endpoint, status)),
             Err(error) => {
@@ -103,6 +103,7 @@ async fn status(invocation: &mut Invocation) -> Result<(), Failure> {
         }
     }
     session.show(&list)?;
+    members.finish()?;
     if failed { Err(Failure::silent(exit::ERROR)) } else { Ok(()) }
 }
 
@@ -110,8 +111,8 @@ async fn hash_kv(invocation: &mut Invocation) -> Result<(), Failure> {
     let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
     let revision = invocation.matches.int(&REV);
     let (mut list, mut last_error) = (HashList(Vec::new()), None);
-    for endpoint in session.members(invocation.matches.bool(&CLUSTER)).await? {
-        let client = connect(&session, &endpoint).await?;
+    let mut members = Members::list(&session, invocation.matches.bool(&CLUSTER)).await?;
+    while let Some((endpoint, client)) = members.connect_to_next().await? {
         match client.hash_kv(HashKvRequest { revision }).await {
             Ok(hash) => list.0.push((endpoint, hash)),
             Err(error) => {
@@ -121,15 +122,56 @@ async fn hash_kv(invocation: &mut Invocation) -> Result<(), Failure> {
         }
     }
     session.show(&list)?;
+    members.finish()?;
     match last_error {
         Some(error) => Err(Failure::new(exit::ERROR, error)),
         None => Ok(()),
     }
 }
 
-/// A client of one member; its command timeout starts now.
-pub(super) async fn connect(session: &Session, endpoint: &str) -> Result<Client, Failure> {
-    let client = session.connect_to(endpoint).await;
-    let client = client.map_err(|error| Failure::new(exit::BAD_CONNECTION, error))?;
-    Ok(client.with_deadline(session.deadline()))
+/// Connects to the members of a command one after the other, and skips those at which the login fails.
+pub(super) struct Members<'a> {
+    session: &'a Session,
+    endpoints: std::vec::IntoIter<String>,
+    /// Whether a login has succeeded, or none was needed.
+    has_connected: bool,
+    /// The latest failure of a login.
+    failure: Option<Failure>,
+}
+
+impl<'a> Members<'a> {
+    /// All members if `whole_cluster` is set, else the configured endpoints.
+    pub(super) async fn list(session: &'a Session, whole_cluster: bool) -> Result<Self, Failure> {
+        let endpoints = session.members(whole_cluster).await?.into_iter();
+        Ok(Members { session, endpoints, has_connected: false, failure: None })
+    }
+
+    /// The next endpoint and its client, whose command timeout starts now.
+    ///
+    /// # Errors
+    /// When the credentials are wrong, or the login has failed at every member.
+    pub(super) async fn connect_to_next(&mut self) -> Result<Option<(String, Client)>, Failure> {
+        while let Some(endpoint) = self.endpoints.next() {
+            let error = match self.session.connect_to(&endpoint).await {
+                Ok(client) => {
+                    self.has_connected = true;
+                    return Ok(Some((endpoint, client.with_deadline(self.session.deadline()))));
+                }
+                Err(error) => error,
+            };
+            let failure = Failure::new(exit::BAD_CONNECTION, &error);
+            let has_failed_everywhere = !self.has_connected && self.endpoints.as_slice().is_empty();
+            if error.code() == Code::InvalidArgument || has_failed_everywhere {
+                return Err(failure);
+            }
+            errln!("Failed to log in at endpoint {endpoint} ({})", readable(&error));
+            self.failure = Some(failure);
+        }
+        Ok(None)
+    }
+
+    /// Fails if a member was skipped.
+    pub(super) fn finish(self) -> Result<(), Failure> {
+        self.failure.map_or(Ok(()), Err)
+    }
 }

@@ -8,18 +8,21 @@ use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     ctl::{CONCURRENCY, Session},
     exit,
-    interrupt::Interrupt,
+    interrupt::{Interrupt, is_from_keyboard, released_by},
     waiting,
 };
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_client::Client;
 use oxetcd_concurrency as concurrency;
+use rustix::process::{Pid, Signal, kill_process};
 use std::{
     ffi::{OsStr, OsString},
+    io,
     os::unix::ffi::{OsStrExt as _, OsStringExt as _},
-    process::Stdio,
+    process::{ExitStatus, Stdio},
     time::Duration,
 };
+use tokio::process::Child;
 
 /// How long the read of the lock's key may take after the command has finished.
 const LAST_READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,16 +57,18 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let mut interrupt = Interrupt::listen()?;
     let mut mutex = Mutex::new(&lease_session, &name);
     let locked = tokio::select! {
+        // The command must not start after a signal.
+        biased;
+        _ = interrupt.received() => Err(failed("context canceled")),
         locked = waiting::explain("the lock; Ctrl+C leaves the queue", mutex.lock()) => locked.map_err(failed),
-        () = interrupt.received() => Err(failed("context canceled")),
     };
     let result = match locked {
         Ok(()) if command.is_empty() => tokio::select! {
             lost = hold(&session, &client, &mutex) => lost,
             closed = session.out.closed() => Err(closed),
-            () = interrupt.received() => Ok(()),
+            signal = interrupt.received() => released_by(signal),
         },
-        Ok(()) => run_guarded(&session, &mutex, &command).await,
+        Ok(()) => run_guarded(&session, &mutex, &command, &mut interrupt).await,
         Err(failure) => Err(failure),
     };
     close_session(&session, lease_session).await;
@@ -85,9 +90,14 @@ async fn hold(session: &Session, client: &Client, mutex: &Mutex) -> Result<(), F
 }
 
 /// Runs the command, and fails if the lock did not last as long. The command is not stopped, as that could do more harm.
-async fn run_guarded(session: &Session, mutex: &Mutex, command: &[Vec<u8>]) -> Result<(), Failure> {
+async fn run_guarded(
+    session: &Session,
+    mutex: &Mutex,
+    command: &[Vec<u8>],
+    interrupt: &mut Interrupt,
+) -> Result<(), Failure> {
     let held = held_key(mutex);
-    let mut running = std::pin::pin!(run_command(mutex, command));
+    let mut running = std::pin::pin!(run_command(mutex, command, interrupt));
     let finished = tokio::select! {
         result = &mut running => Some(result),
         () = held.lost() => None,
@@ -117,23 +127,43 @@ fn held_key(mutex: &Mutex) -> HeldKey<'_> {
     HeldKey { session: mutex.session(), key, create_revision: mutex.revision().unwrap_or_default() }
 }
 
-/// Runs the command to completion. A ^C on the terminal reaches it directly.
-async fn run_command(mutex: &Mutex, command: &[Vec<u8>]) -> Result<(), Failure> {
+/// Runs the command to completion.
+async fn run_command(mutex: &Mutex, command: &[Vec<u8>], interrupt: &mut Interrupt) -> Result<(), Failure> {
+    // SIGQUIT would otherwise kill etcdctl alone, and the command would outlive its lock.
+    interrupt.add_unless_ignored(Signal::QUIT)?;
     let words: Vec<_> = command.iter().map(|word| OsString::from_vec(word.clone())).collect();
     let key = mutex.key().cloned().unwrap_or_default();
     let revision = mutex.header().map_or(0, |header| header.revision);
-    let status = tokio::process::Command::new(&words[0])
+    let child = tokio::process::Command::new(&words[0])
         .args(&words[1..])
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(&key))
         .env("ETCD_LOCK_REV", revision.to_string())
         .stdin(Stdio::null())
-        .status()
-        .await
+        .spawn()
         .map_err(|error| failed(exec::describe_spawn_error(&command[0], &error)))?;
+    let status = wait_forwarding_signals(child, interrupt).await.map_err(failed)?;
     if status.success() {
         return Ok(());
     }
     // A process killed by a signal has no exit code. Go reports -1, which becomes 255.
     let code = status.code().map_or(u8::MAX, |code| u8::try_from(code).unwrap_or(exit::ERROR));
     Err(Failure::new(code, exec::describe(status)))
+}
+
+/// Waits for `child` to exit, and meanwhile passes termination signals on to it. Those from the keyboard have reached it
+/// already, and many programs take a second Ctrl+C as a request to skip their cleanup.
+async fn wait_forwarding_signals(mut child: Child, interrupt: &mut Interrupt) -> io::Result<ExitStatus> {
+    loop {
+        let signal = tokio::select! {
+            status = child.wait() => return status,
+            signal = interrupt.received() => signal,
+        };
+        // The child has not been reaped, so no other process can have its id.
+        if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed()))
+            && !is_from_keyboard(signal)
+            && let Err(error) = kill_process(pid, signal)
+        {
+            errln!("Warning: cannot pass signal {} on to the command: {error}", signal.as_raw());
+        }
+    }
 }

@@ -4,10 +4,9 @@ use super::{bad_args, failed, parse_lease_id};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Matches},
     ctl::{KEY_VALUE, Session},
-    remedy, waiting,
+    input,
 };
 use oxetcd_api::etcdserverpb::PutRequest;
-use std::io::{self, Read as _};
 
 static IGNORE_LEASE: Flag = Flag::switch("ignore-lease", "keep the key's current lease");
 static IGNORE_VALUE: Flag = Flag::switch("ignore-value", "keep the key's current value");
@@ -36,14 +35,7 @@ $ cat file | put <key>
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
-    let request = put_request(&invocation.matches, || {
-        waiting::for_value();
-        let mut value = Vec::new();
-        io::stdin().lock().read_to_end(&mut value).map(|_| value)
-    })?;
-    if invocation.matches.args.len() > 2 {
-        remedy::show("only the first word after the key is stored; put quotes around a value with spaces");
-    }
+    let request = put_request(&invocation.matches, input::read_value)?;
     let session = Session::begin(invocation)?;
     let client = session.connect_briefly().await?;
     session.show(&client.put(request).await.map_err(failed)?)
@@ -52,7 +44,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 /// Builds the request from arguments and flags; `txn` uses it too. `read` supplies the value if it is not an argument.
 pub(super) fn put_request(
     matches: &Matches,
-    read: impl FnOnce() -> io::Result<Vec<u8>>,
+    read: impl FnOnce() -> Option<Vec<u8>>,
 ) -> Result<PutRequest, Failure> {
     const USAGE: &str = "put command needs 1 argument and input from stdin or 2 arguments";
     let Some(key) = matches.args.first() else { return Err(bad_args(USAGE)) };
@@ -63,11 +55,9 @@ pub(super) fn put_request(
         }
         Some(value) => value.clone(),
         None if ignore_value => Vec::new(),
-        None => match read() {
-            Ok(value) if !value.is_empty() => value,
-            _ => return Err(bad_args(USAGE)),
-        },
+        None => read().ok_or_else(|| bad_args(USAGE))?,
     };
+    input::warn_of_extra_arguments("put", &matches.args, 2);
     let lease = parse_lease_id(&matches.bytes(&LEASE))
         .map_err(|error| bad_args(format!("bad lease ID ({error}), expecting ID in Hex")))?;
     Ok(PutRequest {

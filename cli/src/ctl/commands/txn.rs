@@ -8,10 +8,8 @@ use crate::{
     args::{Command, Failure, Flag, Invocation, find_command, parse_flags, usage_text},
     ctl::{KEY_VALUE, Session},
     exit,
-    go::{
-        number::parse_int,
-        scan::{scan_comparison, split_line},
-    },
+    go::{number::parse_int, quote::quote, scan::scan_comparison_prefix},
+    input,
     print::Output,
     waiting,
 };
@@ -20,7 +18,11 @@ use oxetcd_api::etcdserverpb::{
     compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request,
 };
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, BufReader, Read};
+
+/// The size of the buffer for standard input, and how much input after the transaction is examined. It exceeds the standard
+/// library's own buffer, which is therefore bypassed and hides no input.
+const BUFFER_BYTES: usize = 64 << 10;
 
 static INTERACTIVE: Flag = Flag::switch("interactive", "prompt for each part").short('i');
 
@@ -70,8 +72,24 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
              -i prompts for them",
         );
     }
-    let request = read_txn(&mut io::stdin().lock(), &session.out, interactive).await?;
-    session.show(&client.txn(request).await.map_err(failed)?)
+    let mut stdin = BufReader::with_capacity(BUFFER_BYTES, io::stdin().lock());
+    let request = read_txn(&mut stdin, &session.out, interactive).await?;
+    let response = client.txn(request).await;
+    // Checked after the call, to give a slow writer time. But the response is not shown yet, since a caller may react to
+    // it with input for the next command.
+    if has_more_text(stdin) {
+        errln!(
+            "Warning: txn ignores the input after the third blank line; exactly one blank line ends each of the \
+             comparisons, the success requests and the failure requests"
+        );
+    }
+    session.show(&response.map_err(failed)?)
+}
+
+/// Whether anything but white space has arrived on standard input. Never waits, as the caller may keep its pipe open.
+fn has_more_text(stdin: BufReader<impl Read>) -> bool {
+    let available = stdin.buffer().len() as u64 + input::pending_bytes().min(BUFFER_BYTES as u64);
+    stdin.take(available).bytes().map_while(Result::ok).any(|byte| !byte.is_ascii_whitespace())
 }
 
 async fn read_txn(input: &mut impl BufRead, out: &Output, interactive: bool) -> Result<TxnRequest, Failure> {
@@ -119,10 +137,10 @@ fn parse_comparison(line: &[u8]) -> Result<Compare, Failure> {
         return Err(invalid(format!("malformed comparison: {shown}")));
     };
     let target = &shown[..shown.find('(').unwrap_or(0)];
-    let (fields, complete) = scan_comparison(&line[at + 1..]);
-    if !complete {
+    let (fields, rest) = scan_comparison_prefix(&line[at + 1..]);
+    let Some(rest) = rest else {
         return Err(invalid(format!("malformed comparison: {shown}; got {target}{}", fields.describe())));
-    }
+    };
     let result = match &fields.operator[..] {
         b"=" => CompareResult::Equal,
         b"!=" => CompareResult::NotEqual,
@@ -144,6 +162,12 @@ fn parse_comparison(line: &[u8]) -> Result<Compare, Failure> {
         "lease" => (CompareTarget::Lease, TargetUnion::Lease(parse_int(&fields.value, 16).map_err(wrong)?)),
         _ => return Err(invalid(format!("malformed comparison: {shown} (unknown target {target})"))),
     };
+    if !rest.trim_ascii().is_empty() {
+        let key = quote(&fields.key);
+        errln!(
+            "Warning: txn ignores the text after the comparison of {key}; put each comparison on its own line"
+        );
+    }
     let key = fields.key.clone().into();
     let (result, target) = (result.into(), target.into());
     Ok(Compare { result, target, key, target_union: Some(union), ..Compare::default() })
@@ -153,7 +177,7 @@ fn parse_comparison(line: &[u8]) -> Result<Compare, Failure> {
 async fn parse_operation(line: &[u8]) -> Result<RequestOp, Failure> {
     let shown = String::from_utf8_lossy(line);
     let wrong = || invalid(format!("invalid txn request: {shown}"));
-    let words = split_line(line).map_err(invalid)?;
+    let words = input::words(line).map_err(invalid)?;
     if words.len() < 2 {
         return Err(invalid(format!("invalid txn compare request: {shown}")));
     }
@@ -164,7 +188,7 @@ async fn parse_operation(line: &[u8]) -> Result<RequestOp, Failure> {
     })?;
     let request = match found.command().name {
         // The rest of standard input is the rest of the transaction: values are not read from it.
-        "put" => Request::RequestPut(put::put_request(&matches, || Ok(Vec::new()))?),
+        "put" => Request::RequestPut(put::put_request(&matches, || None)?),
         "get" => Request::RequestRange(get::range_request(&matches)?),
         "del" => Request::RequestDeleteRange(del::delete_request(&matches).await?),
         _ => return Err(wrong()),

@@ -79,6 +79,7 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
     let matches = &invocation.matches;
     let (name, no_password) = (text(&*matches.args[0])?, matches.bool(&NO_PASSWORD));
     let given = text(matches.bytes(&NEW_USER_PASSWORD))?;
+    let is_piped = !no_password && given.is_empty() && !name.contains(':') && !matches.bool(&INTERACTIVE);
     let (name, password) = if no_password {
         (name, String::new())
     } else if !given.is_empty() {
@@ -98,6 +99,9 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
         AuthUserAddRequest { name: name.clone(), password, options, ..AuthUserAddRequest::default() };
     let session = Session::begin(invocation)?;
     let response = session.connect_patiently().await?.user_add(request).await.map_err(failed)?;
+    if is_piped {
+        warn_of_more_lines();
+    }
     session.show(&UserNamed { user: name, done: "created", response })
 }
 
@@ -143,6 +147,9 @@ async fn passwd(invocation: &mut Invocation) -> Result<(), Failure> {
     let request =
         AuthUserChangePasswordRequest { name, password, ..AuthUserChangePasswordRequest::default() };
     let response = session.connect_patiently().await?.user_change_password(request).await.map_err(failed)?;
+    if !invocation.matches.bool(&INTERACTIVE) {
+        warn_of_more_lines();
+    }
     session.show(&PasswordChanged { response })
 }
 
@@ -170,7 +177,17 @@ fn new_password(matches: &Matches, out: &Output, user: &str) -> Result<String, F
         crate::waiting::for_input("type the password, which is shown, and press Enter");
         let line =
             password::read_line().map_err(|error| bad_args(format!("failed to read password: {error}")))?;
-        return Ok(line.split_whitespace().next().unwrap_or_default().to_owned());
+        // Using the whole line would give a script another password than it gets from etcd's etcdctl.
+        let word = line.split_whitespace().next().unwrap_or_default();
+        if word.is_empty() {
+            errln!("Warning: the first line of standard input is blank or missing, so the password is empty");
+        } else if word != line {
+            errln!(
+                "Warning: the password is only the first word of the line, without any spaces; to keep them, leave \
+                 out --interactive=false and give the line twice"
+            );
+        }
+        return Ok(word.to_owned());
     }
     let ask = |prompt: String| {
         password::ask(out, &prompt).map_err(|error| bad_args(format!("failed to ask password: {error}")))
@@ -181,4 +198,12 @@ fn new_password(matches: &Matches, out: &Output, user: &str) -> Result<String, F
     }
     let second = ask(format!("Type password of {user} again for confirmation: "))?;
     if first == second { Ok(first) } else { Err(bad_args("given passwords are different")) }
+}
+
+/// Warns if more than a blank line follows the passwords on standard input. That input stays unread, because it may be meant
+/// for the script's next command.
+fn warn_of_more_lines() {
+    if crate::input::pending_bytes() > "\r\n".len() as u64 {
+        errln!("Warning: the password is only the first line of standard input, which has more lines");
+    }
 }

@@ -3,7 +3,8 @@
 use super::get::DECODE;
 use crate::{
     args::{Flag, Matches, UsageError, parse_flags},
-    go::scan::{SplitError, split_line},
+    go::scan::SplitError,
+    input,
 };
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
@@ -75,6 +76,10 @@ impl WatchLine {
         if matches.args_before_dashes.is_some() && exec.is_empty() {
             return Err(WatchArgsError::MissingCommand);
         }
+        if keys.len() > 2 {
+            // As in etcd, not even the second argument counts then.
+            input::warn_of_extra_arguments("watch", keys, 1);
+        }
         let mut keys = keys.to_vec();
         if !environment.key.is_empty() {
             if !keys.is_empty() {
@@ -123,10 +128,15 @@ pub(super) fn parse_interactive(
     environment: &KeysFromEnvironment,
 ) -> Result<InteractiveLine, WatchArgsError> {
     let shown = String::from_utf8_lossy(line);
-    let words = split_line(line)?;
+    let words = input::words(line)?;
     Ok(match words.first().map(Vec::as_slice) {
         None => InteractiveLine::Invalid(format!("Invalid command: {shown} (watch and progress supported)")),
-        Some(b"progress") => InteractiveLine::Progress,
+        Some(b"progress") => {
+            if words.len() > 1 {
+                errln!("Warning: progress ignores its arguments; it applies to all watches");
+            }
+            InteractiveLine::Progress
+        }
         Some(b"watch") if words.len() < 2 && environment.key.is_empty() => {
             InteractiveLine::Invalid(format!("Invalid command {shown} (command type or key is not provided)"))
         }

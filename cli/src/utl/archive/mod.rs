@@ -189,7 +189,7 @@ async fn with_archive<T: Send + 'static>(
     });
     loop {
         tokio::select! {
-            () = interrupt.received() => cancelled.cancel(),
+            _ = interrupt.received() => cancelled.cancel(),
             done = &mut running => return done.map_err(failed)?.map_err(failed),
         }
     }

@@ -45,11 +45,17 @@ async fn cluster(invocation: &Invocation) -> Result<Cluster, Failure> {
     Cluster::synced(&invocation.matches, &invocation.out).await
 }
 
-/// The key argument of a key command.
+/// The key of a command that takes no other argument.
 fn key(invocation: &Invocation) -> Result<String, Failure> {
+    key_among(invocation, 1)
+}
+
+/// The key of a command that uses `used` arguments, of which the key is the first.
+fn key_among(invocation: &Invocation, used: usize) -> Result<String, Failure> {
     if invocation.matches.args.is_empty() {
         return Err(super::failed(exit::BAD_ARGS, "key required"));
     }
+    crate::input::warn_of_extra_arguments(invocation.command().name, &invocation.matches.args, used);
     Ok(invocation.matches.arg(0))
 }
 

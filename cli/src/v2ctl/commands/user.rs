@@ -97,6 +97,9 @@ async fn change_password(invocation: &mut Invocation) -> Result<(), Failure> {
     let cluster = cluster(invocation).await?;
     let change = UserChange { password: new_password(invocation)?, ..UserChange::new(&name) };
     Users::new(&cluster).change(&change).await.map_err(plain)?;
+    if change.password.is_empty() {
+        errln!("Warning: the new password is empty, so the old one stays valid");
+    }
     invocation.out.line("Password updated");
     Ok(())
 }

@@ -5,7 +5,7 @@ use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::describe_spawn_error,
     exit,
-    interrupt::exit_on_interrupt,
+    interrupt::{exit_on_interrupt, fail_on_interrupt},
     v2ctl::{
         failed,
         keys::{Keys, KeysResponse},
@@ -36,7 +36,12 @@ async fn watch(invocation: &mut Invocation) -> Result<(), Failure> {
     let key = key(invocation)?;
     let recursive = invocation.matches.bool(&RECURSIVE);
     let mut index = first_index(invocation);
-    exit_on_interrupt()?;
+    let is_forever = invocation.matches.bool(&FOREVER);
+    if is_forever {
+        exit_on_interrupt()?;
+    } else {
+        fail_on_interrupt()?;
+    }
     loop {
         let response = next(&Keys(&cluster), &key, &mut index, recursive).await?;
         if response.node.dir {
@@ -47,7 +52,7 @@ async fn watch(invocation: &mut Invocation) -> Result<(), Failure> {
         }
         show(invocation, &response);
         invocation.out.flush();
-        if !invocation.matches.bool(&FOREVER) {
+        if !is_forever {
             return Ok(());
         }
     }

@@ -1,17 +1,15 @@
 //! `set`, `mk`, `update` and the same for directories: they differ in their precondition.
 
-use super::{cluster, key, key_failure};
+use super::{cluster, key, key_among, key_failure};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
-    exit,
+    exit, input,
     v2ctl::{
         failed,
         keys::{Exists, Keys, Write},
         show::{is_simple, show},
     },
-    waiting,
 };
-use std::io::Read as _;
 
 static TTL: Flag = Flag::int("ttl", "time to live, in seconds");
 static IN_ORDER: Flag = Flag::switch("in-order", "create an in-order key in the directory <key>");
@@ -58,7 +56,7 @@ pub(super) static UPDATEDIR: Command = Command {
 
 async fn write(invocation: &mut Invocation, exists: Exists) -> Result<(), Failure> {
     let cluster = cluster(invocation).await?;
-    let key = key(invocation)?;
+    let key = key_among(invocation, 2)?;
     let value = value(invocation).ok_or_else(|| failed(exit::BAD_ARGS, "value required"))?;
     let matches = &invocation.matches;
     // Flags that a command does not have are not set.
@@ -92,11 +90,9 @@ async fn write_directory(invocation: &mut Invocation, exists: Exists) -> Result<
 
 /// The second argument, or else standard input.
 fn value(invocation: &Invocation) -> Option<String> {
-    if let Some(value) = invocation.matches.args.get(1) {
-        return Some(String::from_utf8_lossy(value).into_owned());
+    let bytes = invocation.matches.args.get(1).cloned().or_else(input::read_value)?;
+    if str::from_utf8(&bytes).is_err() {
+        errln!("Warning: the v2 API stores only text, so the value's bytes that are not UTF-8 become U+FFFD");
     }
-    waiting::for_value();
-    let mut bytes = Vec::new();
-    std::io::stdin().read_to_end(&mut bytes).ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned()).filter(|value| !value.is_empty())
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -15,7 +15,7 @@ use crate::{
     ctl::{Session, UTILITY},
     exit,
     go::quote::quote,
-    interrupt::Interrupt,
+    interrupt::{Interrupt, ended_by},
     print::Output,
 };
 use load::{Shape, Writers};
@@ -23,6 +23,7 @@ use oxetcd_api::etcdserverpb::{
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, DeleteRangeResponse, RangeRequest,
 };
 use oxetcd_client::{Client, Error};
+use rustix::process::Signal;
 use stats::Stats;
 use std::time::Duration;
 
@@ -136,11 +137,17 @@ impl Check {
         let mut interrupt = Interrupt::listen()?;
         let shape = Shape::new(&self.prefix, key_bytes, value_bytes);
         let writers = Writers::start(std::mem::take(&mut self.clients), shape, written);
-        tokio::select! {
-            () = pace(&writers) => {}
-            () = interrupt.received() => {}
+        let signal = tokio::select! {
+            () = pace(&writers) => None,
+            signal = interrupt.received() => Some(signal),
+        };
+        let results = writers.finish().await;
+        // Ctrl+C asks for the results so far. After any other signal, a script must not take the check as passed.
+        if let Some(signal) = signal.filter(|signal| *signal != Signal::INT) {
+            self.delete_all(&self.client.with_timeout(CLEANUP_TIMEOUT)).await.map_err(failed)?;
+            return Err(ended_by(signal));
         }
-        Ok(writers.finish().await)
+        Ok(results)
     }
 
     /// Deletes all keys with the prefix, within the timeout of `client`.
@@ -170,15 +177,22 @@ impl Check {
         Ok(())
     }
 
+    /// Defragments every member that can be reached, and returns the first failure.
     async fn defragment_all(&self) -> Result<(), Failure> {
-        let session = &self.session;
+        let mut result = Ok(());
         for endpoint in self.client.endpoints() {
-            session.out.line(format_args!("Defragmenting {}", quote(&endpoint)));
-            session.out.flush();
-            let client = session.connect_to(&endpoint).await.map_err(failed)?;
-            client.with_timeout(CLEANUP_TIMEOUT).defragment(DefragmentRequest {}).await.map_err(failed)?;
-            session.out.line(format_args!("Defragmented {}", quote(&endpoint)));
+            result = result.and(self.defragment(&endpoint).await);
         }
+        result
+    }
+
+    async fn defragment(&self, endpoint: &str) -> Result<(), Failure> {
+        let session = &self.session;
+        session.out.line(format_args!("Defragmenting {}", quote(endpoint)));
+        session.out.flush();
+        let client = session.connect_to(endpoint).await.map_err(failed)?;
+        client.with_timeout(CLEANUP_TIMEOUT).defragment(DefragmentRequest {}).await.map_err(failed)?;
+        session.out.line(format_args!("Defragmented {}", quote(endpoint)));
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use super::{bad_args, failed, prefix_range};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     ctl::{Session, UTILITY},
-    interrupt::exit_on_interrupt,
+    interrupt::{exit_on_interrupt, fail_on_interrupt},
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use oxetcd_client::{Client, Error};
@@ -55,7 +55,11 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let interval = matches.duration(&INTERVAL).wait().max(INTERVAL_MIN);
     let (depth, limit) = (number(&DEPTH), number(&LIMIT));
     let redraws = !matches.bool(&ONCE) && std::io::stdout().is_terminal();
-    exit_on_interrupt()?;
+    if matches.bool(&ONCE) {
+        fail_on_interrupt()?;
+    } else {
+        exit_on_interrupt()?;
+    }
     let client = session.connect().await?;
     let mut top = Top { sums: Sums::new(&prefix, depth), revision: 0, client, prefix };
     top.read_all().await.map_err(failed)?;

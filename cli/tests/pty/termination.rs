@@ -1,0 +1,126 @@
+//! Termination signals reach the command under a lock, release what etcdctl holds, and never pass for a result.
+
+use super::{
+    server::{ETCDCTL, Server},
+    signals::restore_interrupt,
+    terminal::Terminal,
+};
+use oxetcd_testkit::{Process, Signal, require_program};
+use std::{fs, net::TcpListener, process::Command};
+
+/// Starts etcdctl without a terminal, as a supervisor does. `env_option` sets the actions of signals, which the tests
+/// would otherwise inherit.
+fn supervised(endpoint: &str, env_option: &str, args: &[&str]) -> Process {
+    restore_interrupt();
+    let mut command = Command::new("setsid");
+    command.args(["env", env_option, ETCDCTL, "--command-timeout=100s", "--endpoints", endpoint]).args(args);
+    Process::spawn(command)
+}
+
+fn can_supervise() -> bool {
+    require_program("setsid", &["env", "--default-signal", "true"])
+}
+
+/// A script that reports each signal, and exits with 7 once the file `$0` exists. It also ends with its directory.
+const JOB: &str = r#"for name in TERM INT HUP QUIT; do trap "echo got $name" $name; done
+    echo started; while [ -d "${0%/*}" ] && [ ! -e "$0" ]; do sleep 0.05; done; exit 7"#;
+
+#[test]
+fn lock_forwards_signals_and_lasts_until_the_command_exits() {
+    if !can_supervise() {
+        return;
+    }
+    let server = Server::start();
+    let done = server.dir.path().join("done");
+    let args = ["lock", "m", "--ttl=600", "--", "sh", "-c", JOB, done.to_str().unwrap()];
+    let holder = supervised(server.endpoint(), "--default-signal", &args);
+    holder.wait_for_log("started");
+    for (signal, name) in
+        [(Signal::TERM, "TERM"), (Signal::INT, "INT"), (Signal::HUP, "HUP"), (Signal::QUIT, "QUIT")]
+    {
+        holder.signal(signal);
+        holder.wait_for_log(&format!("got {name}"));
+    }
+    server.wait_for_keys("m/", 1);
+    fs::write(done, "").unwrap();
+    assert_eq!(holder.wait().code(), Some(7));
+    server.wait_for_keys("m/", 0);
+}
+
+#[test]
+fn lock_does_not_repeat_ctrl_c() {
+    if !can_supervise() {
+        return;
+    }
+    let server = Server::start();
+    let done = server.dir.path().join("done");
+    // In a session of its own, the command can get the signal only from etcdctl.
+    let job = format!("echo $PPID; {JOB}");
+    let args = ["lock", "m", "--", "setsid", "sh", "-c", &job, done.to_str().unwrap()];
+    let mut holder = Terminal::open(&server, &args);
+    let etcdctl = rustix::process::Pid::from_raw(holder.line().parse().unwrap()).unwrap();
+    holder.expect("started");
+    holder.interrupt();
+    holder.expect("^C");
+    rustix::process::kill_process(etcdctl, Signal::TERM).unwrap();
+    let before = holder.expect("got TERM");
+    fs::write(done, "").unwrap();
+    let after = holder.expect("exit status 7");
+    assert!(!before.contains("got INT") && !after.contains("got INT"), "{before}{after}");
+}
+
+#[test]
+fn hangup_releases_a_lock_or_leadership_unless_it_is_ignored() {
+    if !can_supervise() {
+        return;
+    }
+    let server = Server::start();
+    for args in [["lock", "m", "--ttl=600"], ["elect", "m", "proposal"]] {
+        let holder = supervised(server.endpoint(), "--default-signal", &args);
+        holder.wait_for_log("m/");
+        holder.signal(Signal::HUP);
+        assert_eq!(holder.wait().code(), Some(129));
+        assert_eq!(server.ctl(&["lease", "list"]).1, "found 0 leases\n");
+
+        let holder = supervised(server.endpoint(), "--ignore-signal=HUP", &args);
+        holder.wait_for_log("m/");
+        holder.signal(Signal::HUP);
+        server.wait_for_keys("m/", 1);
+        holder.signal(Signal::TERM);
+        assert_eq!(holder.wait().code(), Some(0));
+    }
+}
+
+#[test]
+fn a_command_that_waits_for_one_result_fails_at_a_signal() {
+    for (api, args) in
+        [("2", ["--no-sync", "watch", "k"]), ("3", ["--command-timeout=100s", "top", "--once"])]
+    {
+        for signal in [Signal::TERM, Signal::INT] {
+            let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+            silent.set_nonblocking(true).unwrap();
+            let mut command = Command::new(ETCDCTL);
+            command
+                .env("ETCDCTL_API", api)
+                .arg(format!("--endpoints=http://{}", silent.local_addr().unwrap()));
+            command.args(args);
+            let process = Process::spawn(command);
+            let _connection = process.wait_until(|| silent.accept().ok()).unwrap();
+            process.signal(signal);
+            assert_eq!(process.wait().code(), Some(128 + signal.as_raw()), "{args:?}");
+        }
+    }
+}
+
+#[test]
+fn a_terminated_check_deletes_its_keys_and_fails() {
+    let server = Server::start_with("http", &["--unsafe-no-fsync"]);
+    let mut command = Command::new(ETCDCTL);
+    command.args(["--endpoints", server.endpoint(), "check", "perf", "--prefix=perf/"]);
+    let check = Process::spawn(command);
+    let has_keys = || !server.ctl(&["get", "--prefix", "--limit=1", "perf/"]).1.is_empty();
+    check.wait_until(|| has_keys().then_some(())).unwrap();
+    check.signal(Signal::TERM);
+    assert_eq!(check.wait().code(), Some(143));
+    assert!(!has_keys());
+}
