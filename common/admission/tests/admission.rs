@@ -283,6 +283,24 @@ fn stalled_call_is_reset_unless_client_prefers_connection_close() {
 }
 
 #[test]
+fn only_the_stalled_holder_of_an_assembled_message_is_closed_for_the_next_one() {
+    let (memory, [holder, waiter]) = accounts(16 * MIB);
+    // Both have begun a message, whose source waits for them.
+    let _sources = [&holder, &waiter].map(|watcher| {
+        watcher.mark_as_watch();
+        unread(watcher, 0)
+    });
+    let held = holder.wait_to_assemble(100 * MIB).now_or_never().expect("a lone message of any size");
+    assert!(holder.try_reserve(16 * MIB).is_some(), "its source can go on");
+    let mut next = waiter.wait_to_assemble(MIB).boxed();
+    assert!((&mut next).now_or_never().is_none(), "it waits");
+    (0..20).for_each(|_| memory.close_stalled());
+    assert_eq!([is_closed(&holder), is_closed(&waiter)], [true, false]);
+    drop(held);
+    assert!(next.now_or_never().is_some());
+}
+
+#[test]
 fn stalled_watchers_block_no_call_and_close_only_over_unshared_events() {
     let (memory, [caller, first, second]) = accounts(16 * MIB);
     let _held = [&first, &second].map(|watcher| {

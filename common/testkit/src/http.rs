@@ -152,6 +152,15 @@ impl Streamed {
         Ok(String::from_utf8_lossy(self.buffer.drain(..end).as_slice()).into_owned())
     }
 
+    /// The next chunk of a chunked body; empty at its end.
+    #[doc(hidden)]
+    pub fn chunk(&mut self) -> io::Result<String> {
+        if self.buffer.is_empty() && !self.has_ended {
+            self.receive()?;
+        }
+        Ok(String::from_utf8_lossy(&std::mem::take(&mut self.buffer)).into_owned())
+    }
+
     /// The rest of the body.
     pub fn rest(&mut self) -> io::Result<String> {
         while !self.has_ended {

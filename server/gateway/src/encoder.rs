@@ -56,6 +56,12 @@ impl Encoder {
         Encoder { open: vec![Open { kind, end: length, last: None }], position: 0, bytes_end: None }
     }
 
+    /// Estimates the size of the whole JSON from the `written_bytes` that the input so far has produced.
+    pub(super) fn estimate_bytes(&self, written_bytes: usize) -> usize {
+        let length = self.open.first().map_or(self.position, |message| message.end);
+        (written_bytes as f64 / self.position.max(1) as f64 * length as f64) as usize
+    }
+
     /// Consumes input until `out` has about `limit_bytes`.
     pub(super) fn write(
         &mut self,

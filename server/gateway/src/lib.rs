@@ -18,7 +18,7 @@ pub use websocket::wanted as wants_websocket;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use http_body_util::{Full, StreamBody};
-use oxetcd_transport::server::{Charge, Remote, ResponseFuture, boxed, timeout::deadline_exceeded};
+use oxetcd_transport::server::{Account, Charge, Remote, ResponseFuture, boxed, timeout::deadline_exceeded};
 use responses::Responses;
 use routes::Route;
 use std::{sync::Arc, time::Instant};
@@ -87,13 +87,24 @@ async fn respond(gateway: Arc<Gateway>, request: Request<Body>, remote: Remote) 
         }
     };
     let streams = route.method.is_server_streaming();
+    // No other protocol has chunks.
+    let is_chunked = request.version() == Version::HTTP_11 && !wants_websocket(request.headers());
+    let account = request.extensions().get::<Account>().cloned().map(Account::detached);
     let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let response = async {
         let mut inner = call(route, &gateway, request, remote, deadline).await?;
         let extensions = std::mem::take(inner.extensions_mut());
         let responses = Responses::new(inner, &route.method);
-        let mut response =
-            if streams { stream_response(responses).await } else { unary_response(responses).await? };
+        let mut response = match (streams, is_chunked) {
+            (true, true) => stream_response(responses.assembling(account)).await,
+            (true, false) => stream_response(responses).await,
+            (false, _) => unary_response(responses).await?,
+        };
+        if response.status() == StatusCode::OK {
+            response
+                .headers_mut()
+                .insert("grpc-metadata-content-type", HeaderValue::from_static("application/grpc"));
+        }
         // The extensions tell the connection which call makes progress when the client reads.
         *response.extensions_mut() = extensions;
         Ok(response)
@@ -162,15 +173,12 @@ async fn call(
 /// The response of a unary method. A large one is sent while it is translated.
 async fn unary_response(mut responses: Responses) -> Result<Response<Body>, Status> {
     let first = responses.next().await?.unwrap_or(Bytes::from_static(b"{}"));
-    let mut response = if responses.is_within_message() {
-        json_response(StatusCode::OK, StreamBody::new(responses.into_frames(first, error_line)))
-    } else {
-        // The status follows the message. A call whose status is not read counts as cancelled.
-        responses.next().await?;
-        json_response(StatusCode::OK, Full::new(first))
-    };
-    response.headers_mut().insert("grpc-metadata-content-type", HeaderValue::from_static("application/grpc"));
-    Ok(response)
+    if responses.is_within_message() {
+        return Ok(json_response(StatusCode::OK, StreamBody::new(responses.into_frames(first, error_line))));
+    }
+    // The status follows the message. A call whose status is not read counts as cancelled.
+    responses.next().await?;
+    Ok(json_response(StatusCode::OK, Full::new(first)))
 }
 
 /// The response of a server-streaming method. The headers wait for the first message, because an error decides the HTTP status.

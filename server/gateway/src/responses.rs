@@ -1,13 +1,16 @@
 //! The messages of a gRPC response as JSON, in bounded pieces.
 //!
 //! The gRPC response is read only as fast as the client takes the JSON, and the worker is yielded after each full piece.
+//!
+//! A stream over HTTP/1.1 is the exception. Each piece becomes an HTTP chunk there, and clients such as etcd3gw parse each
+//! chunk by itself. So a line is assembled whole, in memory that is reserved for it.
 
 use crate::encoder::{Encoder, Stop};
 use bytes::{Buf, Bytes};
 use futures::Stream;
 use http_body::Frame;
 use http_body_util::BodyExt;
-use oxetcd_transport::server::unary::PREFIX_BYTES;
+use oxetcd_transport::server::{Account, Charge, unary::PREFIX_BYTES};
 use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use tonic::{Code, Status, body::Body};
 
@@ -24,8 +27,24 @@ pub(super) struct Responses {
     kind: MessageDescriptor,
     /// Whether each message becomes a line, `{"result": ...}`.
     as_lines: bool,
+    /// Whether each message becomes a single piece.
+    assembles: bool,
+    /// The account that is charged for assembled messages.
+    account: Option<Account>,
     /// Set between two pieces of one message.
     encoder: Option<Encoder>,
+}
+
+/// The JSON of a whole message, with the charge for its memory.
+struct Assembled {
+    text: String,
+    _charge: Option<Charge>,
+}
+
+impl AsRef<[u8]> for Assembled {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
 }
 
 impl Responses {
@@ -37,8 +56,15 @@ impl Responses {
             input: Bytes::new(),
             kind: method.output(),
             as_lines: method.is_server_streaming(),
+            assembles: false,
+            account: None,
             encoder: None,
         }
+    }
+
+    /// Makes each message a single piece, whatever its size. A large one waits for memory in `account`.
+    pub(super) fn assembling(self, account: Option<Account>) -> Self {
+        Responses { assembles: true, account, ..self }
     }
 
     /// Whether the last piece did not complete its message.
@@ -67,9 +93,39 @@ impl Responses {
             text.push_str(if self.as_lines { "{\"result\":" } else { "" });
             self.encoder = Some(Encoder::begin(self.kind.clone(), length, &mut text));
         }
+        self.translate(&mut text, PIECE_BYTES).await?;
+        match self.encoder.as_ref().filter(|_| self.assembles) {
+            Some(encoder) => {
+                let expected_bytes = encoder.estimate_bytes(text.len());
+                // Boxed to keep the future of every stream small.
+                Box::pin(self.assemble(text, expected_bytes)).await.map(Some)
+            }
+            None => Ok(Some(text.into())),
+        }
+    }
+
+    /// Appends the rest of the message to `text`. The result stays charged until it has been sent.
+    async fn assemble(&mut self, mut text: String, expected_bytes: usize) -> Result<Bytes, Status> {
+        let mut charge = None;
+        if let Some(account) = &self.account {
+            charge = Some(Charge::from(account.inner().wait_to_assemble(expected_bytes).await));
+        }
+        text.reserve_exact(expected_bytes);
+        while self.is_within_message() {
+            tokio::task::yield_now().await;
+            let limit_bytes = text.len() + PIECE_BYTES;
+            self.translate(&mut text, limit_bytes).await?;
+            let bytes = if self.is_within_message() { text.len().max(expected_bytes) } else { text.len() };
+            charge.iter().for_each(|charge| charge.lock().resize(bytes));
+        }
+        Ok(Bytes::from_owner(Assembled { text, _charge: charge }))
+    }
+
+    /// Translates until the message ends, or `text` has about `limit_bytes`.
+    async fn translate(&mut self, text: &mut String, limit_bytes: usize) -> Result<(), Status> {
         while let Some(encoder) = &mut self.encoder {
             let mut rest = &self.input[..];
-            let stop = encoder.write(&mut rest, &mut text, PIECE_BYTES);
+            let stop = encoder.write(&mut rest, text, limit_bytes);
             self.input = self.input.slice(self.input.len() - rest.len()..);
             match stop.map_err(|error| Status::internal(error.to_string()))? {
                 Stop::Full => break,
@@ -81,7 +137,7 @@ impl Responses {
                 }
             }
         }
-        Ok(Some(text.into()))
+        Ok(())
     }
 
     /// Appends the body's next frame to the input. `false` at the end of a successful call.

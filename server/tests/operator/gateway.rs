@@ -1,7 +1,7 @@
 //! The JSON gateway: paths, JSON and errors as etcd's has them.
 
 use crate::support::{Server, http};
-use oxetcd_testkit::http::open;
+use oxetcd_testkit::http::{Streamed, open};
 use std::{
     io::{BufRead, BufReader, Write},
     net::{Shutdown, TcpStream},
@@ -186,6 +186,32 @@ fn streams_are_lines_of_json() {
 
     let mut snapshot = Lines::of(&server, "/v3/maintenance/snapshot", "{}");
     assert!(snapshot.next()["result"]["blob"].is_string());
+}
+
+/// etcd3gw parses each chunk by itself.
+#[test]
+fn each_message_of_a_stream_is_one_chunk() -> Result<(), Box<dyn std::error::Error>> {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let address = server.endpoint().parse()?;
+    let open = |path, body| Streamed::open(address, ("POST", path), &[], body, LIMIT);
+    let next = |stream: &mut Streamed| {
+        serde_json::from_str::<serde_json::Value>(&stream.chunk().expect("a chunk")).expect("one message")
+    };
+    // The key `e/k` leads the election `e`.
+    let mut watch = open("/v3/watch", r#"{"create_request":{"key":"ZS9r"}}"#)?;
+    assert_eq!(watch.head.header("Grpc-Metadata-Content-Type"), Some("application/grpc"));
+    assert_eq!(next(&mut watch)["result"]["created"], true);
+    for json_bytes in [4, 32_000, 33_000, 400_000] {
+        let value = "A".repeat(json_bytes);
+        assert_eq!(post(&server, "/v3/kv/put", &format!(r#"{{"key":"ZS9r","value":"{value}"}}"#)).0, 200);
+        assert!(next(&mut watch)["result"]["events"][0]["kv"]["value"] == value);
+        assert!(
+            next(&mut open("/v3/election/observe", r#"{"name":"ZQ=="}"#)?)["result"]["kv"]["value"] == value
+        );
+    }
+    assert!(next(&mut open("/v3/maintenance/snapshot", "{}")?)["result"]["blob"].is_string());
+    Ok(())
 }
 
 #[test]

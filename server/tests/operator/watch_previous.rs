@@ -1,7 +1,7 @@
 //! Watchers whose previous values exceed the memory budget.
 
 use crate::{
-    operator::memory::{CHARGED, DELAYED, MIB, STALLED, connect, metric, send, start, until},
+    operator::memory::{CHARGED, DELAYED, MIB, PATIENCE, STALLED, connect, metric, send, start, until},
     support::Server,
 };
 use futures::{SinkExt, StreamExt, stream};
@@ -10,6 +10,7 @@ use oxetcd_api::etcdserverpb::{
     watch_request::RequestUnion,
 };
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, watch_client::WatchClient};
+use oxetcd_testkit::http::Streamed;
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     net::TcpStream,
@@ -113,6 +114,33 @@ async fn a_large_revision_stays_one_message_and_delays_no_call() {
     assert!(line.len() > 12_000_000 && line.matches("prev_kv").count() == KEYS);
     socket.next().await.expect("its creation").unwrap();
     assert_eq!(socket.next().await.unwrap().unwrap().len(), line.len());
+}
+
+/// The message is larger than the memory for assembled messages, so only one watcher can have it at a time.
+#[tokio::test]
+#[ignore = "full tier"]
+async fn gateway_watchers_take_turns_for_a_large_chunk_and_a_stalled_one_is_closed() {
+    let (_dir, server, mut kv) = filled().await;
+    kv.delete_range(DeleteRangeRequest::prefix("k")).await.unwrap();
+    let create = format!(
+        r#"{{"create_request":{{"key":"aw==","range_end":"bA==","prev_kv":true,"start_revision":{FIRST}}}}}"#
+    );
+    let request = format!("POST /v3/watch HTTP/1.1\r\ncontent-length: {}\r\n\r\n{create}", create.len());
+    let mut stalled = BufReader::new(send(&server, &request).await).lines();
+    while !stalled.next_line().await.unwrap().unwrap().contains("created") {}
+    // The end of that chunk, and the size of the next.
+    assert_eq!(stalled.next_line().await.unwrap().unwrap(), "");
+    let size = usize::from_str_radix(&stalled.next_line().await.unwrap().unwrap(), 16).unwrap();
+    assert!(size > 12_000_000, "{size}");
+
+    let address = server.endpoint().parse().unwrap();
+    let read = || {
+        let mut watch = Streamed::open(address, ("POST", "/v3/watch"), &[], &create, PATIENCE).unwrap();
+        assert!(watch.chunk().unwrap().contains("created"));
+        assert_eq!(watch.chunk().unwrap().len(), size);
+    };
+    std::thread::scope(|scope| drop([scope.spawn(read), scope.spawn(read)]));
+    assert_eq!(metric(&server, STALLED), 1);
 }
 
 #[tokio::test]

@@ -34,7 +34,12 @@ pub struct Account {
     /// The key among the accounts that are checked for stalls. Assigned lazily: most calls never wait for their client.
     id: OnceLock<u64>,
     is_watch: AtomicBool,
+    /// The bytes held in its own part.
     held_bytes: AtomicUsize,
+    /// The bytes held in [`Part::Assembly`].
+    assembled_bytes: AtomicUsize,
+    /// Whether it waits for memory of that part.
+    awaits_assembly: AtomicBool,
     event_bytes: AtomicUsize,
     progress: Progress,
 }
@@ -47,7 +52,7 @@ struct Connection {
     address: Option<SocketAddr>,
     user: OnceLock<String>,
     /// By [`Part`].
-    allowances: [Arc<Pool>; 2],
+    allowances: [Arc<Pool>; 3],
     waiting_bytes: AtomicUsize,
     max_waiting_bytes: usize,
     traffic: Traffic,
@@ -56,6 +61,7 @@ struct Connection {
 /// Memory that counts against the limit until it is dropped.
 pub struct Reservation {
     account: Arc<Account>,
+    part: Part,
     shared: Permit,
     /// The permit of the [fallback](Account::fallback) pool, if the reservation did not fit into the main pool.
     fallback: Option<Permit>,
@@ -77,7 +83,7 @@ impl Account {
             client: ClientId::of(id),
             address,
             user: OnceLock::new(),
-            allowances: [ALLOWANCE_BYTES; 2].map(Pool::new),
+            allowances: [ALLOWANCE_BYTES; 3].map(Pool::new),
             waiting_bytes: AtomicUsize::new(0),
             max_waiting_bytes,
             traffic: Traffic::default(),
@@ -90,6 +96,8 @@ impl Account {
             id: OnceLock::new(),
             is_watch: AtomicBool::new(false),
             held_bytes: AtomicUsize::new(0),
+            assembled_bytes: AtomicUsize::new(0),
+            awaits_assembly: AtomicBool::new(false),
             event_bytes: AtomicUsize::new(0),
             progress: Progress::default(),
         }
@@ -130,7 +138,12 @@ impl Account {
         &self.connection.memory
     }
 
-    pub(super) fn part(&self) -> Part {
+    /// Whether ending the call could free memory of `part`.
+    pub(super) fn uses(&self, part: Part) -> bool {
+        if part == Part::Assembly { self.assembled_bytes() > 0 } else { part == self.part() }
+    }
+
+    fn part(&self) -> Part {
         if self.is_watch.load(Relaxed) { Part::Watches } else { Part::Calls }
     }
 
@@ -165,22 +178,28 @@ impl Account {
 
     /// Counts memory that is allocated already. It may overdraw the limit.
     pub fn charge(self: &Arc<Self>, bytes: usize) -> Reservation {
-        self.hold(self.pools().main.force(bytes), None)
+        let part = self.part();
+        self.hold(part, self.memory().pools(part).main.force(bytes), None)
     }
 
     /// Reserves `bytes` if that needs no wait.
     pub fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
-        match self.pools().main.try_acquire(self.connection.client, bytes) {
-            Some(shared) => Some(self.hold(shared, None)),
-            None => Some(self.overdraw(self.fallback(bytes)?.try_acquire(self.connection.client, bytes)?)),
+        self.try_reserve_in(self.part(), bytes)
+    }
+
+    fn try_reserve_in(self: &Arc<Self>, part: Part, bytes: usize) -> Option<Reservation> {
+        let client = self.connection.client;
+        match self.memory().pools(part).main.try_acquire(client, bytes) {
+            Some(shared) => Some(self.hold(part, shared, None)),
+            None => Some(self.overdraw(part, self.fallback(part, bytes)?.try_acquire(client, bytes)?)),
         }
     }
 
     /// The pool that lets a reservation of `bytes` overdraw the limit, and so pass the larger ones that wait.
-    fn fallback(&self, bytes: usize) -> Option<&Arc<Pool>> {
-        let reserve = &self.pools().reserve;
+    fn fallback(&self, part: Part, bytes: usize) -> Option<&Arc<Pool>> {
+        let reserve = &self.memory().pools(part).reserve;
         if bytes < SMALL_BYTES {
-            Some(&self.connection.allowances[self.part() as usize])
+            Some(&self.connection.allowances[part as usize])
         } else {
             (bytes <= reserve.capacity() / RESERVE_DIVISOR).then_some(reserve)
         }
@@ -214,26 +233,45 @@ impl Account {
     /// As [`Account::reserve`], for a call that is too far along to be refused. Keep polling the future: memory that is
     /// granted between polls counts for no connection until the next poll.
     pub async fn wait(self: &Arc<Self>, bytes: usize, idle_bytes: usize) -> Reservation {
-        if let Some(reservation) = self.try_reserve(bytes) {
+        self.wait_in(self.part(), bytes, idle_bytes).await
+    }
+
+    /// As [`Account::wait`], for a message that must be assembled whole before any of it is sent. The call may hold other
+    /// memory meanwhile, and may wait for more while it assembles the message. Drop the future only with the call.
+    pub async fn wait_to_assemble(self: &Arc<Self>, bytes: usize) -> Reservation {
+        self.awaits_assembly.store(true, Relaxed);
+        let reservation = self.wait_in(Part::Assembly, bytes, 0).await;
+        self.awaits_assembly.store(false, Relaxed);
+        reservation
+    }
+
+    async fn wait_in(self: &Arc<Self>, part: Part, bytes: usize, idle_bytes: usize) -> Reservation {
+        if let Some(reservation) = self.try_reserve_in(part, bytes) {
             return reservation;
         }
         (self.memory().report)(self, Shortage::Delayed);
         let _waiting = Waiting::begin(self, idle_bytes);
-        let pools = std::iter::once(&self.pools().main).chain(self.fallback(bytes));
+        let pools = std::iter::once(&self.memory().pools(part).main).chain(self.fallback(part, bytes));
         match select_all(pools.map(|pool| Box::pin(pool.acquire(self.connection.client, bytes)))).await {
-            (shared, 0, _) => self.hold(shared, None),
-            (fallback, ..) => self.overdraw(fallback),
+            (shared, 0, _) => self.hold(part, shared, None),
+            (fallback, ..) => self.overdraw(part, fallback),
         }
     }
 
-    fn overdraw(self: &Arc<Self>, fallback: Permit) -> Reservation {
-        self.hold(self.pools().main.force(fallback.amount()), Some(fallback))
+    fn overdraw(self: &Arc<Self>, part: Part, fallback: Permit) -> Reservation {
+        self.hold(part, self.memory().pools(part).main.force(fallback.amount()), Some(fallback))
     }
 
-    fn hold(self: &Arc<Self>, shared: Permit, fallback: Option<Permit>) -> Reservation {
-        self.held_bytes.fetch_add(shared.amount(), Relaxed);
+    /// The counter of the bytes that it holds in `part`.
+    fn held_in(&self, part: Part) -> &AtomicUsize {
+        if part == Part::Assembly { &self.assembled_bytes } else { &self.held_bytes }
+    }
+
+    fn hold(self: &Arc<Self>, part: Part, shared: Permit, fallback: Option<Permit>) -> Reservation {
+        self.held_in(part).fetch_add(shared.amount(), Relaxed);
         Reservation {
             account: self.clone(),
+            part,
             shared,
             fallback,
             awaits_client: false,
@@ -272,6 +310,10 @@ impl Account {
         self.held_bytes.load(Relaxed)
     }
 
+    pub(super) fn assembled_bytes(&self) -> usize {
+        self.assembled_bytes.load(Relaxed)
+    }
+
     pub(super) fn event_bytes(&self) -> usize {
         self.event_bytes.load(Relaxed)
     }
@@ -289,6 +331,11 @@ impl Account {
     }
 
     pub(super) fn count_interval(&self) -> bool {
+        // The source of the message sees no progress during this wait, but the client has nothing to read.
+        if self.awaits_assembly.load(Relaxed) && self.assembled_bytes() == 0 {
+            self.progress.stalled_intervals.store(0, Relaxed);
+            return false;
+        }
         self.progress.count_interval(&self.connection.traffic, self.memory().now())
     }
 }
@@ -332,7 +379,7 @@ impl Reservation {
 
     /// Sets its size. It may overdraw the limit.
     pub fn resize(&mut self, bytes: usize) {
-        self.account.held_bytes.fetch_add(bytes.wrapping_sub(self.bytes()), Relaxed);
+        self.account.held_in(self.part).fetch_add(bytes.wrapping_sub(self.bytes()), Relaxed);
         self.shared.resize(bytes);
         self.fallback.iter_mut().for_each(|fallback| fallback.resize(bytes));
     }
@@ -367,6 +414,6 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         self.set_awaits_client(false);
-        self.account.held_bytes.fetch_sub(self.bytes(), Relaxed);
+        self.account.held_in(self.part).fetch_sub(self.bytes(), Relaxed);
     }
 }

@@ -37,6 +37,9 @@ type Report = Box<dyn Fn(&Account, Shortage) + Send + Sync>;
 enum Part {
     Calls,
     Watches,
+    /// Messages that are assembled whole before they are sent. Assembling one takes memory of the other parts, and would
+    /// deadlock if the messages could use that up.
+    Assembly,
 }
 
 /// The memory of one [`Part`].
@@ -63,7 +66,7 @@ impl Pools {
 /// The memory that requests and responses may hold together.
 pub struct Memory {
     /// By [`Part`].
-    parts: [Pools; 2],
+    parts: [Pools; 3],
     /// The number of intervals so far.
     now: AtomicU32,
     /// The bytes that the watch hub holds.
@@ -79,11 +82,12 @@ impl Memory {
     /// How often [`Memory::close_stalled`] must be called.
     pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-    /// Creates a budget of `limit_bytes` for calls, and another of the same size for watch streams. On top of that,
+    /// Creates a budget of `limit_bytes` for calls, another of the same size for watch streams, and one of half that
+    /// size for [whole messages](Account::wait_to_assemble). On top of that,
     /// calls that wait for a reservation may hold slightly more than `limit_bytes`.
     pub fn new(limit_bytes: usize, report: impl Fn(&Account, Shortage) + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Memory {
-            parts: [limit_bytes; 2].map(Pools::new),
+            parts: [limit_bytes, limit_bytes, limit_bytes / 2].map(Pools::new),
             now: AtomicU32::new(0),
             event_bytes: AtomicUsize::new(0),
             waiting_bytes: AtomicUsize::new(0),
@@ -148,14 +152,15 @@ impl Memory {
         accounts.retain(|account| account.count_interval());
         let mut by_connection = HashMap::new();
         accounts.iter().for_each(|account| *by_connection.entry(account.connection_id()).or_insert(0) += 1);
-        for part in [Part::Calls, Part::Watches] {
-            let own = accounts.iter().filter(|account| account.part() == part);
+        for part in [Part::Calls, Part::Watches, Part::Assembly] {
+            let size = if part == Part::Assembly { Account::assembled_bytes } else { Account::held_bytes };
+            let own = accounts.iter().filter(|account| account.uses(part));
             let stalled: Vec<_> = own
                 .map(|account| (&**account, account.remedy(by_connection[&account.connection_id()])))
                 .collect();
-            let held_bytes = stalled.iter().map(|(account, _)| account.held_bytes()).sum();
+            let held_bytes = stalled.iter().map(|(account, _)| size(account)).sum();
             if let Some(missing_bytes) = self.pools(part).main.shortfall(held_bytes) {
-                self.free(&stalled, missing_bytes, Account::held_bytes);
+                self.free(&stalled, missing_bytes, size);
             } else if part == Part::Watches {
                 self.free_for_watches(&stalled, held_bytes);
             }
