@@ -73,6 +73,33 @@ impl Cork {
         Pin::new(stream).poll_write_vectored(context, slices)
     }
 
+    /// As [`Cork::poll_write`] for output that is changed on its way. `convert` appends the new form of some bytes to
+    /// the held ones, which are written by the next flush or once they fill the buffer.
+    #[cfg(feature = "server")]
+    pub(crate) fn poll_write_converted(
+        &mut self,
+        stream: &mut (impl AsyncWrite + Unpin),
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+        mut convert: impl FnMut(&[u8], &mut Vec<u8>),
+    ) -> Poll<io::Result<usize>> {
+        self.skips_flush = slices.len() > 1;
+        if self.held.len() >= CORK_BYTES {
+            ready!(self.poll_drain(stream, context))?;
+        }
+        let bytes = slices.iter().map(|slice| slice.len()).sum::<usize>().min(CORK_BYTES);
+        // Growing would copy long frames again. The last frame may exceed the limit, and conversion adds some bytes.
+        let capacity = if bytes > CORK_BYTES / 8 { CORK_BYTES / 2 * 3 } else { self.held.len() + 2 * bytes };
+        self.held.reserve(capacity.saturating_sub(self.held.len()));
+        let mut left = bytes;
+        for slice in slices {
+            let part = &slice[..slice.len().min(left)];
+            convert(part, &mut self.held);
+            left -= part.len();
+        }
+        Poll::Ready(Ok(bytes))
+    }
+
     /// Flushes, unless the last write was a long frame.
     pub(crate) fn poll_flush(
         &mut self,

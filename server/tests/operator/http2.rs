@@ -4,16 +4,25 @@ use crate::{
     operator::proxies::proxy,
     support::{Server, http_get},
 };
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use oxetcd_api::etcdserverpb::{
+    PutRequest, RangeRequest, WatchCreateRequest, WatchRequest, watch_request::RequestUnion,
+};
 use oxetcd_testkit::http2::*;
+use prost::Message;
 use std::{
     io::{BufReader, Read, Write},
     net::TcpStream,
     time::Duration,
 };
+use tonic::{body::Body, transport::Channel};
+use tower::ServiceExt;
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const KEY: &[u8] = b"\0\0\0\0\x03\x0a\x01k";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const RENEWAL: &[u8] = b"\0\0\0\0\x02\x08\x01";
 
 struct Connection(BufReader<TcpStream>);
@@ -80,6 +89,90 @@ fn calls_with_any_authority_are_answered() {
             assert!(!connection.expect(DATA, stream).is_empty());
         }
     });
+}
+
+/// A message with its prefix.
+fn framed(message: &impl Message) -> Vec<u8> {
+    [&[0][..], &(message.encoded_len() as u32).to_be_bytes(), &message.encode_to_vec()].concat()
+}
+
+/// Erlang's client eetcd decodes one message from each frame, and h2 limits the number of small frames.
+#[test]
+fn each_small_message_of_a_stream_is_one_frame() {
+    /// Enough to fill several frames of the largest size.
+    const COUNT: usize = 1000;
+    on_member_and_proxy(|mut connection| {
+        let put = framed(&PutRequest::new("e/k", "v"));
+        connection.send(&[begin(1, "/etcdserverpb.KV/Put"), frame(DATA, END_STREAM, 1, &put)].concat());
+        connection.expect(DATA, 1);
+        let create = RequestUnion::CreateRequest(WatchCreateRequest::key("w"));
+        let mut expect_messages = |stream, path, request: &[u8], count| {
+            let requests = frame(DATA, 0, stream, request).repeat(count);
+            connection.send(&[begin(stream, path), requests, frame(DATA, END_STREAM, stream, &[])].concat());
+            expect_whole_messages(&mut connection, stream, count);
+        };
+        expect_messages(3, "/etcdserverpb.KV/RangeStream", &framed(&RangeRequest::key("e/k")), 1);
+        // A string is encoded as field 1, which is the election's name.
+        expect_messages(5, "/v3electionpb.Election/Observe", &framed(&"e".to_owned()), 1);
+        expect_messages(7, "/grpc.health.v1.Health/Watch", &framed(&()), 1);
+        // Lists the services.
+        expect_messages(
+            9,
+            "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+            b"\0\0\0\0\x02\x3a\0",
+            5,
+        );
+        expect_messages(11, KEEP_ALIVE, RENEWAL, COUNT);
+        expect_messages(13, WATCH, &framed(&WatchRequest { request_union: Some(create) }), COUNT);
+        let put = framed(&PutRequest::new("w", "v"));
+        connection.send(&[begin(15, "/etcdserverpb.KV/Put"), frame(DATA, END_STREAM, 15, &put)].concat());
+        expect_whole_messages(&mut connection, 13, COUNT);
+    });
+}
+
+fn expect_whole_messages(connection: &mut Connection, stream: u32, count: usize) {
+    for number in 0..count {
+        let payload = connection.expect(DATA, stream);
+        let ([_, length @ ..], message) = payload.split_first_chunk::<5>().expect("a prefix");
+        assert_eq!(message.len(), u32::from_be_bytes(*length) as usize, "frame {number} of stream {stream}");
+    }
+}
+
+/// The content type, `grpc-status` and `grpc-message` of a response as they were sent, from its headers or its trailers.
+async fn raw_status(address: &str, path: &str, content_type: &str, body: &'static [u8]) -> [String; 3] {
+    let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
+    let request = http::Request::post(path).header("content-type", content_type);
+    let response = channel.oneshot(request.body(Body::new(Full::<Bytes>::from(body))).unwrap()).await;
+    let (head, body) = response.unwrap().into_parts();
+    let mut fields = head.headers;
+    fields.extend(body.collect().await.unwrap().trailers().cloned().unwrap_or_default());
+    assert!(!fields.contains_key("date"));
+    ["content-type", "grpc-status", "grpc-message"].map(|name| fields[name].to_str().unwrap().to_owned())
+}
+
+#[tokio::test]
+async fn statuses_are_encoded_as_in_etcd() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &[]);
+    let proxy = proxy(&server, &[]);
+    let empty = b"\0\0\0\0\0";
+    let calls: [(&str, &[u8], &str, &str); 5] = [
+        (RANGE, KEY, "0", ""),
+        (KEEP_ALIVE, RENEWAL, "0", ""),
+        (RANGE, empty, "3", "etcdserver: key is not provided"),
+        ("/v3electionpb.Election/Resign", empty, "2", "\"leader\" field must be provided"),
+        (WATCH, b"\0\0\0\0\x01\xff", "13", "failed to decode Protobuf message: invalid varint"),
+    ];
+    for address in [server.endpoint(), &proxy.address] {
+        for content_type in ["application/grpc", "application/grpc+proto"] {
+            for (path, body, code, message) in calls {
+                assert_eq!(
+                    raw_status(address, path, content_type, body).await,
+                    [content_type, code, message]
+                );
+            }
+        }
+    }
 }
 
 #[test]

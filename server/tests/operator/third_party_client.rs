@@ -1,6 +1,6 @@
 //! The third-party crate `etcd-client` against our server.
 
-use crate::support::Server;
+use crate::{operator::proxies::proxy, support::Server};
 use etcd_client::{
     Client, Compare, CompareOp, DeleteOptions, EventType, GetOptions, PutOptions, Txn, TxnOp, TxnOpResponse,
     WatchOptions,
@@ -83,6 +83,38 @@ async fn watches() -> Outcome {
         (EventType::Delete, b"".to_vec(), Some(b"2".to_vec())),
     ];
     assert_eq!(seen, wanted);
+    Ok(())
+}
+
+/// h2 closes a connection on which too many small frames are unread. With this crate's windows and these events, that
+/// happens after about 12,800 frames, so the test fails unless each response takes one frame, as it does in etcd.
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_paused_watcher_outlasts_as_many_small_responses_as_with_etcd() -> Outcome {
+    const WATCHERS: usize = 100;
+    const WRITES: usize = 120;
+    let (_dir, server, mut writer) = start().await?;
+    let proxy = proxy(&server, &[]);
+    let mut paused = Vec::new();
+    for mut client in [writer.clone(), proxy.client().await?] {
+        let mut stream = client.watch("k", None).await?;
+        for _ in 1..WATCHERS {
+            stream.watch("k", None).await?;
+        }
+        for _ in 0..WATCHERS {
+            assert!(stream.message().await?.ok_or("the watch ended")?.created());
+        }
+        paused.push(stream);
+    }
+    for _ in 0..WRITES {
+        writer.put("k", "v", None).await?;
+    }
+    for mut stream in paused {
+        let mut events = 0;
+        while events < WATCHERS * WRITES {
+            events += stream.message().await?.ok_or("the watch ended")?.events().len();
+        }
+    }
     Ok(())
 }
 

@@ -8,7 +8,7 @@
 
 use super::{
     authority::Rewriter,
-    frame::{CONTINUATION, DATA, END_HEADERS, END_STREAM, HEAD_BYTES, HEADERS, Head},
+    frame::{CONTINUATION, DATA, END_HEADERS, END_STREAM, HEAD_BYTES, HEADERS, Head, RST_STREAM},
 };
 use crate::limits::server::{FRAME_BYTES, HEADER_LIST_BYTES, SMALL_FRAME_BYTES};
 use std::mem::take;
@@ -36,6 +36,10 @@ pub struct Filter {
     last_stream: u32,
     /// The requests without a body that the last input opened.
     bodiless: Vec<u32>,
+    /// The streams that the last input opened.
+    opened: Vec<u32>,
+    /// The streams that the last input reset.
+    reset: Vec<u32>,
 }
 
 /// A prefix of the input, followed by bytes in a buffer.
@@ -67,6 +71,8 @@ impl Filter {
     /// appended to `buffer`.
     pub fn push(&mut self, input: &[u8], buffer: &mut Vec<u8>) -> usize {
         self.bodiless.clear();
+        self.opened.clear();
+        self.reset.clear();
         let mut joined = take(&mut self.held);
         let mut out = Output { prefix_bytes: 0, is_diverted: !joined.is_empty(), buffer };
         let mut rest = input;
@@ -96,6 +102,16 @@ impl Filter {
     /// The streams of the requests without a body in the last input.
     pub(crate) fn bodiless_requests(&self) -> &[u32] {
         &self.bodiless
+    }
+
+    /// The streams that the last input opened.
+    pub(crate) fn opened_streams(&self) -> &[u32] {
+        &self.opened
+    }
+
+    /// The streams that the last input reset.
+    pub(crate) fn reset_streams(&self) -> &[u32] {
+        &self.reset
     }
 
     /// Returns the number of bytes consumed; `None` if it needs more.
@@ -139,6 +155,7 @@ impl Filter {
         if small_data(input).nth(usize::from(head.length > 0)).is_some() {
             return Some(self.merge_data(input, out.divert()));
         }
+        self.reset.extend((head.kind == RST_STREAM).then_some(head.stream));
         self.frames += 1;
         self.remaining = HEAD_BYTES + head.length;
         Some(0)
@@ -149,6 +166,7 @@ impl Filter {
         self.frames += usize::from(is_last);
         if head.stream > self.last_stream {
             self.last_stream = head.stream;
+            self.opened.push(head.stream);
             self.bodiless.extend((head.flags & END_STREAM != 0).then_some(head.stream));
         }
         let (first, block) = match (self.block.take(), head.fragment(payload)) {

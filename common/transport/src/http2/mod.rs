@@ -6,6 +6,8 @@ mod authority;
 mod filter;
 mod frame;
 mod monitor;
+mod splitter;
 
 pub use filter::Filter;
 pub(crate) use monitor::{Monitor, SentError};
+pub(crate) use splitter::Splitter;

@@ -3,7 +3,7 @@
 //! A gRPC client uses every address at which HTTP/2 answers, and picks another only if the connection fails. So these connections
 //! speak only HTTP/1.1, which is enough for probes. Each serves one request, so that none outlasts the restriction.
 
-use super::{Remote, Server, TlsClient, dated};
+use super::{Remote, Server, TlsClient, headers::complete_headers};
 use futures::TryFutureExt;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -26,7 +26,10 @@ pub(super) async fn serve(
         if let Some(tls_client) = &tls_client {
             tls_client.attach(&mut request);
         }
-        (server.handler)(request, remote, None).map_ok(dated)
+        (server.handler)(request, remote, None).map_ok(|mut response| {
+            complete_headers(response.headers_mut(), false);
+            response
+        })
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).keep_alive(false).title_case_headers(true);

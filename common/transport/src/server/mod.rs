@@ -1,7 +1,7 @@
 //! Listeners and their connections. One port speaks HTTP/1.1 and HTTP/2; the first bytes decide which.
 //!
 //! ```text
-//! Listener ── TLS ── Filtered (frame filter, backpressure, error log, cork) ── HalfClose ── hyper ── Executor ── handler
+//! Listener ── TLS ── Filtered (frame filter and splitter, backpressure, error log, cork) ── HalfClose ── hyper ── Executor ── handler
 //! ```
 
 mod accept;
@@ -15,6 +15,7 @@ mod descriptors;
 mod drained;
 mod executor;
 mod half_close;
+mod headers;
 mod http1_only;
 mod inflated;
 mod listener;
@@ -60,11 +61,7 @@ use coalesce::OpenRequests;
 use executor::{Executor, Placements};
 use futures::{FutureExt, TryFutureExt};
 use half_close::{Acquiring, HalfClose};
-use hyper::{
-    Request, Response,
-    body::Incoming,
-    header::{CONTENT_TYPE, DATE},
-};
+use hyper::{Request, body::Incoming};
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     server::{conn::auto, graceful::Watcher},
@@ -74,15 +71,9 @@ use oxetcd_admission::Memory;
 use oxetcd_tls::{Identity, Rejected, ServerTls};
 use refusals::{Refusal, RefusalLog};
 use socket::Filtered;
-use std::{
-    future::poll_fn,
-    sync::Arc,
-    task::Poll,
-    time::{Duration, SystemTime},
-};
+use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 use tls_client::TlsClient;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tonic::body::Body;
 
 type HandlerFn = Box<dyn Fn(Request<Incoming>, Remote, Option<Account>) -> ResponseFuture + Send + Sync>;
 
@@ -90,7 +81,8 @@ type HandlerFn = Box<dyn Fn(Request<Incoming>, Remote, Option<Account>) -> Respo
 pub struct Server {
     handler: HandlerFn,
     log: Arc<RefusalLog>,
-    max_concurrent_streams: u32,
+    /// `None` is not announced to clients, as in grpc-go. The largest number would be -1 to some of them.
+    max_concurrent_streams: Option<u32>,
     ping_interval: Option<Duration>,
     ping_timeout: Duration,
     placements: Placements,
@@ -115,7 +107,7 @@ impl Server {
         Server {
             handler,
             log: Arc::new(RefusalLog::new(audience)),
-            max_concurrent_streams: u32::MAX,
+            max_concurrent_streams: None,
             ping_interval: None,
             ping_timeout: Duration::ZERO,
             placements: Placements::default(),
@@ -127,7 +119,7 @@ impl Server {
     /// Limits the open streams of each HTTP/2 connection; zero means unlimited.
     #[must_use]
     pub fn with_max_concurrent_streams(self, max: u32) -> Self {
-        Server { max_concurrent_streams: if max == 0 { u32::MAX } else { max }, ..self }
+        Server { max_concurrent_streams: (1..u32::MAX).contains(&max).then_some(max), ..self }
     }
 
     /// Pings an HTTP/2 client after `interval` without traffic, at most once a second, and closes the connection unless it
@@ -199,13 +191,15 @@ impl Server {
                 acquiring.note(request.uri().path());
                 activity.begin(http_body::Body::size_hint(request.body()).exact())
             });
+            let names_codec = headers::names_codec(request.headers());
             let response = (server.handler)(request, remote, account.clone());
-            counter.count(response.map_ok(|response| {
+            counter.count(response.map_ok(move |mut response| {
+                headers::complete_headers(response.headers_mut(), names_codec);
                 let response = match in_progress {
                     Some(request) => request.until_sent(response),
                     None => response,
                 };
-                Outgoing::wrap(dated(response), account)
+                Outgoing::wrap(response, account)
             }))
         });
         let builder = self.builder(executor.clone());
@@ -267,13 +261,4 @@ impl Server {
             .header_read_timeout(None);
         builder
     }
-}
-
-/// Adds the `Date` header, except to gRPC responses: etcd's have none.
-fn dated(mut response: Response<Body>) -> Response<Body> {
-    let is_grpc = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/grpc");
-    if !is_grpc && let Ok(date) = httpdate::fmt_http_date(SystemTime::now()).try_into() {
-        response.headers_mut().entry(DATE).or_insert(date);
-    }
-    response
 }

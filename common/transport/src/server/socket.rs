@@ -1,4 +1,5 @@
-//! The stream that hyper gets: input passes the [`Filter`], output the [`Monitor`], the [`ProbeAck`] and the [`Cork`].
+//! The stream that hyper gets: input passes the [`Filter`], output the [`Monitor`], the [`ProbeAck`], the
+//! [`Splitter`] and the [`Cork`].
 //!
 //! It also applies backpressure that h2 lacks. h2 goes on reading from a client that does not read, and queues a response
 //! or a reset for everything. Here reading pauses once too many frames are unanswered.
@@ -12,7 +13,7 @@ use super::{
 };
 use crate::{
     cork::{Cork, OwedFlush},
-    http2::{Filter, Monitor, SentError},
+    http2::{Filter, Monitor, SentError, Splitter},
     limits::server::{FRAMES_PER_BATCH, UNANSWERED_FRAMES},
 };
 use std::{
@@ -37,6 +38,7 @@ pub(super) struct Filtered<S> {
     delivered: usize,
     monitor: Monitor,
     probe: ProbeAck,
+    splitter: Splitter,
     cork: Cork,
     is_write_blocked: bool,
     /// Frames read while writes were blocked, less those written since.
@@ -64,6 +66,7 @@ impl<S> Filtered<S> {
             delivered: 0,
             monitor: Monitor::default(),
             probe: ProbeAck::default(),
+            splitter: Splitter::default(),
             cork: Cork::default(),
             is_write_blocked: false,
             unanswered: 0,
@@ -143,6 +146,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Filtered<S> {
             let unchanged = this.filter.push(&buffer.filled()[start..], &mut this.pending);
             buffer.set_filled(start + unchanged);
             this.monitor.expect(this.filter.bodiless_requests());
+            this.splitter.update_streams(this.filter.opened_streams(), this.filter.reset_streams());
             let frames = this.filter.take_frame_count();
             this.batch.add(frames);
             // A short read of few frames, such as a ping, says nothing about the next burst.
@@ -174,14 +178,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Filtered<S> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Filtered { probe, cork, stream, filter, .. } = &mut *self;
+        let Filtered { probe, splitter, cork, stream, filter, .. } = &mut *self;
         let outcome = if !filter.is_http2() {
             Pin::new(stream).poll_write_vectored(context, slices)
         } else if let Some(bytes) = probe.hold(slices) {
             Poll::Ready(Ok(bytes))
         } else {
             cork.hold(probe.take());
-            cork.poll_write(stream, context, slices)
+            cork.poll_write_converted(stream, context, slices, |bytes, held| splitter.push(bytes, held))
         };
         self.wrote(slices, &outcome);
         outcome

@@ -2,9 +2,12 @@
 //!
 //! tonic encodes each message whole, into a buffer that never shrinks. Here a response is written in bounded pieces as
 //! the connection asks for them, and large shared bytes are sent without a copy.
+//!
+//! Small messages that are ready together share a piece, and the connection later gives each its own DATA frame. Such a
+//! piece fits into one frame, so h2 cuts no message that etcd would send whole.
 
 use super::{Charge, burst, memory::SharesBytes, unary};
-use crate::messages::Messages;
+use crate::{limits::server::FRAME_BYTES, messages::Messages};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream::BoxStream};
 use http::{HeaderMap, HeaderValue, header::CONTENT_TYPE};
@@ -16,7 +19,7 @@ use std::{
 };
 use tonic::{Status, body::Body};
 
-/// Messages that are ready together share a piece up to this size.
+/// A large message is written in pieces of about this size.
 const PIECE_BYTES: usize = 32 << 10;
 /// Shared bytes are handed over in slices of this size, so that flow control stops the response at its current message.
 const SLICE_BYTES: usize = 128 << 10;
@@ -70,7 +73,8 @@ pub fn requests<M: Message + Default>(
 ///
 /// Its body is pending only between messages, unless a message waits for its parts.
 pub fn respond<M: Outgoing + Unpin>(messages: BoxStream<'static, Result<M, Status>>) -> http::Response<Body> {
-    let pieces = Pieces { messages: Some(messages), current: None, shared: Bytes::new(), end: None };
+    let pieces =
+        Pieces { messages: Some(messages), current: None, length: None, shared: Bytes::new(), end: None };
     let mut response = http::Response::new(Body::new(pieces));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response.extensions_mut().insert(SharesBytes);
@@ -81,6 +85,8 @@ struct Pieces<M> {
     /// `None` after their end.
     messages: Option<BoxStream<'static, Result<M, Status>>>,
     current: Option<M>,
+    /// The length of the current message, until its prefix is written.
+    length: Option<u32>,
     /// Uncopied bytes of the current message, which are sent next.
     shared: Bytes,
     /// The status for the trailers.
@@ -92,12 +98,24 @@ impl<M: Outgoing> Pieces<M> {
     fn next_piece(&mut self, context: &mut Context<'_>) -> Result<Bytes, Status> {
         let mut out = BytesMut::new();
         while self.shared.is_empty() && out.len() < PIECE_BYTES {
-            if let Some(message) = self.current.as_mut().filter(|message| !message.is_done()) {
+            if let Some(length) = self.length {
+                let bytes = unary::PREFIX_BYTES + length as usize;
+                if !out.is_empty() && out.len() + bytes > FRAME_BYTES {
+                    break;
+                }
+                out.reserve(bytes.min(PIECE_BYTES / 4));
+                out.put_u8(0);
+                out.put_u32(length);
+                self.length = None;
+            } else if let Some(message) = self.current.as_mut().filter(|message| !message.is_done()) {
                 if message.poll_ready(context)?.is_pending() {
                     break;
                 }
                 self.shared = message.write_next(&mut out).unwrap_or_default();
-            } else if !self.begin_message(context, &mut out) {
+                if out.len() + self.shared.len() <= FRAME_BYTES {
+                    out.extend_from_slice(&std::mem::take(&mut self.shared));
+                }
+            } else if !self.take_message(context) {
                 break;
             }
         }
@@ -110,8 +128,8 @@ impl<M: Outgoing> Pieces<M> {
         Ok(self.shared.copy_to_bytes(SLICE_BYTES))
     }
 
-    /// Writes the prefix of the next message, if one is ready.
-    fn begin_message(&mut self, context: &mut Context<'_>, out: &mut BytesMut) -> bool {
+    /// Makes the next message the current one, if one is ready.
+    fn take_message(&mut self, context: &mut Context<'_>) -> bool {
         self.current = None;
         let Some(messages) = &mut self.messages else { return false };
         let status = match messages.poll_next_unpin(context) {
@@ -120,10 +138,8 @@ impl<M: Outgoing> Pieces<M> {
             Poll::Ready(Some(Err(status))) => status,
             Poll::Ready(Some(Ok(message))) => {
                 let length = message.encoded_len();
-                if let Ok(prefix) = u32::try_from(length) {
-                    out.reserve(unary::PREFIX_BYTES + length.min(PIECE_BYTES / 4));
-                    out.put_u8(0);
-                    out.put_u32(prefix);
+                self.length = u32::try_from(length).ok();
+                if self.length.is_some() {
                     self.current = Some(message);
                     return true;
                 }

@@ -216,7 +216,9 @@ impl http_body::Body for Frames {
         if std::mem::replace(&mut self.done, true) {
             return Poll::Ready(None);
         }
-        let trailers = one_header(Status::GRPC_STATUS, const { HeaderValue::from_static("0") });
+        // The connection adds `grpc-message`.
+        let mut trailers = HeaderMap::with_capacity(2);
+        trailers.insert(Status::GRPC_STATUS, const { HeaderValue::from_static("0") });
         Poll::Ready(Some(Ok(http_body::Frame::trailers(trailers))))
     }
 }

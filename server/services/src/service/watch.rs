@@ -3,7 +3,7 @@
 use super::gate;
 use crate::{call::WatcherAudit, status};
 use bytes::{Bytes, BytesMut};
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, stream};
 use http::{Request, Response, header::USER_AGENT};
 use oxetcd_node::{LaterEvents, Node, WatchStreamOptions};
 use oxetcd_transport::server::{
@@ -12,7 +12,11 @@ use oxetcd_transport::server::{
     unary,
 };
 use oxetcd_watch::{Frame, FrameWriter, ReplyBody};
-use std::task::{Context, Poll, ready};
+use parking_lot::Mutex;
+use std::{
+    sync::Arc,
+    task::{Context, Poll, ready},
+};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, body::Body};
 
@@ -42,9 +46,13 @@ impl WatchService {
     fn open(self, request: Request<Body>) -> Result<Response<Body>, Status> {
         let ((mut head, body), metrics) = (request.into_parts(), self.node.metrics().clone());
         let requests = streaming::requests(&head.headers, body, self.node.limits().max_message_bytes())?;
+        // The watch stream ends at a request that cannot be read, and does not report why.
+        let failure = Arc::new(Mutex::new(None));
+        let report = failure.clone();
         let requests = requests.inspect_err(move |status| {
             if !status::is_disconnect(status) {
                 metrics.network.stream_failed("receive", "watch");
+                *report.lock() = Some(status.clone());
             }
         });
         let context = head.extensions.remove().unwrap_or_default();
@@ -73,7 +81,8 @@ impl WatchService {
                 _ => Ok(WatchFrame::new(frame, later, account.as_ref())),
             }
         });
-        Ok(streaming::respond(responses.boxed()))
+        let failure = stream::poll_fn(move |_| Poll::Ready(failure.lock().take().map(Err)));
+        Ok(streaming::respond(responses.chain(failure).boxed()))
     }
 }
 

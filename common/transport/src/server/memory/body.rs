@@ -1,7 +1,10 @@
 //! Response bodies that keep their charges up to date.
 
 use super::{Account, Charge};
-use crate::limits::server::{CHARGED_BYTES, MIN_SEND_BUFFER_BYTES};
+use crate::{
+    limits::server::{CHARGED_BYTES, MIN_SEND_BUFFER_BYTES},
+    server::headers::complete_status,
+};
 use bytes::{Buf, Bytes};
 use futures::{FutureExt, future::BoxFuture};
 use http::Response;
@@ -64,7 +67,8 @@ impl HttpBody for Outgoing {
     type Error = Status;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled<Unsent> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        let mut frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        frame.iter_mut().flatten().filter_map(Frame::trailers_mut).for_each(complete_status);
         let unsent = |data: Bytes| {
             let account = self.account.as_ref().filter(|_| data.len() >= CHARGED_BYTES);
             let bytes = if self.shares_bytes && !data.is_unique() { 0 } else { data.len() };

@@ -64,7 +64,7 @@ impl ClientStream {
                 },
                 Ok(Some(_)) => {}
                 Ok(None) => break,
-                Err(_) => return,
+                Err(status) => return responses.fail(status),
             }
         }
         // A client that has closed its sending side still receives responses.
