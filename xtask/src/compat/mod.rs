@@ -20,6 +20,7 @@ mod starts;
 mod surface;
 mod v2;
 mod waiver;
+mod wire;
 
 pub(crate) use clients::fetch_clients;
 pub(crate) use official::official;
@@ -49,7 +50,7 @@ pub(crate) struct Options {
     #[arg(long)]
     ours: Option<PathBuf>,
     /// Run only the scripts whose file name contains this; `v2` selects the v2 API, `starts` or `starts=TEXT` server start-up,
-    /// `surface` the flags, routes and metrics of the current release.
+    /// `surface` the flags, routes, metrics and raw exchanges of the current release.
     #[arg(long, default_value = "")]
     only: String,
     /// Which pairs to compare with the official one, as letters of etcdctl and server (o: official, u: ours).

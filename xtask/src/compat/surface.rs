@@ -1,5 +1,6 @@
-//! Compares the flags, HTTP routes and metrics of the official server and ours, after the same workload.
+//! Compares the flags, HTTP routes, metrics and [raw exchanges](wire) of the official server and ours, after the same workload.
 
+use super::wire;
 use crate::paths;
 use anyhow::{Context, Result, bail, ensure};
 use oxetcd_testkit::{Member, Scrape, http::Streamed};
@@ -54,7 +55,9 @@ pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
         Member::new(program, name, dir.path()).quiet().with_flags(flags).start_alone()
     };
     let servers = [start(&official, "official", &[])?, start(&ours, "ours", &no_timer)?];
-    let differences = [flags(&official, &ours)?, metrics(&servers)?, routes(&servers)?].concat();
+    let differences =
+        [flags(&official, &ours)?, metrics(&servers)?, routes(&servers)?, wire::exchanges(&servers)?]
+            .concat();
     ensure!(differences.is_empty(), "the servers differ:\n{}", differences.join("\n"));
     Ok(())
 }
@@ -96,12 +99,10 @@ fn routes([official, ours]: &[Member; 2]) -> Result<Vec<String>> {
             bail!("no request: {line}")
         };
         let address = |server: &Member| if port == "peer" { server.peer } else { server.client };
-        let status =
-            |server| send(address(server), method, path, &body.concat()).map(|answer| answer.head.status);
-        let (expected, found) = (status(official)?, status(ours)?);
-        if expected != found {
-            differences.push(format!("{line}: status {found}, official {expected}"));
-        }
+        let head = |server| {
+            send(address(server), method, path, &body.concat()).map(|answer| wire::head(&answer.head))
+        };
+        differences.extend(wire::difference(line, &head(official)?, &head(ours)?));
     }
     Ok(differences)
 }
