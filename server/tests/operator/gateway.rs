@@ -200,7 +200,6 @@ fn each_message_of_a_stream_is_one_chunk() -> Result<(), Box<dyn std::error::Err
     };
     // The key `e/k` leads the election `e`.
     let mut watch = open("/v3/watch", r#"{"create_request":{"key":"ZS9r"}}"#)?;
-    assert_eq!(watch.head.header("Grpc-Metadata-Content-Type"), Some("application/grpc"));
     assert_eq!(next(&mut watch)["result"]["created"], true);
     for json_bytes in [4, 32_000, 33_000, 400_000] {
         let value = "A".repeat(json_bytes);
@@ -211,6 +210,7 @@ fn each_message_of_a_stream_is_one_chunk() -> Result<(), Box<dyn std::error::Err
         );
     }
     assert!(next(&mut open("/v3/maintenance/snapshot", "{}")?)["result"]["blob"].is_string());
+    assert_eq!(watch.head.header("Grpc-Metadata-Content-Type"), Some("application/grpc"));
     Ok(())
 }
 

@@ -72,9 +72,19 @@ impl Splitter {
     }
 
     /// Begins an output frame, which ends with the current message or with the frame of `head`.
-    fn begin_part(&mut self, head: Head, input: &mut &[u8], out: &mut Vec<u8>) {
+    fn begin_part(&mut self, mut head: Head, input: &mut &[u8], out: &mut Vec<u8>) {
         let mut unknown = Position::Unknown;
         let position = self.streams.get_mut(&head.stream).unwrap_or(&mut unknown);
+        if self.collected.is_empty() && position.missing_prefix_bytes() == PREFIX_BYTES {
+            // A fast path for whole messages that another one follows.
+            while let Some(length) = message_length(input).map(|length| length.saturating_add(PREFIX_BYTES))
+                && length < head.length.min(input.len())
+            {
+                Head { length, flags: 0, ..head }.write(out);
+                head.length -= move_bytes(input, length, out);
+            }
+            self.data = Some(head);
+        }
         let missing = position.missing_prefix_bytes().min(head.length).saturating_sub(self.collected.len());
         if move_bytes(input, missing, &mut self.collected) < missing {
             return;
@@ -113,10 +123,7 @@ impl Position {
         bytes[*known..][..part.len()].copy_from_slice(part);
         *known += part.len();
         if *known == PREFIX_BYTES {
-            let [flag, length @ ..] = *bytes;
-            let length = u32::from_be_bytes(length) as usize;
-            // No stream of etcd has empty messages, and a body of zeros must not become a flood of tiny frames.
-            *self = if flag == 0 && length > 0 { Position::Message(length) } else { Position::Unknown };
+            *self = message_length(bytes).map_or(Position::Unknown, Position::Message);
         }
     }
 
@@ -126,6 +133,14 @@ impl Position {
         *self = if left > max_bytes { Position::Message(left - max_bytes) } else { Position::START };
         left.min(max_bytes)
     }
+}
+
+/// The length in the prefix at the start of `bytes`, if that can be the prefix of a message.
+fn message_length(bytes: &[u8]) -> Option<usize> {
+    let [flag, length @ ..] = *bytes.first_chunk::<PREFIX_BYTES>()?;
+    let length = u32::from_be_bytes(length) as usize;
+    // No stream of etcd has empty messages, and a body of zeros must not become a flood of tiny frames.
+    (flag == 0 && length > 0).then_some(length)
 }
 
 /// Moves up to `max_bytes` from the start of `input` to `out`, and returns their number.
