@@ -85,8 +85,12 @@ fn flags(official: &Path, ours: &Path) -> Result<Vec<String>> {
 }
 
 fn send(to: SocketAddr, method: &str, path: &str, body: &str) -> Result<Streamed> {
-    Streamed::open(to, (method, path), &[("Connection", "keep-alive")], body, LIMIT)
-        .with_context(|| format!("{method} {path}"))
+    send_as(to, (method, path), "application/json", body)
+}
+
+fn send_as(to: SocketAddr, (method, path): (&str, &str), content_type: &str, body: &str) -> Result<Streamed> {
+    let headers = [("Connection", "keep-alive"), ("Content-Type", content_type)];
+    Streamed::open(to, (method, path), &headers, body, LIMIT).with_context(|| format!("{method} {path}"))
 }
 
 fn routes([official, ours]: &[Member; 2]) -> Result<Vec<String>> {
@@ -99,8 +103,11 @@ fn routes([official, ours]: &[Member; 2]) -> Result<Vec<String>> {
             bail!("no request: {line}")
         };
         let address = |server: &Member| if port == "peer" { server.peer } else { server.client };
+        let content_type = body.get(1).unwrap_or(&"application/json");
+        let body = body.first().unwrap_or(&"");
         let head = |server| {
-            send(address(server), method, path, &body.concat()).map(|answer| wire::head(&answer.head))
+            send_as(address(server), (method, path), content_type, body)
+                .map(|answer| wire::head(&answer.head))
         };
         differences.extend(wire::difference(line, &head(official)?, &head(ours)?));
     }
