@@ -39,10 +39,13 @@ impl Level {
         }
     }
 
-    /// Parses a name, ignoring case. The empty string means `info`.
+    /// Parses a name, ignoring case. As in zap, the empty string means `info`, and `warning` means `warn`.
     pub fn parse(text: &str) -> Option<Level> {
         if text.is_empty() {
             return Some(Level::Info);
+        }
+        if text.eq_ignore_ascii_case("warning") {
+            return Some(Level::Warn);
         }
         Level::ALL.into_iter().find(|level| level.name().eq_ignore_ascii_case(text))
     }

@@ -20,6 +20,7 @@ async fn log_level_is_changed_over_http() -> Outcome {
     client.put("quiet", "1", None).await?;
     assert_eq!(put(r#"{"Level":"DEBUG"}"#), (204, String::new()));
     client.put("told", "1", None).await?;
+    assert_eq!(put(r#"{"Level":"WARNING"}"#), (204, String::new()));
     assert_eq!(put(r#"{"Level":"info"}"#), (204, String::new()));
     client.put("quiet", "2", None).await?;
     assert_eq!(put(r#"{"Level":"LOUD"}"#), (400, "Invalid log level LOUD\n".to_owned()));

@@ -242,5 +242,7 @@ fn levels_are_read_as_zap_does() {
         assert_eq!(Level::parse(level.name()), Some(level));
         assert_eq!(Level::parse(&level.name().to_uppercase()), Some(level));
     }
+    assert_eq!(["warning", "WARNING", "Warning"].map(Level::parse), [Some(Level::Warn); 3]);
+    assert_eq!(Level::parse("warnings"), None);
     assert_eq!((Level::parse(""), Level::parse("loud")), (Some(Level::Info), None));
 }
