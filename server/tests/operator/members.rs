@@ -29,9 +29,23 @@ async fn invalid_member_changes_get_etcd_errors() -> Outcome {
     let me = client.member_list().await?.members()[0].id();
     let not_found = (5, "etcdserver: member not found".to_owned());
     let not_learner = (9, "etcdserver: can only promote a learner member".to_owned());
-    for urls in [vec![], vec!["http://x"], vec!["tcp://127.0.0.1:1"], vec!["http://127.0.0.1:1/path"]] {
+    for urls in [
+        vec![],
+        vec![""],
+        vec!["http://x"],
+        vec!["tcp://127.0.0.1:1"],
+        vec!["http://127.0.0.1:1/path"],
+        vec![OTHER, "http://x"],
+    ] {
         let bad = (3, "etcdserver: given member URLs are invalid".to_owned());
         assert_eq!(refusal(client.member_add(&urls[..], None).await), bad, "{urls:?}");
+        let urls: Vec<String> = urls.into_iter().map(str::to_owned).collect();
+        assert_eq!(refusal(client.member_update(me, urls.clone()).await), bad, "{urls:?}");
+    }
+    // These go through the gateway, because the client adds a missing scheme.
+    for field in [r#""peerURLs":["127.0.0.1:2"]"#, r#""misspelt":["http://127.0.0.1:2"]"#] {
+        let body = format!(r#"{{"ID":"{me}",{field}}}"#);
+        assert_eq!(http(server.endpoint(), "POST", "/v3/cluster/member/update", &body).status, 400, "{body}");
     }
     let taken = (9, "etcdserver: Peer URLs already exists".to_owned());
     assert_eq!(refusal(client.member_add([MINE], None).await), taken);
@@ -72,7 +86,7 @@ async fn learners_are_limited_to_one_and_need_not_be_up() -> Outcome {
     assert_eq!(refusal(client.member_promote(id).await), (9, lags));
     // The learner is not running, but has no vote, so writes succeed.
     client.put("key", "value", None).await?;
-    let moved = client.member_update(id, ["http://127.0.0.1:3".to_owned()]).await?;
+    let moved = client.member_update(id, [" HTTP://127.0.0.1:3".to_owned()]).await?;
     let urls: Vec<_> = moved.members().iter().filter(|member| member.id() == id).collect();
     assert_eq!(urls[0].peer_urls(), ["http://127.0.0.1:3"]);
     server.kill();

@@ -1,5 +1,6 @@
 //! A member on an external database adds itself to the member list.
 
+use super::membership::validate_urls;
 use crate::{DatastoreError, Error, FatalError, shared::Shared};
 use oxetcd_machine::{Member, MemberChange};
 use std::time::Duration;
@@ -16,7 +17,7 @@ pub(crate) async fn enrol(shared: &Shared, name: &str, peer_urls: Vec<String>) -
         };
         match tried {
             Ok(()) => break,
-            Err(source @ Error::PeerUrlExists) => {
+            Err(source @ (Error::PeerUrlExists | Error::MemberBadUrls | Error::MemberUrlsTooLong(_))) => {
                 return Err(DatastoreError::Join { urls: peer_urls.join(","), source }.into());
             }
             // The log loop has named the cause.
@@ -33,8 +34,9 @@ pub(crate) async fn enrol(shared: &Shared, name: &str, peer_urls: Vec<String>) -
 }
 
 async fn once(shared: &Shared, name: &str, peer_urls: &[String]) -> Result<(), Error> {
+    let peer_urls = validate_urls(peer_urls)?;
     shared.read_barrier().await?;
-    let (id, peer_urls) = (shared.member_id, peer_urls.to_vec());
+    let id = shared.member_id;
     let listed = shared.machine().members().get(id);
     let change = match listed {
         Some(member) if member.peer_urls == peer_urls => return Ok(()),

@@ -38,14 +38,8 @@ pub(crate) async fn add(
     peer_urls: &[String],
     is_learner: bool,
 ) -> Result<(Member, Vec<Member>), Error> {
-    let urls: Result<Vec<Url>, _> = peer_urls.iter().map(|url| url.parse::<Url>()).collect();
-    let mut urls = urls.map_err(|_| Error::MemberBadUrls)?;
-    if urls.is_empty() {
-        return Err(Error::MemberBadUrls);
-    }
-    urls.sort();
-    let peer_urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
-    check_length(&peer_urls)?;
+    let mut peer_urls = validate_urls(peer_urls)?;
+    peer_urls.sort();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // The time replaces the cluster token, so that a re-added member gets a new id.
     let id = oxetcd_datadir::member_id(&peer_urls, &now.as_secs().to_string());
@@ -62,11 +56,8 @@ pub(crate) async fn add(
 /// # Errors
 /// When it may not be added.
 pub(crate) async fn add_learner(shared: &Shared, learner: Member) -> Result<(), Error> {
-    if learner.peer_urls.iter().any(|url| url.parse::<Url>().is_err()) {
-        return Err(Error::MemberBadUrls);
-    }
-    check_length(&learner.peer_urls)?;
-    change(shared, MemberChange::Add(Member { is_learner: true, ..learner })).await.map(drop)
+    let peer_urls = validate_urls(&learner.peer_urls)?;
+    change(shared, MemberChange::Add(Member { is_learner: true, peer_urls, ..learner })).await.map(drop)
 }
 
 /// Removes a member. Returns the new member list.
@@ -85,14 +76,24 @@ pub(crate) async fn remove(shared: &Shared, id: u64) -> Result<Vec<Member>, Erro
 /// # Errors
 /// If the change is rejected.
 pub(crate) async fn update(shared: &Shared, id: u64, peer_urls: Vec<String>) -> Result<Vec<Member>, Error> {
-    check_length(&peer_urls)?;
+    let peer_urls = validate_urls(&peer_urls)?;
     change(shared, MemberChange::Update { id, peer_urls }).await
 }
 
-/// Limits the size of a member's URLs, which are sent to every joining member.
-fn check_length(peer_urls: &[String]) -> Result<(), Error> {
-    let bytes = peer_urls.iter().map(String::len).sum();
-    if bytes > limits::MEMBER_URLS_BYTES { Err(Error::MemberUrlsTooLong(bytes)) } else { Ok(()) }
+/// Validates a member's peer URLs before they are proposed, and returns them as they are to be stored.
+///
+/// Official etcd panics when it applies or loads an empty list or a malformed URL. Committed entries are never
+/// checked, because all members must apply them alike. The size is limited because the URLs are sent to every
+/// joining member.
+pub(super) fn validate_urls(peer_urls: &[String]) -> Result<Vec<String>, Error> {
+    let normalize = |url: &String| url.parse::<Url>().map(|url| url.to_string());
+    let urls: Vec<String> =
+        peer_urls.iter().map(normalize).collect::<Result<_, _>>().map_err(|_| Error::MemberBadUrls)?;
+    if urls.is_empty() {
+        return Err(Error::MemberBadUrls);
+    }
+    let bytes = urls.iter().map(String::len).sum();
+    if bytes > limits::MEMBER_URLS_BYTES { Err(Error::MemberUrlsTooLong(bytes)) } else { Ok(urls) }
 }
 
 /// Promotes a learner to voter, and returns the new member list. Only the leader knows the learner's
