@@ -8,8 +8,11 @@ use rustix::fs::{FlockOperation, flock};
 use std::{
     fs::{self, File},
     io::{self, ErrorKind},
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
+
+const PRIVATE_DIR_MODE: u32 = 0o700;
 
 /// Converts an I/O error at `path`. A full disk, an exhausted quota and the file size limit become [`Error::Full`].
 pub fn from_io(error: &io::Error, path: &Path) -> Error {
@@ -33,10 +36,21 @@ pub fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// Creates the directory at the absolute `path` and its missing parents, and syncs their names.
+/// Creates a directory that only its owner can enter. It protects the files that an engine's library creates
+/// with default modes.
+///
+/// # Errors
+/// As [`fs::create_dir`].
+#[doc(hidden)]
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    fs::DirBuilder::new().mode(PRIVATE_DIR_MODE).create(path)
+}
+
+/// Creates the directory at the absolute `path` and its missing parents for their owner alone, and syncs their
+/// names. Existing directories keep their modes.
 fn create_durably(path: &Path) -> io::Result<()> {
     let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
-    fs::create_dir_all(path)?;
+    fs::DirBuilder::new().recursive(true).mode(PRIVATE_DIR_MODE).create(path)?;
     path.ancestors().skip(1).take(missing).try_for_each(|parent| match File::open(parent) {
         // A directory without read permission cannot be opened for syncing.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
@@ -52,7 +66,7 @@ pub struct LockedDir {
 }
 
 impl LockedDir {
-    /// Creates the directory if necessary, and locks it.
+    /// Creates the directory with mode 0700 if necessary, and locks it.
     ///
     /// # Errors
     /// [`Error::Locked`] while it is locked, by this process or another; I/O errors.

@@ -6,7 +6,11 @@ use crate::{
 };
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, DeleteOptions};
 use oxetcd_datadir::convert_engine;
-use std::{path::Path, time::Duration};
+use std::{
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 const FLAGS: [&str; 2] = ["--snapshot-count", "10"];
 
@@ -124,5 +128,34 @@ fn rocksdb_follows_the_memory_budget_and_the_limit_on_open_files() {
         {
             assert!(log.contains(&setting), "{budget_mib} MiB, {file_limit} files: no {setting}");
         }
+    }
+}
+
+/// The files with content below `dir` that other users could read if they could enter `dir`.
+fn readable_by_others(dir: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
+        let Ok(metadata) = entry.metadata() else { continue };
+        if metadata.mode() & 0o077 == 0 {
+            continue;
+        }
+        if metadata.is_dir() {
+            found.extend(readable_by_others(&entry.path()));
+        } else if metadata.len() > 0 {
+            found.push(entry.path());
+        }
+    }
+    found
+}
+
+#[test]
+fn engine_files_are_private_to_their_owner() {
+    for engine in engines() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let server = Server::start(dir.path(), &["--backend", engine]);
+        let exposed = || readable_by_others(&snap(dir.path()));
+        assert_eq!(exposed(), Vec::<PathBuf>::new(), "{engine} when new");
+        assert_eq!(http(server.endpoint(), "POST", "/v3/maintenance/defragment", "{}").status, 200);
+        assert_eq!(exposed(), Vec::<PathBuf>::new(), "{engine} after a defragmentation");
     }
 }

@@ -31,7 +31,8 @@ pub(crate) fn open_reserved(path: &Path, options: &Options) -> Result<Environmen
     let mut builder = Environment::new();
     builder.set_flags(flags).set_max_dbs(Part::COUNT as u32 + 1);
     builder.set_map_size(usize::try_from(bytes).unwrap_or(usize::MAX));
-    builder.open(path).map_err(|code| from_code(code, path))
+    // The mode applies only to a new data file. By default it would be readable by all.
+    builder.open_with_permissions(path, 0o600).map_err(|code| from_code(code, path))
 }
 
 /// Reads the stamp of a file that may be a user's, and so neither changes it nor creates a lock file.

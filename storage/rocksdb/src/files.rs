@@ -7,7 +7,10 @@
 //! ```
 
 use crate::error::{NAME, from_io};
-use oxetcd_storage::{Error, Result, copy_tree_ownership, folder, fs::LockedDir};
+use oxetcd_storage::{
+    Error, Result, copy_tree_ownership, folder,
+    fs::{LockedDir, create_private_dir},
+};
 use std::{
     fs::{self, File},
     io::{self, Write},
@@ -45,7 +48,7 @@ impl Dir {
             fs::remove_dir_all(&temporary).map_err(failed)?;
         }
         folder::refuse_existing(NAME, &temporary)?;
-        fs::create_dir(&temporary).map_err(failed)?;
+        create_private_dir(&temporary).map_err(failed)?;
         make(&temporary)?;
         let publish = || {
             let mut format = File::create_new(temporary.join("format"))?;

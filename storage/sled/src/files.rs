@@ -16,7 +16,7 @@ use crate::{
 };
 use oxetcd_storage::{
     Error, Result, UnlinkedFile, copy_tree_ownership, folder,
-    fs::{LockedDir, if_exists},
+    fs::{LockedDir, create_private_dir, if_exists},
     generations::{self, Current, Stamp},
     inherit_owner,
 };
@@ -73,7 +73,7 @@ impl Dir {
             folder::refuse_existing(NAME, path)?;
         }
         let make = || {
-            fs::create_dir(&temporary)?;
+            create_private_dir(&temporary)?;
             for (name, text) in
                 [(MAKING, ""), (FORMAT_FILE, FORMAT), (GENERATION_FILE, &generation.to_string())]
             {

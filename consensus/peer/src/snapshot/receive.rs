@@ -232,7 +232,7 @@ struct TempFile {
 
 async fn create(directory: &Path) -> io::Result<(File, TempFile)> {
     static NEXT: AtomicU64 = AtomicU64::new(0);
-    fs::create_dir_all(directory).await?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).await?;
     loop {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         // A start removes files with this prefix, and so does etcd's.
