@@ -7,26 +7,28 @@ use rcgen::{
 use std::{
     fs, io,
     io::Write,
-    os::unix::fs::OpenOptionsExt,
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// The paths of `cert.pem` and `key.pem` in `dir`. If either is missing, both are generated for `hosts`, valid for
-/// `years`.
+/// The paths of `cert.pem` and `key.pem` in `dir`. If either is missing or empty, both are generated for
+/// `hosts`, valid for `years`. Files that are unusable in another way are kept: an operator may have put them there.
 ///
 /// # Errors
 /// When the directory is not writable, or a host name is invalid.
 pub fn self_signed(dir: &Path, hosts: &[String], years: u64) -> Result<(PathBuf, PathBuf), TlsError> {
     let (cert_path, key_path) = (dir.join("cert.pem"), dir.join("key.pem"));
-    if cert_path.exists() && key_path.exists() {
+    if let Some(path) = [&cert_path, &key_path].into_iter().find(|path| is_blank(path)) {
+        tracing::warn!(path = %path.display(), "a generated TLS file is empty; generating a new key and certificate");
+    } else if cert_path.exists() && key_path.exists() {
         return Ok((cert_path, key_path));
     }
     let failed = |path: &Path, error: io::Error| TlsError::Read { path: path.to_owned(), error };
     let made = |error: rcgen::Error| TlsError::Settings(format!("cannot generate cert: {error}"));
-    fs::create_dir_all(dir).map_err(|error| failed(dir, error))?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(|error| failed(dir, error))?;
     let mut params = CertificateParams::new(hosts.to_vec()).map_err(made)?;
     let mut name = DistinguishedName::new();
     name.push(DnType::OrganizationName, "etcd");
@@ -41,12 +43,36 @@ pub fn self_signed(dir: &Path, hosts: &[String], years: u64) -> Result<(PathBuf,
     let key = KeyPair::generate().map_err(made)?;
     let cert = params.self_signed(&key).map_err(made)?;
     tracing::warn!(years, "automatically generate certificates");
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options.open(&key_path).map_err(|error| failed(&key_path, error))?;
-    file.write_all(key.serialize_pem().as_bytes()).map_err(|error| failed(&key_path, error))?;
+    // The certificate is removed first and written last, so that a crash cannot leave it beside another key.
+    if fs::remove_file(&cert_path).is_ok() {
+        sync_parent(&cert_path);
+    }
+    write_atomically(&key_path, &key.serialize_pem(), 0o600).map_err(|error| failed(&key_path, error))?;
     tracing::info!(path = %key_path.display(), "created key file");
-    fs::write(&cert_path, cert.pem()).map_err(|error| failed(&cert_path, error))?;
+    write_atomically(&cert_path, &cert.pem(), 0o644).map_err(|error| failed(&cert_path, error))?;
     tracing::info!(path = %cert_path.display(), "created cert file");
     Ok((cert_path, key_path))
+}
+
+/// Whether the file holds nothing but white space and zero bytes, as after a full disk or a power cut.
+fn is_blank(path: &Path) -> bool {
+    fs::read(path).is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()))
+}
+
+/// Replaces `path` by a complete, synced file.
+fn write_atomically(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let temporary = path.with_extension("pem.tmp");
+    // A crash may have left the temporary file behind.
+    let _ = fs::remove_file(&temporary);
+    let mut file = fs::File::options().write(true).create_new(true).mode(mode).open(&temporary)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(&temporary, path)?;
+    sync_parent(path);
+    Ok(())
+}
+
+/// Syncs the directory of `path`, if the file system can. A file whose name is lost is generated again.
+fn sync_parent(path: &Path) {
+    let _ = path.parent().map(|dir| fs::File::open(dir)?.sync_all());
 }

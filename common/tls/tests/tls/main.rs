@@ -3,3 +3,4 @@
 mod chains;
 mod credentials;
 mod openssl;
+mod self_signed;
