@@ -156,12 +156,14 @@ pub(crate) fn authorities(path: &Path) -> Result<Vec<Certificate>, TlsError> {
 
 /// The system's trusted CA certificates.
 pub(crate) fn system_authorities() -> Vec<Certificate> {
-    /// Stands in when a later load fails, which would otherwise leave a reloaded configuration without authorities.
+    /// Stands in when a later load finds none, which would otherwise leave a reloaded configuration without authorities.
     static LAST: Mutex<Vec<CertificateDer<'static>>> = Mutex::new(Vec::new());
     let loaded = rustls_native_certs::load_native_certs();
     let mut last = LAST.lock();
-    if loaded.errors.is_empty() || !loaded.certs.is_empty() {
+    if !loaded.certs.is_empty() {
         *last = loaded.certs;
+    } else if !last.is_empty() {
+        tracing::warn!("found none of the system's CA certificates; keeping the previous ones");
     }
     last.iter().filter_map(|der| Certificate::parse(der).ok()).collect()
 }

@@ -72,6 +72,11 @@ pub(crate) fn blocks(bytes: &[u8]) -> Result<Vec<Block>, PemError> {
     if rest.contains(END) {
         return Err(PemError::MissingBegin(found.len() + 1));
     }
+    // The file was cut off within the first line of a further block.
+    let last_line = rest.rsplit(['\n', '\r']).next().unwrap_or_default();
+    if last_line.len() > DASHES.len() && BEGIN.starts_with(last_line) {
+        return Err(PemError::IncompleteBegin(found.len() + 1));
+    }
     Ok(found)
 }
 
@@ -121,6 +126,7 @@ mod tests {
             (format!("{ONE}-----BEGIN B-----\nAQID\n"), "block 2 (B) is truncated: missing -----END B-----"),
             (format!("-----BEGIN B-----\nAQID\n{ONE}"), "block 1 (B) is truncated: missing -----END B-----"),
             (ONE.replace("AQID", "AQ*D"), "block 1 (A) has invalid base64: Invalid symbol 42, offset 2."),
+            (format!("{ONE}-----BEG"), "block 2 has an incomplete BEGIN line"),
             ("-----BEGIN A\nAQID\n-----END A-----".to_owned(), "block 1 has an incomplete BEGIN line"),
         ];
         for (text, expected) in cases {

@@ -127,6 +127,13 @@ async fn keys_are_read_again_when_their_files_change() {
     wait_until("the half is seen", || async { counts(&world, FAILURES) > 0 }).await;
     world.put(Some(&old), "b").await.expect("the old keys are in force");
     world.put(Some(&world.log_in("part").await), "b").await.expect("for logins too");
+    let failures = counts(&world, FAILURES);
+    std::fs::write(&private, "").expect("written");
+    wait_until("the empty file is seen", || async {
+        counts(&world, FAILURES) + counts(&world, RELOADS) > failures
+    })
+    .await;
+    world.put(Some(&world.log_in("part").await), "b").await.expect("logins still work");
     // One half of the pair does not fit the other.
     let failures = counts(&world, FAILURES);
     std::fs::write(&private, &second).expect("written");
@@ -142,6 +149,32 @@ async fn keys_are_read_again_when_their_files_change() {
     let log = world.stop();
     assert!(log.contains("failed to reload the JWT keys; keeping the previous keys"), "{log}");
     assert!(log.contains("reloaded the JWT keys"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn blank_or_truncated_hmac_secret_is_not_loaded() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("secret");
+    let replace = |secret: &str| {
+        let temporary = dir.path().join("new");
+        std::fs::write(&temporary, secret).expect("written");
+        std::fs::rename(&temporary, &path).expect("renamed");
+    };
+    replace("first secret\n");
+    let option = format!("jwt,priv-key={},sign-method=HS256,ttl=1h", path.display());
+    let world = World::new(&["--auth-token", &option]).await;
+    let token = world.log_in("part").await;
+    let attempts = || {
+        counts(&world, "oxetcd_jwt_key_reloads_total")
+            + counts(&world, "oxetcd_jwt_key_reload_failures_total")
+    };
+    for (secret, is_loaded) in [("\0\n", false), ("first", false), ("other", true)] {
+        let before = attempts();
+        replace(secret);
+        wait_until("the file is read", || async { attempts() > before }).await;
+        assert_eq!(world.put(Some(&token), "b").await.is_err(), is_loaded, "{secret:?}");
+    }
 }
 
 /// A server with only the public key verifies tokens, but issues none.

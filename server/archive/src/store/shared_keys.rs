@@ -1,7 +1,14 @@
 //! The keys in AWS's shared credentials file, which are rotated while a member runs.
 
 use object_store::aws::AmazonS3ConfigKey::{self, AccessKeyId, SecretAccessKey, Token};
-use std::{env, fs, path::PathBuf};
+use std::{
+    env, fs,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 /// The keys of one profile, as they were read.
 #[derive(Clone)]
@@ -10,6 +17,8 @@ pub(super) struct SharedKeys {
     profile: String,
     /// Empty if the file or the profile is missing.
     pub(super) values: Vec<(AmazonS3ConfigKey, String)>,
+    /// Whether the last check found the file incomplete, so that this is logged once.
+    was_incomplete: Arc<AtomicBool>,
 }
 
 impl SharedKeys {
@@ -26,15 +35,22 @@ impl SharedKeys {
 
     fn read(file: PathBuf, profile: String) -> SharedKeys {
         let values = parse(&fs::read_to_string(&file).unwrap_or_default(), &profile);
-        SharedKeys { file, profile, values }
+        SharedKeys { file, profile, values, was_incomplete: Arc::default() }
     }
 
     /// Whether the file now has other keys. A file that lacks the key id or the secret does not count,
     /// because it may be half written.
     pub(super) fn are_outdated(&self) -> bool {
         let now = SharedKeys::read(self.file.clone(), self.profile.clone()).values;
-        let has = |wanted: &AmazonS3ConfigKey| now.iter().any(|(key, _)| key == wanted);
-        now != self.values && [AccessKeyId, SecretAccessKey].iter().all(has)
+        let has =
+            |wanted: &AmazonS3ConfigKey| now.iter().any(|(key, value)| key == wanted && !value.is_empty());
+        let has_changed = now != self.values;
+        let is_incomplete = has_changed && ![AccessKeyId, SecretAccessKey].iter().all(has);
+        if !self.was_incomplete.swap(is_incomplete, Ordering::Relaxed) && is_incomplete {
+            let path = self.file.display();
+            tracing::warn!(%path, "the AWS credentials file is incomplete; keeping the previous keys");
+        }
+        has_changed && !is_incomplete
     }
 }
 
@@ -76,9 +92,13 @@ mod tests {
         fs::write(&file, old).unwrap();
         assert!(missing.are_outdated());
         let keys = SharedKeys::read(file.clone(), "p".into());
-        for (text, expected) in
-            [(old, false), ("", false), ("[p]\naws_access_key_id=c", false), (&old.replace("=b", "=d"), true)]
-        {
+        for (text, expected) in [
+            (old, false),
+            ("", false),
+            ("[p]\naws_access_key_id=c", false),
+            (&old.replace("=b", "="), false),
+            (&old.replace("=b", "=d"), true),
+        ] {
             fs::write(&file, text).unwrap();
             assert_eq!(keys.are_outdated(), expected, "{text}");
         }

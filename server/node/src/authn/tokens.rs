@@ -1,7 +1,7 @@
 //! Issues and verifies this member's auth tokens: simple tokens or JWTs.
 //!
 //! Signing keys are reloaded when their files change, which invalidates tokens signed with the old keys. Unusable files
-//! (half written, for example) leave the old keys in force, and are logged and counted once per file state.
+//! (empty or half written, for example) leave the old keys in force, and are logged and counted once per file state.
 
 use super::TokenOptions;
 use crate::{FatalError, KeyFileError, SettingError};
@@ -26,8 +26,25 @@ pub(crate) struct Signed {
     private_key: Option<PathBuf>,
     ttl: Duration,
     jwt: ArcSwap<Jwt>,
-    /// The result of the last read of the key files.
-    seen: parking_lot::Mutex<Result<Files, (PathBuf, std::io::ErrorKind)>>,
+    files: parking_lot::Mutex<FileState>,
+}
+
+struct FileState {
+    /// The contents from which the current keys were loaded.
+    loaded: Files,
+    /// The result of the last read.
+    seen: Result<Files, (PathBuf, std::io::ErrorKind)>,
+}
+
+/// Why changed key files are not used.
+#[derive(Debug, thiserror::Error)]
+enum ReloadError {
+    #[error(transparent)]
+    Read(#[from] KeyFileError),
+    #[error("{} is empty or truncated", .0.display())]
+    Incomplete(PathBuf),
+    #[error(transparent)]
+    Keys(#[from] JwtError),
 }
 
 type Files = (Option<Vec<u8>>, Option<Vec<u8>>);
@@ -61,7 +78,7 @@ impl Tokens {
                     private_key: private_key.clone(),
                     ttl: *ttl,
                     jwt: ArcSwap::from_pointee(jwt),
-                    seen: parking_lot::Mutex::new(Ok(files)),
+                    files: parking_lot::Mutex::new(FileState { loaded: files.clone(), seen: Ok(files) }),
                 })))
             }
         }
@@ -99,18 +116,15 @@ impl Tokens {
 
 impl Signed {
     fn reload(&self, metrics: &QueueMetrics) {
-        let mut seen = self.seen.lock();
+        let mut state = self.files.lock();
         let files = read(self.public_key.as_deref())
             .and_then(|public| Ok((public, read(self.private_key.as_deref())?)));
         let current = files.as_ref().cloned().map_err(|error| (error.path.clone(), error.source.kind()));
-        if current == *seen {
+        if current == state.seen {
             return;
         }
-        let jwt = files.map_err(|error| FatalError::Setting(error.into()));
-        let jwt = jwt.and_then(|files| Ok(make(self.method, self.ttl, &files)?));
-        match jwt {
-            Ok(jwt) => {
-                self.jwt.store(jwt.into());
+        match files.map_err(ReloadError::from).and_then(|files| self.load(files, &mut state.loaded)) {
+            Ok(()) => {
                 metrics.jwt_key_reloads.inc();
                 tracing::info!("reloaded the JWT keys");
             }
@@ -119,8 +133,36 @@ impl Signed {
                 tracing::warn!(%error, "failed to reload the JWT keys; keeping the previous keys");
             }
         }
-        *seen = current;
+        state.seen = current;
     }
+
+    /// Replaces the keys, which came from the contents `loaded`, by those in `files`.
+    fn load(&self, files: Files, loaded: &mut Files) -> Result<(), ReloadError> {
+        for (path, old, new) in
+            [(&self.public_key, &loaded.0, &files.0), (&self.private_key, &loaded.1, &files.1)]
+        {
+            if let (Some(path), Some(old), Some(new)) = (path, old, new)
+                && is_incomplete(old, new)
+            {
+                return Err(ReloadError::Incomplete(path.clone()));
+            }
+        }
+        self.jwt.store(make(self.method, self.ttl, &files)?.into());
+        *loaded = files;
+        Ok(())
+    }
+}
+
+/// Whether a key file that held `old` is now blank, or holds only the start of `old`.
+///
+/// Parsing does not detect either: an empty key counts as not configured, and any bytes are a valid HMAC secret.
+/// Zero bytes count as blank, because a power cut can leave them in place of the content.
+fn is_incomplete(old: &[u8], new: &[u8]) -> bool {
+    let content_len = |file: &[u8]| {
+        file.iter().rposition(|byte| *byte != 0 && !byte.is_ascii_whitespace()).map_or(0, |last| last + 1)
+    };
+    let new = &new[..content_len(new)];
+    new.len() < content_len(old) && old.starts_with(new)
 }
 
 fn make(method: JwtMethod, ttl: Duration, files: &Files) -> Result<Jwt, JwtError> {

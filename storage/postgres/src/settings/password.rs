@@ -30,7 +30,7 @@ impl Password {
             Password::None => Ok(None),
             Password::Given(password) => Ok(Some(password.clone())),
             Password::File(file) => {
-                let password = file.read(|text| only_line(&text).map(str::to_owned))?;
+                let password = file.read(|text, _| only_line(&text).map(str::to_owned))?;
                 Ok(Some(password))
             }
             Password::Passfile(file) => {
@@ -39,7 +39,13 @@ impl Password {
                     tracing::warn!(path, "ignoring a passfile with group or world access; chmod it to 0600");
                     return Ok(None);
                 }
-                Ok(file.read(Some)?.lines().find_map(|line| password_in(line, connection)))
+                let find = |text: &str| text.lines().find_map(|line| password_in(line, connection));
+                let has_password = |text: &str| find(text).is_some_and(|password| !password.is_empty());
+                // A file that has lost this connection's password may be empty or half written.
+                let accept = |text: String, previous: Option<&str>| {
+                    (has_password(&text) || !previous.is_some_and(has_password)).then_some(text)
+                };
+                Ok(find(&file.read(accept)?))
             }
         }
     }
@@ -63,11 +69,16 @@ impl SecretFile {
         SecretFile { path, last: Arc::default() }
     }
 
-    /// What `parse` makes of the file's text, or else made of it last. A lasting failure is logged once.
-    fn read(&self, parse: impl FnOnce(String) -> Option<String>) -> Result<String, SettingsError> {
+    /// Returns the result of `parse`, which gets the file's text and its own previous result. If that fails,
+    /// returns the previous result. A lasting failure is logged once.
+    fn read(
+        &self,
+        parse: impl FnOnce(String, Option<&str>) -> Option<String>,
+    ) -> Result<String, SettingsError> {
         let malformed = || SettingsError::MalformedPassword { path: self.path.clone() };
-        let read = read_text(&self.path).and_then(|text| parse(text).ok_or_else(malformed));
+        let text = read_text(&self.path);
         let mut last = self.last.lock();
+        let read = text.and_then(|text| parse(text, last.content.as_deref()).ok_or_else(malformed));
         let was_failing = std::mem::replace(&mut last.is_failing, read.is_err());
         match (read, last.content.clone()) {
             (Ok(content), _) => Ok(last.content.insert(content).clone()),
@@ -106,6 +117,23 @@ fn password_in(line: &str, connection: [&str; 4]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_empty_or_truncated_passfile_keeps_the_last_password() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let password = Password::Passfile(SecretFile::new(file.path().to_owned()));
+        for (content, expected) in [
+            ("", None),
+            ("*:*:*:*:old", Some("old")),
+            ("", Some("old")),
+            ("*:*:", Some("old")),
+            ("*:*:*:*:", Some("old")),
+            ("*:*:*:*:new", Some("new")),
+        ] {
+            fs::write(file.path(), content).expect("writable");
+            assert_eq!(password.read([""; 4]).expect("no error").as_deref(), expected, "{content}");
+        }
+    }
 
     #[test]
     fn the_last_password_stands_in_for_a_missing_or_empty_file() {
