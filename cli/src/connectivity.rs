@@ -93,7 +93,8 @@ pub(crate) fn cause(reason: &str) -> String {
     if let Some((address, error)) =
         reason.split_once(" (os error").and_then(|(text, _)| text.rsplit_once(": "))
     {
-        return format!("{address}: {}", error.to_lowercase());
+        let proxy = reason.find(" (via proxy ").map_or("", |start| &reason[start..]);
+        return format!("{address}: {}{proxy}", error.to_lowercase());
     }
     match REMEDIES.iter().find(|(sign, _)| reason.contains(sign)) {
         Some((_, remedy)) => format!("{reason} ({remedy})"),

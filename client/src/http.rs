@@ -8,7 +8,7 @@ use crate::{
     transport::{Address, connect},
 };
 use bytes::Bytes;
-use futures::{FutureExt as _, future::BoxFuture};
+use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use http::{
     Request, Response, Uri,
     header::{HOST, HeaderValue},
@@ -97,9 +97,9 @@ impl HttpConnection {
         tls: Option<&'a Arc<dyn TlsConnector>>,
         uses_http2: bool,
     ) -> BoxFuture<'a, io::Result<Self>> {
-        Box::pin(async move {
+        let traffic = endpoint.http_traffic(tls.is_some());
+        let open = async move {
             let is_encrypted = endpoint.is_encrypted(tls.is_some());
-            let traffic = if is_encrypted { Traffic::Https } else { Traffic::Http };
             let stream = TokioIo::new(connect(traffic, endpoint, tls, None).await?);
             let sender = if uses_http2 {
                 let (sender, connection) =
@@ -112,13 +112,16 @@ impl HttpConnection {
                 Sender::Http1(sender)
             };
             Ok(HttpConnection { endpoint: endpoint.clone(), is_encrypted, sender })
-        })
+        };
+        Box::pin(open.map_err(with_proxy(endpoint, traffic)))
     }
 
     /// Sends a request as [`http_exchange`] does, but waits only for the response's headers. The future fails when the
     /// connection has closed or breaks.
     pub fn send(&mut self, mut request: Request<Bytes>) -> BoxFuture<'_, io::Result<Response<PendingBody>>> {
-        Box::pin(async move {
+        let with_proxy = with_proxy(&self.endpoint, self.endpoint.http_traffic(self.is_encrypted));
+        let body_with_proxy = with_proxy.clone();
+        let send = async move {
             let name = &self.endpoint.server_name;
             request.headers_mut().insert(HOST, HeaderValue::from_str(name).map_err(failed)?);
             let response = match &mut self.sender {
@@ -136,8 +139,9 @@ impl HttpConnection {
                     sender.send_request(request.map(Full::new)).await
                 }
             };
-            Ok(response.map_err(failed)?.map(|body| read_body(body).boxed()))
-        })
+            Ok(response.map_err(failed)?.map(|body| read_body(body).map_err(body_with_proxy).boxed()))
+        };
+        Box::pin(send.map_err(with_proxy))
     }
 }
 
@@ -149,6 +153,15 @@ impl fmt::Debug for HttpConnection {
 
 async fn read_body(body: hyper::body::Incoming) -> io::Result<Bytes> {
     Ok(Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(failed)?.to_bytes())
+}
+
+/// Returns a function that adds the proxy of `endpoint` to an error. Without a proxy, errors stay unchanged.
+fn with_proxy(endpoint: &Endpoint, traffic: Traffic) -> impl Fn(io::Error) -> io::Error + Clone + use<> {
+    let proxied = endpoint.is_proxied(traffic).then(|| endpoint.clone());
+    move |error| match &proxied {
+        Some(endpoint) => io::Error::new(error.kind(), endpoint.mention_proxy(traffic, &error)),
+        None => error,
+    }
 }
 
 fn failed(error: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {

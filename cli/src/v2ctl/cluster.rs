@@ -325,9 +325,11 @@ impl Cluster {
         let response = if self.timeout.is_zero() {
             response.await
         } else {
+            let parsed = Endpoint::parse(endpoint);
+            let endpoint = parsed.mention_proxy(parsed.http_traffic(self.tls.is_some()), endpoint);
             tokio::time::timeout(self.timeout, response)
                 .await
-                .map_err(|_| MemberError::Timeout { endpoint: endpoint.to_owned() })?
+                .map_err(|_| MemberError::Timeout { endpoint })?
         };
         Ok(response?)
     }

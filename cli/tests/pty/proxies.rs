@@ -154,3 +154,39 @@ fn members_discover_and_reach_each_other_through_a_proxy() {
         assert!(std::time::Instant::now() < end, "{:?}", proxy.requests);
     }
 }
+
+#[test]
+#[ignore = "full tier"]
+fn timeouts_name_the_proxy_and_the_peer() {
+    // The kernel accepts connections to this proxy, but nothing answers.
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let address = listener.local_addr().expect("it is bound");
+    let url = format!("http://u:secret@{address}");
+    let via = format!("(via proxy {address})");
+    let target = format!("http://0.0.0.0:{}", free_port());
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let [client, peer] = [(); 2].map(|()| format!("http://127.0.0.1:{}", free_port()));
+    let flags = format!(
+        "--name=a --listen-client-urls={client} --advertise-client-urls={client} --listen-peer-urls={peer} \
+         --initial-advertise-peer-urls={peer} --initial-cluster=a={peer},b={target}"
+    );
+    let mut member = command(server_program(), &[("HTTP_PROXY", &url)], &flags);
+    member.current_dir(dir.path());
+    let member = Process::spawn(member);
+
+    for (environment, line) in [
+        (&[("HTTPS_PROXY", &*url)][..], "--dial-timeout=1s --command-timeout=1s get k"),
+        (&[("HTTP_PROXY", &url), ("ETCDCTL_API", "2")], "--no-sync --timeout=1s --total-timeout=100s get k"),
+    ] {
+        let output = ctl(environment, &format!("--endpoints={target} {line}"));
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains(&via) && !stderr.contains("secret"), "{stderr}");
+    }
+    for message in ["failed to fetch a peer's member list", "peer probe failed"] {
+        member.wait_for_log(message);
+        let log = member.log();
+        let line = log.lines().find(|line| line.contains(message)).expect("it was logged");
+        assert!(line.contains(&target) && line.contains(&via), "{line}");
+    }
+}

@@ -9,7 +9,7 @@ use super::{
 use crate::{Stream, TlsConnector};
 use oxetcd_dns::{Proxies, Traffic};
 use oxetcd_transport::client::keep_alive;
-use std::{io, sync::Arc, time::Duration};
+use std::{fmt, io, sync::Arc, time::Duration};
 use tokio::net::{TcpStream, UnixStream};
 
 /// Connects to an endpoint. A TCP connection fails if the other host accepts none of the waiting bytes for `ack_timeout`.
@@ -67,10 +67,33 @@ fn set_ack_timeout(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
 }
 
 impl Endpoint {
+    /// Whether `traffic` to this endpoint goes through a proxy.
+    pub(crate) fn is_proxied(&self, traffic: Traffic) -> bool {
+        match &self.address {
+            Address::Tcp(address) => Proxies::of_environment().proxy_for(address, traffic).is_some(),
+            Address::Unix(_) => false,
+        }
+    }
+
+    /// Formats `message`, and appends the proxy that `traffic` to this endpoint goes through, if there is one.
+    #[doc(hidden)]
+    pub fn mention_proxy(&self, traffic: Traffic, message: impl fmt::Display) -> String {
+        match &self.address {
+            Address::Tcp(address) => Proxies::of_environment().mention(address, traffic, message),
+            Address::Unix(_) => message.to_string(),
+        }
+    }
+
+    /// The kind of traffic of plain HTTP requests, for a client that has a TLS connector or not.
+    #[doc(hidden)]
+    pub fn http_traffic(&self, has_tls: bool) -> Traffic {
+        if self.is_encrypted(has_tls) { Traffic::Https } else { Traffic::Http }
+    }
+
     /// Whether its port accepts a connection. Sends nothing, and does not end if packets are dropped.
     #[doc(hidden)]
     pub async fn is_listening(&self) -> bool {
-        let traffic = if self.needs_tls() { Traffic::Https } else { Traffic::Http };
+        let traffic = self.http_traffic(false);
         let mut plain = self.clone();
         plain.tls = TlsNeed::Never;
         connect(traffic, &plain, None, None).await.is_ok()

@@ -101,14 +101,21 @@ impl Slot {
         }
     }
 
-    /// Why the last attempt to connect failed, if it did; also while another one is in progress.
+    /// Why the last attempt to connect failed, if it did; also while another one is in progress. A first
+    /// attempt through a proxy counts while it lasts, because most calls time out before a dial does.
     pub(crate) fn reason(&self) -> Option<String> {
         // Without the userinfo, which may contain a password.
         let address = Parts::split(self.endpoint.as_str().rsplit('@').next().unwrap_or_default()).rest;
-        self.lock().error.as_ref().map(|error| match error {
-            DialError::Socket { .. } => error.to_string(),
-            _ => format!("{address}: {error}"),
-        })
+        let state = self.lock();
+        let reason = match &state.error {
+            Some(error @ DialError::Socket { .. }) => error.to_string(),
+            Some(error) => format!("{address}: {error}"),
+            None if matches!(state.phase, Phase::Dialing) && self.endpoint.is_proxied(Traffic::Grpc) => {
+                format!("{address}: no response")
+            }
+            None => return None,
+        };
+        Some(self.endpoint.mention_proxy(Traffic::Grpc, reason))
     }
 
     /// Dials in the background, unless a dial is in progress; wakes `changed` when it completes.

@@ -20,7 +20,7 @@ use crate::connect::connect_from;
 use bypass::Bypass;
 use http::{HeaderValue, Request, header::PROXY_AUTHORIZATION};
 use oxetcd_gotext::url::split_host_port;
-use std::{io, net::IpAddr, sync::LazyLock};
+use std::{fmt, io, net::IpAddr, sync::LazyLock};
 use tokio::net::TcpStream;
 use url::ProxyUrl;
 
@@ -133,8 +133,28 @@ impl Proxies {
     #[doc(hidden)]
     pub async fn resolve(&self, address: &str, traffic: Traffic) -> io::Result<()> {
         let address = with_port(address, traffic);
-        let proxy = self.select(&address, traffic).map(|url| url.address(traffic));
+        let proxy = self.proxy_for(&address, traffic);
         crate::hosts::resolve(crate::hosts::split(proxy.as_deref().unwrap_or(&address))?.0).await.map(drop)
+    }
+
+    /// The `host:port` of the proxy through which `address` is reached, if there is one.
+    #[doc(hidden)]
+    pub fn proxy_for(&self, address: &str, traffic: Traffic) -> Option<String> {
+        self.select(&with_port(address, traffic), traffic).map(|url| url.address(traffic))
+    }
+
+    /// Formats a message about a connection to `address`, and appends the proxy that the connection uses,
+    /// unless the message names it already. A timeout or a reset would otherwise blame the destination.
+    #[doc(hidden)]
+    pub fn mention(&self, address: &str, traffic: Traffic, message: impl fmt::Display) -> String {
+        let message = message.to_string();
+        let is_named = |proxy: &str| {
+            ["proxy", "proxyconnect tcp"].iter().any(|prefix| message.contains(&format!("{prefix} {proxy}")))
+        };
+        match self.proxy_for(address, traffic) {
+            Some(proxy) if !is_named(&proxy) => format!("{message} (via proxy {proxy})"),
+            _ => message,
+        }
     }
 
     /// Whether plain HTTP requests to `address` are addressed to a proxy.

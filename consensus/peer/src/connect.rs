@@ -2,7 +2,7 @@
 
 use crate::url::PeerUrl;
 use futures::future::BoxFuture;
-use oxetcd_dns::{Proxies, Traffic};
+use oxetcd_dns::Proxies;
 use std::{io, net::IpAddr};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -71,8 +71,7 @@ pub async fn open_through(
     if let Some(file) = url.socket_file() {
         return Ok(Box::new(UnixStream::connect(file).await?));
     }
-    let traffic = if url.is_tls() { Traffic::Https } else { Traffic::Http };
-    let stream = proxies.connect(url.address().unwrap_or_default(), traffic, local).await?;
+    let stream = proxies.connect(url.address().unwrap_or_default(), url.traffic(), local).await?;
     stream.set_nodelay(true)?;
     Ok(Box::new(stream))
 }

@@ -3,6 +3,7 @@
 use crate::{
     ability::Ability,
     common::Common,
+    error::PeerError,
     host::PeerObserver,
     outbox::Outbox,
     redial::Redial,
@@ -93,6 +94,16 @@ impl Peer {
     /// Whether the peer is excluded because it cannot read this cluster's v2 entries.
     pub(crate) fn is_excluded(&self) -> bool {
         self.ability.reads_v2() == Some(false) && self.common.host.has_v2()
+    }
+
+    /// The peer's URLs and their proxies, for warnings. I/O errors and timeouts name no address themselves.
+    pub(crate) fn describe_urls(&self) -> String {
+        self.urls.describe(self.common.connector.proxies())
+    }
+
+    /// Records a failure on `channel`.
+    pub(crate) fn failed(&self, channel: &str, error: &PeerError) {
+        self.status.failed(channel, error, || self.describe_urls());
     }
 
     /// Reports messages that were certainly not sent.

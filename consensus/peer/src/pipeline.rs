@@ -81,7 +81,7 @@ async fn work(peer: &Peer, connection: &mut Option<Connection>, message: Message
             if matches!(error, PeerError::Removed) {
                 peer.common.host.this_member_was_removed();
             }
-            peer.status.failed("post", &error);
+            peer.failed("post", &error);
             if maybe_sent {
                 peer.lost();
             } else {

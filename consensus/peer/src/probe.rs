@@ -30,7 +30,8 @@ pub(crate) async fn run(peer: &Peer) {
                 connection = None;
                 failures += 1;
                 if failures % FAILURES_PER_WARNING == 2 {
-                    tracing::warn!(peer = %Id(peer.id), error = %error, "peer probe failed");
+                    let urls = peer.describe_urls();
+                    tracing::warn!(peer = %Id(peer.id), urls, error = %error, "peer probe failed");
                 }
             }
         }

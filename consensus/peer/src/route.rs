@@ -45,7 +45,7 @@ impl Peer {
                 Ok(None)
             }
             Pushed::Stalled(back, waited) => {
-                self.status.failed(kind.name(), &PeerError::Timeout);
+                self.failed(kind.name(), &PeerError::Timeout);
                 self.undelivered(waited);
                 Err(back.into())
             }
@@ -67,7 +67,7 @@ impl Peer {
 
     fn withhold(&self, message: Message) {
         if self.ability.reads_v2() == Some(false) {
-            self.status.failed("v2", &PeerError::CannotReadV2);
+            self.failed("v2", &PeerError::CannotReadV2);
         }
         if message.r#type() == MessageType::MsgSnap {
             self.common.host.snapshot_sent(self.id, false);

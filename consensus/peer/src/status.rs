@@ -73,8 +73,8 @@ impl Status {
         }
     }
 
-    /// Records a failure on `channel`.
-    pub(crate) fn failed(&self, channel: &str, error: &PeerError) {
+    /// Records a failure on `channel`. `urls` describes the peer's URLs, if the failure is logged.
+    pub(crate) fn failed(&self, channel: &str, error: &PeerError, urls: impl Fn() -> String) {
         if matches!(error, PeerError::BackingOff) {
             // The task that dialed has already reported the cause.
             return;
@@ -87,12 +87,12 @@ impl Status {
         let is_new = state.last_errors.insert(channel.to_owned(), text.clone()).as_ref() != Some(&text);
         drop(state);
         if was_active {
-            tracing::warn!(peer = %Id(self.id), error = %text, "peer became inactive");
+            tracing::warn!(peer = %Id(self.id), urls = urls(), error = %text, "peer became inactive");
             self.observer.active(false);
         } else if is_new && error.is_lasting() {
-            tracing::warn!(peer = %Id(self.id), error = %text, "failed to communicate with peer");
+            tracing::warn!(peer = %Id(self.id), urls = urls(), error = %text, "failed to communicate with peer");
         } else if is_new {
-            tracing::debug!(peer = %Id(self.id), error = %text, "a peer cannot be reached");
+            tracing::debug!(peer = %Id(self.id), urls = urls(), error = %text, "a peer cannot be reached");
         }
     }
 

@@ -1,5 +1,6 @@
 //! Peer URLs, and failover between the URLs of one member.
 
+use oxetcd_dns::{Proxies, Traffic};
 use oxetcd_gotext::url::Parts;
 use parking_lot::Mutex;
 use std::{fmt, str::FromStr, sync::Arc};
@@ -53,6 +54,21 @@ impl PeerUrl {
     /// `host:port`, unless this is a unix socket.
     pub fn address(&self) -> Option<&str> {
         matches!(self.scheme, Scheme::Http | Scheme::Https).then_some(&*self.rest)
+    }
+
+    /// The kind of traffic, which selects the forward proxy.
+    #[doc(hidden)]
+    pub fn traffic(&self) -> Traffic {
+        if self.is_tls() { Traffic::Https } else { Traffic::Http }
+    }
+
+    /// Formats `message`, and appends the proxy through which this URL is reached, if there is one.
+    #[doc(hidden)]
+    pub fn mention_proxy(&self, proxies: &Proxies, message: impl fmt::Display) -> String {
+        match self.address() {
+            Some(address) => proxies.mention(address, self.traffic(), message),
+            None => message.to_string(),
+        }
     }
 }
 
@@ -116,6 +132,15 @@ impl UrlPicker {
     pub(crate) fn pick(&self) -> Option<PeerUrl> {
         let state = self.state.lock();
         state.urls.get(state.at).cloned()
+    }
+
+    /// Lists all URLs for a log line, each with its proxy.
+    pub(crate) fn describe(&self, proxies: Option<&Proxies>) -> String {
+        let describe = |url: &PeerUrl| match proxies {
+            Some(proxies) => url.mention_proxy(proxies, url),
+            None => url.to_string(),
+        };
+        self.state.lock().urls.iter().map(describe).collect::<Vec<_>>().join(", ")
     }
 
     /// Moves on from `url`. Repeated reports of the same failure have no effect.

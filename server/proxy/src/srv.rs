@@ -75,7 +75,10 @@ impl Srv {
                 Ok(()) => kept.push((scheme, place)),
                 Err(error) => tracing::warn!(
                     endpoint = place.address(),
-                    %error,
+                    error = match error {
+                        Untrusted::Plaintext => error.to_string(),
+                        _ => Proxies::of_environment().mention(&place.address(), Traffic::Https, &error),
+                    },
                     "ignored a discovered endpoint that failed TLS verification; --insecure-discovery skips the check"
                 ),
             }

@@ -80,3 +80,18 @@ async fn followers_ask_the_leader_about_leases() -> Result<(), etcd_client::Erro
     assert_eq!(ask("/leases/internal", ""), (400, "error unmarshalling request\n".to_owned()));
     Ok(())
 }
+
+#[test]
+fn warning_about_a_lost_peer_names_its_url() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let program = oxetcd_testkit::server_program();
+    let mut members =
+        ["a", "b"].map(|name| oxetcd_testkit::Member::new(program, name, &dir.path().join(name)));
+    oxetcd_testkit::start_cluster(&mut members).expect("a cluster");
+    let [remaining, lost] = &members;
+    lost.process().kill();
+    remaining.process().wait_for_log("peer became inactive");
+    let log = remaining.log();
+    let line = log.lines().find(|line| line.contains("peer became inactive")).expect("it was logged");
+    assert!(line.contains(&lost.peer_url()), "{line}");
+}

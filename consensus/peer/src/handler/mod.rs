@@ -85,7 +85,7 @@ fn checked<B>(inner: &Inner, request: &Request<B>) -> Result<(), Rejection> {
     }
     // The peer retries constantly; its status logs the failure once.
     match peer {
-        Some(peer) => peer.status.failed("v2", &PeerError::CannotReadV2),
+        Some(peer) => peer.failed("v2", &PeerError::CannotReadV2),
         None => tracing::debug!("rejected an unknown peer that cannot read v2 entries"),
     }
     // etcd logs this response text as a version mismatch.

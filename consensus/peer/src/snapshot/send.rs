@@ -54,8 +54,9 @@ pub(crate) async fn send(peer: &Peer, message: Message) -> bool {
             true
         }
         Err(error) => {
-            tracing::warn!(peer = %Id(peer.id), index, error = %error, "failed to send a snapshot");
-            peer.status.failed("snapshot", &error);
+            let urls = peer.describe_urls();
+            tracing::warn!(peer = %Id(peer.id), urls, index, error = %error, "failed to send a snapshot");
+            peer.failed("snapshot", &error);
             peer.snapshots_lost.fetch_add(1, Ordering::Relaxed);
             peer.lost();
             false

@@ -54,7 +54,7 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
             Err(error) => Some(error),
         };
         if let Some(error) = &error {
-            peer.status.failed(kind.name(), error);
+            peer.failed(kind.name(), error);
             unread::report(peer, kind);
         }
         match &error {
@@ -86,6 +86,7 @@ fn log_cluster_mismatch(peer: &Peer, cluster: &str) {
         "remote-peer-cluster-id" = cluster,
         "local-member-id" = %Id(peer.common.id),
         "local-member-cluster-id" = %Id(peer.common.cluster_id),
+        urls = peer.describe_urls(),
         error = headers::OTHER_CLUSTER,
         "request sent was ignored by remote peer due to cluster ID mismatch"
     );

@@ -49,7 +49,7 @@ pub(super) fn close_after(peer: &Peer, silence: Duration) {
 
 fn close_if_older(peer: &Peer, kind: Kind, age: Duration) {
     if let Some(waiting) = peer.outbox(kind).close_if_older(age) {
-        peer.status.failed(kind.name(), &PeerError::Timeout);
+        peer.failed(kind.name(), &PeerError::Timeout);
         peer.undelivered(waiting);
     }
 }

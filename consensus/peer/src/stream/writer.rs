@@ -122,7 +122,7 @@ impl Drop for Writer {
             return;
         };
         let error = io::Error::new(io::ErrorKind::ConnectionReset, "the connection was closed");
-        self.peer.status.failed(self.kind.name(), &PeerError::Io(error));
+        self.peer.failed(self.kind.name(), &PeerError::Io(error));
         // The last write may have been lost, which would leave a gap before the next append.
         if !waiting.is_empty() || self.kind == Kind::MsgApp {
             self.peer.undelivered(waiting);

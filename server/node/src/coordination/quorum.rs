@@ -39,8 +39,8 @@ pub(super) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id
                     .get("x-etcd-cluster-id")
                     .is_some_and(|id| *id == format!("{cluster_id:x}"));
             }
-            Ok(_) | Err(AskError::TimedOut(_)) => sleep(PAUSE).await,
-            Err(_) => return false,
+            Err(error) if !error.is_timeout() => return false,
+            Ok(_) | Err(_) => sleep(PAUSE).await,
         }
     }
 }

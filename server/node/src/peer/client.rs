@@ -11,7 +11,6 @@ use hyper_util::{
     client::legacy::{Builder, Client},
     rt::{TokioExecutor, TokioTimer},
 };
-use oxetcd_dns::Traffic;
 use oxetcd_peer::{PeerUrl, Proxies};
 use std::{fmt, time::Duration};
 use tokio::runtime::Handle;
@@ -22,6 +21,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const REPLY_LIMIT_BYTES: usize = 1 << 20;
 /// Default request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The start of the message of a timeout.
+const TIMED_OUT: &str = "no response within";
 
 /// Sends HTTP requests to other members.
 #[derive(Clone)]
@@ -68,11 +70,38 @@ pub enum AskError {
     #[error("{0}")]
     Failed(String),
     /// The request timed out.
-    #[error("no response within {0:?}")]
+    #[error("{TIMED_OUT} {0:?}")]
     TimedOut(Duration),
     /// The response exceeds the request's size limit.
     #[error("the response exceeds {0} bytes")]
     TooLong(usize),
+}
+
+impl AskError {
+    /// Adds the proxy through which `base` is reached, if there is one. [`AskError::TimedOut`] has no room
+    /// for it, and so becomes [`AskError::Failed`].
+    fn with_proxy(self, base: &str) -> AskError {
+        let message = mention_proxy(base, &self);
+        match self {
+            AskError::Failed(_) | AskError::TimedOut(_) if message != self.to_string() => {
+                AskError::Failed(message)
+            }
+            _ => self,
+        }
+    }
+
+    /// Whether the request timed out, with or without a proxy.
+    pub(crate) fn is_timeout(&self) -> bool {
+        self.to_string().starts_with(TIMED_OUT)
+    }
+}
+
+/// Formats the error of a request to `base`, with the proxy that the request used.
+pub(crate) fn mention_proxy(base: &str, error: impl fmt::Display) -> String {
+    match base.parse::<PeerUrl>() {
+        Ok(url) => url.mention_proxy(Proxies::of_environment(), error),
+        Err(_) => error.to_string(),
+    }
 }
 
 impl PeerRequest {
@@ -163,9 +192,8 @@ impl PeerClient {
         if let Ok(url) = base.parse::<PeerUrl>()
             && let Some(address) = url.address()
         {
-            let traffic = if url.is_tls() { Traffic::Https } else { Traffic::Http };
-            let resolved = Proxies::of_environment().resolve(address, traffic).await;
-            resolved.map_err(|error| AskError::Failed(error.to_string()))?;
+            let resolved = Proxies::of_environment().resolve(address, url.traffic()).await;
+            resolved.map_err(|error| AskError::Failed(mention_proxy(base, error)))?;
         }
         self.ask(base, request).await
     }
@@ -177,7 +205,8 @@ impl PeerClient {
     pub(crate) async fn ask(&self, base: &str, request: &PeerRequest) -> Result<PeerResponse, AskError> {
         let http_request = request.to_http(base)?;
         let asked = tokio::time::timeout(request.timeout, self.exchange(http_request, request.limit_bytes));
-        asked.await.unwrap_or(Err(AskError::TimedOut(request.timeout)))
+        let outcome = asked.await.unwrap_or(Err(AskError::TimedOut(request.timeout)));
+        outcome.map_err(|error| error.with_proxy(base))
     }
 
     /// Tries each of a member's URLs in order, until one responds.

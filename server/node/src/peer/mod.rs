@@ -4,5 +4,6 @@ mod client;
 mod dial;
 pub mod routes;
 
+pub(crate) use client::mention_proxy;
 pub use client::{AskError, PeerClient, PeerRequest, PeerResponse};
 pub(crate) use dial::Dialer;
