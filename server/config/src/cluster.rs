@@ -1,14 +1,15 @@
 //! Cluster membership settings.
 
 use crate::{
-    cluster_error::{ClusterError, UrlMismatch},
+    cluster_error::ClusterError,
+    peer_urls::{DnsRetry, compare_peer_urls},
     settings::Settings,
     url::{Url, join},
 };
 use oxetcd_discovery::{Security, Service};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::{ToSocketAddrs, UdpSocket},
+    net::UdpSocket,
     time::Duration,
 };
 
@@ -129,12 +130,23 @@ impl ClusterConfig {
 
     /// [`members`](Self::members), validated for bootstrapping a new cluster that includes the member `name`.
     ///
-    /// Resolves host names by DNS if the member's advertised and initial peer URLs differ.
+    /// Resolves host names by DNS if the member's advertised and initial peer URLs differ, and blocks for
+    /// up to 30 s while a name does not resolve.
     ///
     /// # Errors
     /// When the member is missing, its URLs do not match, or a URL occurs twice.
     pub fn members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
         founding_members(&self.initial, name, &self.advertise_peer)
+    }
+
+    /// As [`members_for_bootstrap`](Self::members_for_bootstrap), but without retries, for a caller that must
+    /// not block while it waits for DNS.
+    ///
+    /// # Errors
+    /// As [`members_for_bootstrap`](Self::members_for_bootstrap).
+    #[doc(hidden)]
+    pub fn try_members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
+        validate_initial_members(&self.initial, name, &self.advertise_peer)
     }
 
     /// [`members`](Self::members), validated for the member `name` joining an existing cluster.
@@ -188,6 +200,17 @@ impl ClusterConfig {
 /// As [`ClusterConfig::members_for_bootstrap`].
 #[doc(hidden)]
 pub fn founding_members(initial: &str, name: &str, advertised: &[Url]) -> Result<Members, ClusterError> {
+    let dns_retry = DnsRetry::start();
+    loop {
+        let outcome = validate_initial_members(initial, name, advertised);
+        match outcome.as_ref().err().and_then(|error| dns_retry.delay_after(error)) {
+            Some(delay) => std::thread::sleep(delay),
+            None => return outcome,
+        }
+    }
+}
+
+fn validate_initial_members(initial: &str, name: &str, advertised: &[Url]) -> Result<Members, ClusterError> {
     let members = parse_members(initial)?;
     check_advertised(name, advertised, local(&members, name)?)?;
     check_unique(&members)?;
@@ -206,7 +229,7 @@ fn parse_members(initial: &str) -> Result<Members, ClusterError> {
 
 /// The advertised peer URLs must match this member's URLs in `--initial-cluster`.
 fn check_advertised(name: &str, advertised: &[Url], initial: &[Url]) -> Result<(), ClusterError> {
-    let Err(difference) = compare_urls(advertised, initial) else { return Ok(()) };
+    let Err(difference) = compare_peer_urls(advertised, initial) else { return Ok(()) };
     let only_in = |these: &[Url], those: &[Url]| -> Vec<String> {
         these.iter().filter(|url| !those.contains(url)).map(|url| format!("{name}={url}")).collect()
     };
@@ -234,50 +257,6 @@ fn check_unique(members: &Members) -> Result<(), ClusterError> {
     let all: Vec<String> =
         members.iter().flat_map(|(name, urls)| urls.iter().map(move |url| format!("{name}={url}"))).collect();
     Err(ClusterError::DuplicateUrl { cluster: all.join(",") })
-}
-
-/// Checks that both lists are equal after resolving their host names.
-fn compare_urls(advertised: &[Url], initial: &[Url]) -> Result<(), UrlMismatch> {
-    if advertised.len() != initial.len() {
-        return Err(UrlMismatch::Count { advertised: advertised.to_vec(), initial: initial.to_vec() });
-    }
-    let sorted = |urls: &[Url]| {
-        let mut urls = urls.to_vec();
-        urls.sort_unstable();
-        urls
-    };
-    if sorted(advertised) == sorted(initial) {
-        return Ok(());
-    }
-    let unknown = |url: &Url| UrlMismatch::Unresolved { host: url.host().to_owned() };
-    let resolved = |urls: &[Url]| {
-        let mut pairs = Vec::new();
-        for url in urls {
-            let address = resolved(url).ok_or_else(|| unknown(url))?;
-            // etcd's message leaves `localhost` unresolved.
-            let shown = if url.host() == "localhost" { url.to_string() } else { address.to_string() };
-            pairs.push((address, shown));
-        }
-        pairs.sort_unstable();
-        Ok::<_, UrlMismatch>(pairs)
-    };
-    let (advertised, initial) = (resolved(advertised)?, resolved(initial)?);
-    match advertised.iter().zip(&initial).find(|(one, other)| one.0 != other.0) {
-        Some(((_, one), (_, other))) => {
-            Err(UrlMismatch::Address { advertised: one.clone(), initial: other.clone() })
-        }
-        None => Ok(()),
-    }
-}
-
-/// Replaces the host name by its IP address; `None` if it does not resolve.
-fn resolved(url: &Url) -> Option<Url> {
-    if url.is_unix() {
-        return Some(url.clone());
-    }
-    let port = url.port().parse().ok()?;
-    let address = (url.host(), port).to_socket_addrs().ok()?.next()?;
-    Some(url.with_host(&address.ip().to_string()))
 }
 
 /// The source IP address of the default route, found by connecting a UDP socket. No packet is sent.

@@ -34,6 +34,7 @@ mod log;
 mod member;
 mod observe;
 mod paths;
+mod peer_urls;
 mod raft;
 mod reference;
 mod secrets;
@@ -71,6 +72,7 @@ pub use observe::{MetricsLevel, ObserveConfig, TracingConfig};
 pub use oxetcd_gotext::url::MemberUrlError;
 #[doc(hidden)]
 pub use paths::Locate;
+pub use peer_urls::{DnsRetry, compare_peer_urls};
 pub use raft::RaftConfig;
 pub use reference::{reference, sample};
 pub use secrets::shown_arguments;

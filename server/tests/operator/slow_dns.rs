@@ -1,6 +1,6 @@
-//! Members that know each other by name, under a resolver that is slower than their dial timeout and then silent.
+//! Members that know each other by name, under a resolver that is late, slow or silent.
 //!
-//! The test runs again in network and mount namespaces of its own, where it replaces `/etc/resolv.conf`.
+//! Each test runs again in network and mount namespaces of its own, where it replaces `/etc/resolv.conf`.
 
 use crate::support::{Server, http};
 use oxetcd_datadir::{Member, Restore};
@@ -19,7 +19,7 @@ const LATENCY: Duration = Duration::from_secs(3);
 static IS_SILENT: AtomicBool = AtomicBool::new(false);
 
 /// Every name has the address 127.0.0.1.
-fn serve_names(socket: &UdpSocket) {
+fn serve_names(socket: &UdpSocket, latency: Duration) {
     let mut query = [0; 512];
     while let Ok((_, asker)) = socket.recv_from(&mut query) {
         let end = 12 + query[12..].iter().position(|byte| *byte == 0).unwrap() + 5;
@@ -31,7 +31,7 @@ fn serve_names(socket: &UdpSocket) {
         let socket = socket.try_clone().unwrap();
         if !IS_SILENT.load(Ordering::Relaxed) {
             thread::spawn(move || {
-                thread::sleep(LATENCY);
+                thread::sleep(latency);
                 socket.send_to(&response, asker)
             });
         }
@@ -55,24 +55,71 @@ fn member(dir: &Path, number: usize, ports: &[u16], state: &str) -> Process {
     Process::spawn(command)
 }
 
+/// Runs the test `name` again in namespaces of its own, and returns `false`. Returns `true` in that second run.
+fn enter_namespaces(name: &str) -> bool {
+    if std::env::var_os(INSIDE).is_some() {
+        return true;
+    }
+    if require_program("unshare", &["-rnm", "ip", "link", "set", "lo", "up"]) {
+        let dir = tempfile::tempdir().unwrap();
+        let setup = r#"ip link set lo up && yes nameserver 127.0.0.1 | head -n 3 >"$0" && mount --bind "$0" /etc/resolv.conf && exec "$@""#;
+        let mut again = Command::new("unshare");
+        again.args(["-rnm", "sh", "-c", setup]).arg(dir.path().join("resolv.conf")).env(INSIDE, "1");
+        again.arg(std::env::current_exe().unwrap()).args([&format!("slow_dns::{name}"), "--include-ignored"]);
+        let output = again.output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains("ok. 1 passed"), "{text}{}", String::from_utf8_lossy(&output.stderr));
+    }
+    false
+}
+
+#[test]
+#[ignore = "full tier"]
+fn first_start_and_join_wait_for_a_name_to_resolve() {
+    if !enter_namespaces("first_start_and_join_wait_for_a_name_to_resolve") {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let start = |name: &str, port: u16, others: &str, state: &str| {
+        let url = format!("http://127.0.0.1:{port}");
+        let mut command = Server::command(&dir.path().join(name), &["--name", name]);
+        command.args(["--listen-peer-urls", &url, "--initial-advertise-peer-urls", &url]);
+        command.arg(format!("--initial-cluster={others}{name}=http://{name}.cluster.test:{port}"));
+        command.args(["--initial-cluster-state", state]);
+        Process::spawn(command)
+    };
+    let [sole_port, leader_port, joining_port] = [(); 3].map(|()| free_port());
+    let leader_url = format!("http://127.0.0.1:{leader_port}");
+    let cluster = format!("default={leader_url}");
+    let urls = ["--listen-peer-urls", &leader_url, "--initial-advertise-peer-urls", &leader_url];
+    let leader =
+        Server::start(&dir.path().join("leader"), &[&urls[..], &["--initial-cluster", &cluster]].concat());
+    let add = format!(r#"{{"peerURLs":["http://127.0.0.1:{joining_port}"]}}"#);
+    assert_eq!(http(leader.endpoint(), "POST", "/v3/cluster/member/add", &add).status, 200);
+
+    let waiting = [
+        start("sole", sole_port, "", "new"),
+        start("joining", joining_port, &format!("{cluster},"), "existing"),
+    ];
+    for member in &waiting {
+        member.wait_for_log("waiting for DNS");
+    }
+    let socket = UdpSocket::bind("127.0.0.1:53").unwrap();
+    thread::spawn(move || serve_names(&socket, Duration::ZERO));
+    for member in waiting {
+        Server::ready(member).unwrap();
+    }
+}
+
 #[test]
 #[ignore = "full tier"]
 fn a_cluster_forms_grows_and_reconnects() {
-    let dir = tempfile::tempdir().unwrap();
-    if std::env::var_os(INSIDE).is_none() {
-        if require_program("unshare", &["-rnm", "ip", "link", "set", "lo", "up"]) {
-            let setup = r#"ip link set lo up && yes nameserver 127.0.0.1 | head -n 3 >"$0" && mount --bind "$0" /etc/resolv.conf && exec "$@""#;
-            let mut again = Command::new("unshare");
-            again.args(["-rnm", "sh", "-c", setup]).arg(dir.path().join("resolv.conf")).env(INSIDE, "1");
-            again.arg(std::env::current_exe().unwrap()).args(["slow_dns::", "--include-ignored"]);
-            let output = again.output().unwrap();
-            let text = String::from_utf8_lossy(&output.stdout);
-            assert!(text.contains("ok. 1 passed"), "{text}{}", String::from_utf8_lossy(&output.stderr));
-        }
+    if !enter_namespaces("a_cluster_forms_grows_and_reconnects") {
         return;
     }
+    let dir = tempfile::tempdir().unwrap();
     let socket = UdpSocket::bind("127.0.0.1:53").unwrap();
-    thread::spawn(move || serve_names(&socket));
+    thread::spawn(move || serve_names(&socket, LATENCY));
     let (dir, ports) = (dir.path(), [free_port(), free_port(), free_port()]);
     let ready = |process| Server::ready(process).unwrap();
     let [first, second] = [0, 1].map(|number| member(dir, number, &ports[..2], "new")).map(ready);

@@ -16,7 +16,7 @@ use crate::{
     bootstrap::{Joining, markers, trial::Trial},
     peer::PeerClient,
 };
-use oxetcd_config::{ClusterState, Config, Url};
+use oxetcd_config::{ClusterState, Config, DnsRetry, Url};
 use oxetcd_consensus::{OsDisk, Wal};
 use oxetcd_datadir::{Marker, make_dir};
 use oxetcd_gate::{
@@ -79,6 +79,7 @@ async fn matching_list(
     name: &str,
     wanted: &[Described],
 ) -> Result<(u64, PeerList), FatalError> {
+    let dns_retry = DnsRetry::start();
     let mut tries = 0;
     loop {
         let lists = ask_for_lists(client, urls, LIST_TIMEOUT).await;
@@ -86,9 +87,16 @@ async fn matching_list(
             return Err(MembershipError::NoMemberList.into());
         }
         let (name, wanted) = (name.to_owned(), wanted.to_owned());
-        let verdict = tokio::task::spawn_blocking(move || judge(&name, &wanted, &lists)).await;
+        let verdict = tokio::task::spawn_blocking(move || judge(&name, &wanted, &lists)).await?;
+        if let Verdict::Refused(MembershipError::UnresolvedMember { host, .. }) = &verdict
+            && let Some(delay) = dns_retry.next_delay(host)
+        {
+            tokio::time::sleep(delay).await;
+            continue;
+        }
         tries += 1;
-        match verdict? {
+        match verdict {
+            Verdict::Refused(why @ MembershipError::UnresolvedMember { .. }) => return Err(why.into()),
             Verdict::Joins(id, list) => return Ok((id, list)),
             Verdict::Unclear(id, list) if tries == LIST_TRIES => return Ok((id, list)),
             Verdict::Refused(why) if tries == LIST_TRIES => return Err(why.into()),
@@ -97,10 +105,24 @@ async fn matching_list(
     }
 }
 
+/// Validates `--initial-cluster` for a new cluster. The wait for DNS blocks no thread, so a signal can end it.
+async fn initial_members(config: &Config) -> Result<Vec<(String, Vec<Url>)>, FatalError> {
+    let dns_retry = DnsRetry::start();
+    loop {
+        let cluster = config.cluster.clone();
+        let name = config.member.name.clone();
+        let outcome = tokio::task::spawn_blocking(move || cluster.try_members_for_bootstrap(&name)).await?;
+        match outcome.as_ref().err().and_then(|error| dns_retry.delay_after(error)) {
+            Some(delay) => tokio::time::sleep(delay).await,
+            None => return Ok(outcome?),
+        }
+    }
+}
+
 /// For an initial member of a new cluster: checks that its id has never served clients.
 async fn found(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
     let name = &config.member.name;
-    let initial = config.cluster.members_for_bootstrap(name)?;
+    let initial = initial_members(config).await?;
     let mine = initial.iter().find(|(member, _)| member == name).map(|(_, urls)| urls).into_iter().flatten();
     let mine: Vec<String> = mine.map(ToString::to_string).collect();
     let id = oxetcd_datadir::member_id(&mine, &config.cluster.token);

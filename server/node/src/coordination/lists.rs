@@ -5,18 +5,14 @@
 
 use crate::{
     DataLoss, MembershipError,
-    peer::{AskError, PeerClient, PeerRequest, PeerResponse},
+    peer::{AskError, PeerClient, PeerRequest, PeerResponse, mention_proxy},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use http::StatusCode;
 use oxetcd_api::limits;
-use oxetcd_config::Url;
+use oxetcd_config::{Url, UrlMismatch, compare_peer_urls};
 use oxetcd_machine::Member;
-use std::{
-    collections::BTreeSet,
-    net::{SocketAddr, ToSocketAddrs},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
 /// How long to wait for the other peers after the first response.
@@ -50,7 +46,11 @@ async fn ask(client: &PeerClient, url: &str, question: &PeerRequest) -> Option<P
         Ok(reply) => parse_list(&reply),
         Err(error) => Err(ListError::Request(error)),
     };
-    list.inspect_err(|error| tracing::warn!(url, %error, "failed to fetch a peer's member list")).ok()
+    let warn = |error: &ListError| {
+        let error = mention_proxy(url, error);
+        tracing::warn!(url, error, "failed to fetch a peer's member list");
+    };
+    list.inspect_err(warn).ok()
 }
 
 /// The lists of one cluster. A member id derives from peer URLs, so another cluster may use the same one.
@@ -77,6 +77,7 @@ pub(super) enum Verdict {
 /// Finds the member called `name` in the lists whose members are exactly `wanted`. May block on DNS.
 pub(super) fn judge(name: &str, wanted: &[Described], lists: &[PeerList]) -> Verdict {
     let mut refusal = None;
+    let mut unresolved = None;
     let mut found: Vec<(u64, &PeerList)> = Vec::new();
     for list in lists {
         match find(name, wanted, &list.members) {
@@ -84,6 +85,8 @@ pub(super) fn judge(name: &str, wanted: &[Described], lists: &[PeerList]) -> Ver
                 refusal = Some(MembershipError::DataLoss { id, kind: DataLoss::Wiped })
             }
             Ok(id) => found.push((id, list)),
+            // The join may still succeed once the name resolves, whatever a lagging peer's list says.
+            Err(error @ MembershipError::UnresolvedMember { .. }) => unresolved = Some(error),
             Err(error) if refusal.is_none() => refusal = Some(error),
             Err(_) => {}
         }
@@ -92,7 +95,7 @@ pub(super) fn judge(name: &str, wanted: &[Described], lists: &[PeerList]) -> Ver
     match found.iter().max_by_key(|(id, _)| votes(*id)) {
         Some((id, list)) if votes(*id) == found.len() => Verdict::Joins(*id, (*list).clone()),
         Some((id, list)) => Verdict::Unclear(*id, (*list).clone()),
-        None => Verdict::Refused(refusal.unwrap_or(MembershipError::NoMemberList)),
+        None => Verdict::Refused(unresolved.or(refusal).unwrap_or(MembershipError::NoMemberList)),
     }
 }
 
@@ -132,17 +135,11 @@ fn find(name: &str, expected: &[(String, Vec<String>)], members: &[Member]) -> R
             BTreeSet::from_iter(urls) == BTreeSet::from_iter(&member.peer_urls)
         };
         // DNS is queried only for URLs that have no literal match.
-        let by_address = || {
-            let addresses = resolved(&member.peer_urls)?;
-            let mut unmatched =
-                expected.iter().filter(|(_, urls)| !members.iter().any(|other| matches(urls, other)));
-            unmatched.find(|(_, urls)| resolved(urls).as_ref() == Some(&addresses))
+        let unmatched = expected.iter().filter(|(_, urls)| !members.iter().any(|other| matches(urls, other)));
+        let (expected, _) = match expected.iter().find(|(_, urls)| matches(urls, member)) {
+            Some(literal) => literal,
+            None => find_by_address(member, unmatched)?,
         };
-        let literal = expected.iter().find(|(_, urls)| matches(urls, member));
-        let (expected, _) = literal.or_else(by_address).ok_or_else(|| MembershipError::UnmatchedMember {
-            id: member.id,
-            peer_urls: member.peer_urls.clone(),
-        })?;
         if expected == name {
             found = Some(member.id);
         }
@@ -150,13 +147,30 @@ fn find(name: &str, expected: &[(String, Vec<String>)], members: &[Member]) -> R
     found.ok_or_else(|| MembershipError::NotAMember { name: name.to_owned() })
 }
 
-fn resolved(urls: &[String]) -> Option<BTreeSet<(String, SocketAddr)>> {
-    let resolve = |url: &String| {
-        let url = url.parse::<Url>().ok()?;
-        let port = url.port().parse().ok()?;
-        Some((url.scheme().to_owned(), (url.host(), port).to_socket_addrs().ok()?.next()?))
+/// Returns the candidate whose peer URLs resolve to the same addresses as those of `member`.
+fn find_by_address<'a>(
+    member: &Member,
+    candidates: impl Iterator<Item = &'a Described>,
+) -> Result<&'a Described, MembershipError> {
+    let parse = |urls: &[String]| -> Vec<Url> {
+        let distinct: BTreeSet<Url> = urls.iter().filter_map(|url| url.parse().ok()).collect();
+        distinct.into_iter().collect()
     };
-    urls.iter().map(resolve).collect()
+    let listed = parse(&member.peer_urls);
+    let mut unresolved = None;
+    for candidate in candidates {
+        match compare_peer_urls(&listed, &parse(&candidate.1)) {
+            Ok(()) => return Ok(candidate),
+            Err(UrlMismatch::Unresolved { host }) => unresolved = Some(host),
+            Err(_) => {}
+        }
+    }
+    let id = member.id;
+    let peer_urls = member.peer_urls.clone();
+    Err(match unresolved {
+        Some(host) => MembershipError::UnresolvedMember { id, peer_urls, host },
+        None => MembershipError::UnmatchedMember { id, peer_urls },
+    })
 }
 
 #[cfg(test)]

@@ -30,6 +30,12 @@ pub enum MembershipError {
         "error validating peerURLs: PeerURLs: no match found for existing member ({id:x}, {peer_urls:?})"
     )]
     UnmatchedMember { id: u64, peer_urls: Vec<String> },
+    #[error(
+        "error validating peerURLs: PeerURLs: no match found for existing member ({id:x}, {peer_urls:?}): \
+         cannot resolve host {host:?}"
+    )]
+    #[doc(hidden)]
+    UnresolvedMember { id: u64, peer_urls: Vec<String>, host: String },
     #[error("error validating peerURLs: {name:?} is not a member of the cluster")]
     NotAMember { name: String },
     #[error("membership: too many learner members in cluster")]
