@@ -46,8 +46,8 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().mode(PRIVATE_DIR_MODE).create(path)
 }
 
-/// Creates the directory at the absolute `path` and its missing parents for their owner alone, and syncs their
-/// names. Existing directories keep their modes.
+/// Creates the directory at the absolute `path` and its missing parents for their owner alone, and syncs
+/// their names. Existing directories keep their modes.
 fn create_durably(path: &Path) -> io::Result<()> {
     let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
     fs::DirBuilder::new().recursive(true).mode(PRIVATE_DIR_MODE).create(path)?;

@@ -75,7 +75,8 @@ impl Endpoint {
         }
     }
 
-    /// Formats `message`, and appends the proxy that `traffic` to this endpoint goes through, if there is one.
+    /// Formats `message`, and appends the proxy that `traffic` to this endpoint goes through, if there is
+    /// one.
     #[doc(hidden)]
     pub fn mention_proxy(&self, traffic: Traffic, message: impl fmt::Display) -> String {
         match &self.address {

@@ -156,7 +156,8 @@ pub(crate) fn authorities(path: &Path) -> Result<Vec<Certificate>, TlsError> {
 
 /// The system's trusted CA certificates.
 pub(crate) fn system_authorities() -> Vec<Certificate> {
-    /// Stands in when a later load finds none, which would otherwise leave a reloaded configuration without authorities.
+    /// Stands in when a later load finds none, which would otherwise leave a reloaded configuration without
+    /// authorities.
     static LAST: Mutex<Vec<CertificateDer<'static>>> = Mutex::new(Vec::new());
     let loaded = rustls_native_certs::load_native_certs();
     let mut last = LAST.lock();

@@ -15,7 +15,8 @@ use std::{
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// The paths of `cert.pem` and `key.pem` in `dir`. If either is missing or empty, both are generated for
-/// `hosts`, valid for `years`. Files that are unusable in another way are kept: an operator may have put them there.
+/// `hosts`, valid for `years`. Files that are unusable in another way are kept: an operator may have put them
+/// there.
 ///
 /// # Errors
 /// When the directory is not writable, or a host name is invalid.

@@ -37,7 +37,8 @@ impl DnsRetry {
         Some(DNS_RETRY_INTERVAL)
     }
 
-    /// As [`DnsRetry::next_delay`] if `error` is due to a name that does not resolve. Otherwise returns `None`.
+    /// As [`DnsRetry::next_delay`] if `error` is due to a name that does not resolve. Otherwise returns
+    /// `None`.
     pub fn delay_after(&self, error: &ClusterError) -> Option<Duration> {
         match error {
             ClusterError::NotAdvertised { source: UrlMismatch::Unresolved { host }, .. } => {

@@ -55,7 +55,8 @@ fn member(dir: &Path, number: usize, ports: &[u16], state: &str) -> Process {
     Process::spawn(command)
 }
 
-/// Runs the test `name` again in namespaces of its own, and returns `false`. Returns `true` in that second run.
+/// Runs the test `name` again in namespaces of its own, and returns `false`. Returns `true` in that second
+/// run.
 fn enter_namespaces(name: &str) -> bool {
     if std::env::var_os(INSIDE).is_some() {
         return true;

@@ -1,7 +1,8 @@
 //! Issues and verifies this member's auth tokens: simple tokens or JWTs.
 //!
 //! Signing keys are reloaded when their files change, which invalidates tokens signed with the old keys. Unusable files
-//! (empty or half written, for example) leave the old keys in force, and are logged and counted once per file state.
+//! (empty or half written, for example) leave the old keys in force, and are logged and counted once per file
+//! state.
 
 use super::TokenOptions;
 use crate::{FatalError, KeyFileError, SettingError};
@@ -155,8 +156,8 @@ impl Signed {
 
 /// Whether a key file that held `old` is now blank, or holds only the start of `old`.
 ///
-/// Parsing does not detect either: an empty key counts as not configured, and any bytes are a valid HMAC secret.
-/// Zero bytes count as blank, because a power cut can leave them in place of the content.
+/// Parsing does not detect either: an empty key counts as not configured, and any bytes are a valid HMAC
+/// secret. Zero bytes count as blank, because a power cut can leave them in place of the content.
 fn is_incomplete(old: &[u8], new: &[u8]) -> bool {
     let content_len = |file: &[u8]| {
         file.iter().rposition(|byte| *byte != 0 && !byte.is_ascii_whitespace()).map_or(0, |last| last + 1)

@@ -105,7 +105,8 @@ async fn matching_list(
     }
 }
 
-/// Validates `--initial-cluster` for a new cluster. The wait for DNS blocks no thread, so a signal can end it.
+/// Validates `--initial-cluster` for a new cluster. The wait for DNS blocks no thread, so a signal can end
+/// it.
 async fn initial_members(config: &Config) -> Result<Vec<(String, Vec<Url>)>, FatalError> {
     let dns_retry = DnsRetry::start();
     loop {

@@ -82,9 +82,9 @@ pub(crate) async fn update(shared: &Shared, id: u64, peer_urls: Vec<String>) -> 
 
 /// Validates a member's peer URLs before they are proposed, and returns them as they are to be stored.
 ///
-/// Official etcd panics when it applies or loads an empty list or a malformed URL. Committed entries are never
-/// checked, because all members must apply them alike. The size is limited because the URLs are sent to every
-/// joining member.
+/// Official etcd panics when it applies or loads an empty list or a malformed URL. Committed entries are
+/// never checked, because all members must apply them alike. The size is limited because the URLs are sent to
+/// every joining member.
 pub(super) fn validate_urls(peer_urls: &[String]) -> Result<Vec<String>, Error> {
     let normalize = |url: &String| url.parse::<Url>().map(|url| url.to_string());
     let urls: Vec<String> =
