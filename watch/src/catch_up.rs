@@ -8,11 +8,13 @@
 //! * at the watcher that has waited longest, so that none starves.
 //!
 //! The hub's lock is held for a few watchers at a time, and never during a read. Publishing and stream requests continue
-//! in between, so each watcher's state is checked again before delivery.
+//! in between, so each watcher's state is checked again before delivery. What is published meanwhile is kept in a
+//! [`Gap`], so that a watcher becomes synced at the end of its round although writes go on.
 
 use crate::{
     CatchUp, HistoryError, Hub, ReadLimit,
     cohort::{Member, Stage},
+    gap::Gap,
     sorter::Sorter,
 };
 use oxetcd_api::{Event, KeyRange};
@@ -46,15 +48,18 @@ impl Hub {
     /// read, and with no lock held.
     pub fn catch_up_with_pauses(&self, max_rounds: usize, pause: &dyn Fn(usize)) -> CatchUp {
         for _ in 0..max_rounds {
-            let (mut members, to) = self.gather();
+            let mut members = self.gather();
             if members.is_empty() {
                 break;
             }
+            let to = self.open_gap(&members);
             let outcome =
                 self.look_up(&mut members, to, pause).and_then(|()| self.scan(&mut members, to, pause));
-            for step in members.chunks(LOCK_STEP) {
-                self.locked(|state| step.iter().for_each(|member| state.release(member)));
+            for step in members.chunks_mut(LOCK_STEP) {
+                self.locked(|state| step.iter_mut().for_each(|member| state.release(member)));
             }
+            // Frees the gap without the lock.
+            drop(self.locked(|state| state.gap.take()));
             match outcome {
                 Ok(()) => {}
                 // Record the compaction. The next round cancels the watchers that are behind it.
@@ -71,21 +76,33 @@ impl Hub {
         if state.ready_len() > 0 { CatchUp::More } else { CatchUp::Idle }
     }
 
-    /// Takes the waiting watchers, longest wait first, and the revision to read up to.
-    fn gather(&self) -> (Vec<Member>, i64) {
+    /// Takes the waiting watchers, longest wait first.
+    fn gather(&self) -> Vec<Member> {
         let compacted = self.history().compacted_revision();
         let waiting = self.locked(|state| {
             state.compacted = state.compacted.max(compacted);
             state.ready_len()
         });
-        let (mut members, mut to) = (Vec::with_capacity(waiting), 0);
+        let mut members = Vec::with_capacity(waiting);
         for _ in 0..waiting.div_ceil(LOCK_STEP) {
-            to = self.locked(|state| {
-                state.enlist(LOCK_STEP, &mut members);
-                state.current
-            });
+            self.locked(|state| state.enlist(LOCK_STEP, &mut members));
         }
-        (members, to)
+        members
+    }
+
+    /// Begins to record the new events of the members. Returns the last revision that they must read from the history.
+    fn open_gap(&self, members: &[Member]) -> i64 {
+        let gap = Gap::new(members.iter().map(|member| &member.range), self.read_limit());
+        self.locked(|state| {
+            state.gap.insert(gap).start = state.current + 1;
+            state.current
+        })
+    }
+
+    /// The limits of one read, within a stream's share of the memory.
+    fn read_limit(&self) -> ReadLimit {
+        let share_bytes = self.budget().share_bytes().unwrap_or(usize::MAX);
+        ReadLimit { size_bytes: CHUNK_LIMIT.size_bytes.min(share_bytes), ..CHUNK_LIMIT }
     }
 
     /// Serves the members whose ranges the store can look up in its index.
@@ -157,8 +174,7 @@ impl Hub {
         let (range, mut present) = (sorter.range().clone(), members.len());
         let mut outcome = Ok(true);
         for _ in 0..members.len().div_ceil(WATCHERS_PER_READ) {
-            let share_bytes = self.budget().share_bytes().unwrap_or(usize::MAX);
-            let limit = ReadLimit { size_bytes: CHUNK_LIMIT.size_bytes.min(share_bytes), ..CHUNK_LIMIT };
+            let limit = self.read_limit();
             let mut read_bytes = 0;
             let take = &mut |event: Event| {
                 read_bytes += event.kv.len();

@@ -5,6 +5,7 @@
 
 use crate::{
     chunk::{EventSet, Filter},
+    gap::Missed,
     state::State,
     watcher::{Status, Ticket},
 };
@@ -94,13 +95,30 @@ impl State {
         member.stage = Stage::Gone;
     }
 
+    /// If the round has read everything for a member, gives it the events that were published since.
+    fn close_gap(&mut self, member: &mut Member) {
+        let Some(gap) = self.gap.as_mut().filter(|gap| gap.start == member.next) else { return };
+        let next = self.current + 1;
+        match gap.missed(&member.range, member.filter, &self.budget) {
+            None => {}
+            Some(Missed::Nothing) => member.advance(next),
+            Some(Missed::Events(events)) => self.deliver(member, &events, next, self.current),
+            Some(Missed::From(revision)) => member.advance(revision),
+        }
+    }
+
     /// Ends the round for a member. One that was not served keeps its position in the queue.
-    pub(crate) fn release(&mut self, member: &Member) {
+    pub(crate) fn release(&mut self, member: &mut Member) {
+        self.close_gap(member);
         if !self.is_reading(member) {
             return;
         }
         let watcher = &mut self.watchers[member.key];
         (watcher.next, watcher.needs_scan) = (member.next, member.needs_scan);
-        if member.stage == Stage::Served { self.settle(member.key) } else { self.stop_reading(member.key) }
+        if member.stage == Stage::Served {
+            self.settle_in_turn(member.key)
+        } else {
+            self.stop_reading(member.key)
+        }
     }
 }

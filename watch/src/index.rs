@@ -80,13 +80,17 @@ impl Index {
         &self.groups[group].members
     }
 
+    /// The group of exactly this range, if it has members.
+    pub(crate) fn find_group(&self, range: &KeyRange) -> Option<usize> {
+        match range {
+            KeyRange::Single(key) => self.singles.get(key).copied(),
+            _ => self.ranges.get(range).copied(),
+        }
+    }
+
     fn group_of(&mut self, range: &KeyRange) -> usize {
-        let known = match range {
-            KeyRange::Single(key) => self.singles.get(key),
-            _ => self.ranges.get(range),
-        };
-        if let Some(group) = known {
-            return *group;
+        if let Some(group) = self.find_group(range) {
+            return group;
         }
         let group = self.groups.insert(Group { range: range.clone(), members: Vec::new() });
         match range {

@@ -8,6 +8,7 @@ mod cohort;
 pub mod contract;
 mod deprecated;
 mod frame;
+mod gap;
 mod history;
 mod hub;
 mod index;

@@ -54,6 +54,9 @@ impl State {
             self.jump(revision);
             return;
         }
+        if let Some(gap) = &mut self.gap {
+            events.iter().for_each(|event| gap.record(event));
+        }
         let matches = self.matches(&events);
         self.current = revision;
         if matches.is_empty() {

@@ -10,6 +10,7 @@
 use crate::{
     ReplyBody, Sink, WatchReply,
     budget::Budget,
+    gap::Gap,
     index::Index,
     watcher::{ResumePoint, Status, Ticket, WatchOptions, Watcher},
 };
@@ -66,6 +67,8 @@ pub(crate) struct State {
     pub(crate) watchers: Slab<Watcher>,
     pub(crate) streams: Slab<StreamState>,
     pub(crate) index: Index,
+    /// Set during a round of catching up.
+    pub(crate) gap: Option<Gap>,
     pub(crate) budget: Arc<Budget>,
     pub(crate) events_sent: u64,
     /// By stream.
@@ -85,6 +88,7 @@ impl State {
             watchers: Slab::new(),
             streams: Slab::new(),
             index: Index::new(),
+            gap: None,
             budget,
             events_sent: 0,
             deferred_progress: BTreeMap::new(),
@@ -195,6 +199,17 @@ impl State {
         if self.watchers[key].next > self.current { self.join(key) } else { self.enqueue(key) }
     }
 
+    /// As [`State::settle`], for a watcher that a round has served. If it is still behind, it waits its turn after the
+    /// blocked watchers of its stream. Otherwise it would keep its slot in the sink from them for as long as it lags.
+    pub(crate) fn settle_in_turn(&mut self, key: usize) {
+        let watcher = &self.watchers[key];
+        if watcher.next <= self.current && !self.streams[watcher.stream].blocked.is_empty() {
+            self.block(key);
+        } else {
+            self.settle(key);
+        }
+    }
+
     fn join(&mut self, key: usize) {
         self.leave(key);
         let watcher = &mut self.watchers[key];
@@ -277,6 +292,8 @@ impl State {
 
     /// Advances to revision `current` without the events in between, which synced watchers must read from the history.
     pub(crate) fn jump(&mut self, current: i64) {
+        // The gap would lack the skipped events.
+        self.gap = None;
         let seen = self.current;
         self.current = self.current.max(current);
         let synced = |watcher: &Watcher| matches!(watcher.status, Status::Synced(_));

@@ -80,6 +80,8 @@ pub(super) enum Step {
     CatchUp {
         rounds: usize,
     },
+    /// One round of catching up, during whose first read a write is published.
+    CatchUpBesideWrite(Changes),
     Progress {
         stream: usize,
     },
@@ -151,6 +153,7 @@ pub(super) fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => (stream(), 0..8i64).prop_map(|(stream, watcher)| Step::Cancel { stream, watcher }),
         8 => (stream(), 1..6usize).prop_map(|(stream, max)| Step::Take { stream, max }),
         6 => (1..4usize).prop_map(|rounds| Step::CatchUp { rounds }),
+        4 => changes().prop_map(Step::CatchUpBesideWrite),
         3 => stream().prop_map(|stream| Step::Progress { stream }),
         2 => stream().prop_map(|stream| Step::Tick { stream }),
         1 => stream().prop_map(|stream| Step::Close { stream }),

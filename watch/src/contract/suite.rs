@@ -45,7 +45,7 @@ impl Subject for MemoryHistory {
 pub fn check_history<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
     check_steps(Default::default(), steps(), |steps| {
         let faults = Mutex::new(Faults { indexed: true, read_revisions: 1000, failing: false });
-        let history = Arc::new(Faulty { subject: Box::new(new()), faults });
+        let history = Arc::new(Faulty { subject: Box::new(new()), faults, unpublished: Mutex::default() });
         let hub = Hub::new(history.clone(), || {});
         let readers = (0..STREAMS).map(|_| Reader::new(&hub)).collect();
         let mut test = Test { history, hub, readers, model: Model::default(), compacted: 0 };
@@ -65,11 +65,21 @@ struct Faults {
 struct Faulty {
     subject: Box<dyn Subject>,
     faults: Mutex<Faults>,
+    /// A write that the next read publishes.
+    unpublished: Mutex<Option<(Arc<Hub>, EventBatch)>>,
 }
 
 impl Faulty {
+    fn publish(&self) {
+        let unpublished = self.unpublished.lock().take();
+        if let Some((hub, batch)) = unpublished {
+            hub.publish([batch]);
+        }
+    }
+
     /// The last revision of a read, unless it fails.
     fn end(&self, from_rev: i64, to_rev: i64) -> Result<i64, HistoryError> {
+        self.publish();
         let faults = *self.faults.lock();
         if faults.failing {
             return Err(HistoryError::Unavailable("injected fault".into()));
@@ -168,6 +178,12 @@ impl Test {
             Step::Cancel { stream, watcher } => drop(self.readers[stream].stream.cancel(watcher)),
             Step::Take { stream, max } => self.readers[stream].take(&self.model, max)?,
             Step::CatchUp { rounds } => drop(self.hub.catch_up(rounds)),
+            Step::CatchUpBesideWrite(ref changes) => {
+                let batch = self.write(&changes.0);
+                *self.history.unpublished.lock() = batch.map(|batch| (self.hub.clone(), batch));
+                self.hub.catch_up(1);
+                self.history.publish();
+            }
             Step::Progress { stream } => self.readers[stream].stream.request_progress(),
             Step::Tick { stream } => self.readers[stream].stream.tick(),
             Step::Close { stream } => self.readers[stream] = Reader::new(&self.hub),

@@ -5,6 +5,7 @@ mod cost;
 mod create;
 mod issues;
 mod lagging;
+mod liveness;
 mod model;
 mod parts;
 mod resumption;
