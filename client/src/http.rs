@@ -5,7 +5,7 @@
 
 use crate::{
     Client, Endpoint, TlsConnector,
-    transport::{Address, connect},
+    transport::{Address, ResetOnClose, connect},
 };
 use bytes::Bytes;
 use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
@@ -76,6 +76,8 @@ pub struct HttpConnection {
     endpoint: Endpoint,
     is_encrypted: bool,
     sender: Sender,
+    /// Set while a write has no response, so that an abandoned write is not delivered later.
+    reset_on_close: ResetOnClose,
 }
 
 enum Sender {
@@ -100,7 +102,8 @@ impl HttpConnection {
         let traffic = endpoint.http_traffic(tls.is_some());
         let open = async move {
             let is_encrypted = endpoint.is_encrypted(tls.is_some());
-            let stream = TokioIo::new(connect(traffic, endpoint, tls, None).await?);
+            let reset_on_close = ResetOnClose::default();
+            let stream = TokioIo::new(connect(traffic, endpoint, tls, None, reset_on_close.clone()).await?);
             let sender = if uses_http2 {
                 let (sender, connection) =
                     http2_builder(TokioExecutor::new()).handshake(stream).await.map_err(failed)?;
@@ -111,7 +114,7 @@ impl HttpConnection {
                 tokio::spawn(connection);
                 Sender::Http1(sender)
             };
-            Ok(HttpConnection { endpoint: endpoint.clone(), is_encrypted, sender })
+            Ok(HttpConnection { endpoint: endpoint.clone(), is_encrypted, sender, reset_on_close })
         };
         Box::pin(open.map_err(with_proxy(endpoint, traffic)))
     }
@@ -124,6 +127,7 @@ impl HttpConnection {
         let send = async move {
             let name = &self.endpoint.server_name;
             request.headers_mut().insert(HOST, HeaderValue::from_str(name).map_err(failed)?);
+            self.reset_on_close.set(!request.method().is_safe());
             let response = match &mut self.sender {
                 Sender::Http2(sender) => {
                     let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
@@ -139,7 +143,9 @@ impl HttpConnection {
                     sender.send_request(request.map(Full::new)).await
                 }
             };
-            Ok(response.map_err(failed)?.map(|body| read_body(body).map_err(body_with_proxy).boxed()))
+            let response = response.map_err(failed)?;
+            self.reset_on_close.set(false);
+            Ok(response.map(|body| read_body(body).map_err(body_with_proxy).boxed()))
         };
         Box::pin(send.map_err(with_proxy))
     }

@@ -5,6 +5,7 @@
 use super::{
     endpoint::{Address, Endpoint, TlsNeed},
     error::DialError,
+    socket::{ResetOnClose, Socket},
 };
 use crate::{Stream, TlsConnector};
 use oxetcd_dns::{Proxies, Traffic};
@@ -18,6 +19,7 @@ pub(crate) async fn connect(
     endpoint: &Endpoint,
     tls: Option<&Arc<dyn TlsConnector>>,
     ack_timeout: Option<Duration>,
+    reset_on_close: ResetOnClose,
 ) -> Result<Box<dyn Stream>, DialError> {
     let stream: Box<dyn Stream> = match &endpoint.address {
         Address::Tcp(address) => {
@@ -29,7 +31,7 @@ pub(crate) async fn connect(
                 if let Some(Err(error)) = ack_timeout.map(|timeout| set_ack_timeout(&stream, timeout)) {
                     tracing::debug!(%error, "cannot set TCP_USER_TIMEOUT; only pings detect a dead member");
                 }
-                Ok(stream)
+                Ok(Socket { stream, reset_on_close })
             });
             Box::new(stream.map_err(|source| DialError::Socket {
                 network: "tcp",
@@ -97,6 +99,6 @@ impl Endpoint {
         let traffic = self.http_traffic(false);
         let mut plain = self.clone();
         plain.tls = TlsNeed::Never;
-        connect(traffic, &plain, None, None).await.is_ok()
+        connect(traffic, &plain, None, None, ResetOnClose::default()).await.is_ok()
     }
 }

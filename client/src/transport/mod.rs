@@ -2,7 +2,7 @@
 //!
 //! [`Endpoint`] parses addresses, [`connect`](connector::connect) dials them, [`preface`] waits for the server's first
 //! frame, a [`Slot`](slot::Slot) holds one member's connection, and the [`Balancer`] selects a slot.
-//! The [`watchdog`] ends a connection that has fallen silent.
+//! The [`watchdog`] ends a connection that has fallen silent, and has its [`socket`] reset.
 
 mod balancer;
 mod connector;
@@ -12,6 +12,7 @@ mod frames;
 mod liveness;
 mod preface;
 mod slot;
+mod socket;
 #[cfg(feature = "tls")]
 mod tls;
 mod watchdog;
@@ -20,5 +21,6 @@ pub(crate) use balancer::{Balancer, Excluded, Picked};
 pub(crate) use connector::connect;
 pub(crate) use endpoint::Address;
 pub use endpoint::Endpoint;
+pub(crate) use socket::ResetOnClose;
 #[cfg(feature = "tls")]
 pub use tls::{FileTls, TlsError, TlsOptions};

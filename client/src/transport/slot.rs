@@ -6,7 +6,7 @@
 //! goes to another member.
 
 use super::{
-    Endpoint, connector,
+    Endpoint, ResetOnClose, connector,
     error::{DialError, PrefaceError},
     liveness::Pings,
     preface,
@@ -180,9 +180,12 @@ async fn dial_once(
 ) -> Result<Channel, DialError> {
     let dial = async {
         let ack_timeout = pings.map(Pings::ack_timeout);
-        let mut stream = connector::connect(Traffic::Grpc, &endpoint, tls.as_ref(), ack_timeout).await?;
+        let reset_on_close = ResetOnClose::default();
+        let mut stream =
+            connector::connect(Traffic::Grpc, &endpoint, tls.as_ref(), ack_timeout, reset_on_close.clone())
+                .await?;
         if let Some(pings) = pings {
-            stream = Box::new(Watchdog::new(stream, pings));
+            stream = Box::new(Watchdog::new(stream, pings, reset_on_close));
         }
         let (stream, preface) = preface::observe(stream);
         let mut stream = Some(TokioIo::new(Corked::new(stream)));

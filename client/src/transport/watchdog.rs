@@ -1,6 +1,9 @@
 //! A stream that fails at the deadline of its [`Liveness`].
 
-use super::liveness::{Liveness, Pings};
+use super::{
+    ResetOnClose,
+    liveness::{Liveness, Pings},
+};
 use crate::Stream;
 use std::{
     io::{self, IoSlice},
@@ -17,12 +20,18 @@ pub(super) struct Watchdog {
     inner: Box<dyn Stream>,
     liveness: Liveness,
     timer: Pin<Box<Sleep>>,
+    reset_on_close: ResetOnClose,
 }
 
 impl Watchdog {
-    pub(super) fn new(inner: Box<dyn Stream>, pings: Pings) -> Self {
+    pub(super) fn new(inner: Box<dyn Stream>, pings: Pings, reset_on_close: ResetOnClose) -> Self {
         let now = Instant::now();
-        Watchdog { inner, liveness: Liveness::new(pings, now), timer: Box::pin(sleep_until(now)) }
+        Watchdog {
+            inner,
+            liveness: Liveness::new(pings, now),
+            timer: Box::pin(sleep_until(now)),
+            reset_on_close,
+        }
     }
 
     /// Arms the timer, and fails an operation that is still pending at the deadline.
@@ -36,6 +45,7 @@ impl Watchdog {
             return polled;
         }
         ready!(expiry);
+        self.reset_on_close.set(true);
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "keepalive ping timed out")))
     }
 }

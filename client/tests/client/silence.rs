@@ -2,9 +2,10 @@
 
 use crate::fake::Fake;
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
-use oxetcd_client::{Client, Config, Error, Etcd};
-use std::time::Duration;
+use oxetcd_client::{Client, Config, Endpoint, Error, Etcd, http_exchange};
+use std::{io, time::Duration};
 use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
     sync::mpsc,
     time::{Instant, timeout},
@@ -71,6 +72,51 @@ async fn a_silent_connection_is_replaced_and_a_slow_upload_is_not() {
         }
     };
     timeout(PATIENCE, futures::future::join3(silent, slow, stuck)).await.unwrap();
+}
+
+/// Reads until the client ends the connection, and returns whether it did so with a reset.
+async fn ends_with_reset(socket: &mut TcpStream) -> bool {
+    let ended = timeout(PATIENCE, socket.read_to_end(&mut Vec::new())).await.unwrap();
+    ended.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionReset)
+}
+
+/// After an ordinary close the kernel would keep sending the request, which its caller may have repeated.
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_connection_that_times_out_is_reset() {
+    const EMPTY_SETTINGS_FRAME: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut config = Config::new([listener.local_addr().unwrap().to_string()]);
+    config.keep_alive_time = Some(Duration::from_secs(10));
+    config.keep_alive_timeout = Duration::from_millis(500);
+    let etcd = Etcd::from(Client::connect(config).await.unwrap());
+    let server = async {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        socket.write_all(&EMPTY_SETTINGS_FRAME).await.unwrap();
+        ends_with_reset(&mut socket).await
+    };
+    let (written, is_reset) = tokio::join!(etcd.put("key", "value"), server);
+    assert!(written.is_err());
+    assert!(is_reset);
+}
+
+#[tokio::test]
+async fn an_http_connection_is_reset_only_if_its_write_is_abandoned() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    for is_answered in [true, false] {
+        let endpoint = Endpoint::parse(&address);
+        let request = http::Request::put("/key").body(bytes::Bytes::new()).unwrap();
+        let exchange = tokio::spawn(async move { http_exchange(&endpoint, None, request).await });
+        let (mut socket, _) = listener.accept().await.unwrap();
+        socket.read_u8().await.unwrap();
+        if is_answered {
+            socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+        } else {
+            exchange.abort();
+        }
+        assert_eq!(ends_with_reset(&mut socket).await, !is_answered);
+    }
 }
 
 #[tokio::test]

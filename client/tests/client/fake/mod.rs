@@ -16,6 +16,7 @@ use std::{
     collections::VecDeque,
     pin::Pin,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -63,6 +64,18 @@ pub struct Script {
     pub hold_streams: bool,
     /// TTLs that renewals are answered with, then 0.
     pub ttls: VecDeque<i64>,
+    /// The delay of the response to each renewal.
+    pub renewal_delay: Duration,
+    /// The delay of the response headers of a stream of renewals.
+    pub renewal_headers_delay: Duration,
+    /// Number of lease grants that arrived.
+    pub grants: usize,
+    /// Errors for the next puts, one each.
+    pub put_errors: VecDeque<Status>,
+    /// Number of progress requests that arrived.
+    pub progress_requests: usize,
+    /// The number of the first progress request that is answered, counted from 1. With `None`, all are dropped.
+    pub first_answered_progress: Option<usize>,
     /// Revisions that answers to reads carry, then 0.
     pub revisions: VecDeque<i64>,
     /// The members of the cluster.
@@ -130,6 +143,15 @@ impl Fake {
         Some(ResponseHeader { revision, ..Default::default() })
     }
 
+    /// Counts a progress request, and returns its response unless it is dropped.
+    fn progress(&self) -> Option<WatchResponse> {
+        let mut script = self.script();
+        script.progress_requests += 1;
+        let header = Some(ResponseHeader { revision: 100, ..Default::default() });
+        let response = WatchResponse { header, watch_id: -1, ..Default::default() };
+        (script.progress_requests >= script.first_answered_progress?).then_some(response)
+    }
+
     fn answer<Q, A: Default>(&self, request: &Request<Q>) -> Result<Response<A>, Status> {
         let mut script = self.script();
         script.calls += 1;
@@ -183,6 +205,7 @@ impl Kv for Fake {
     }
 
     async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
+        self.script().put_errors.pop_front().map_or(Ok(()), Err)?;
         let mut answer: Response<PutResponse> = self.answer(&request)?;
         answer.get_mut().header = self.header();
         Ok(answer)
@@ -225,6 +248,10 @@ impl Watch for Fake {
             let mut watch_id = -1;
             while let Ok(Some(request)) = requests.message().await {
                 let Some(watch_request::RequestUnion::CreateRequest(create)) = request.request_union else {
+                    if matches!(request.request_union, Some(watch_request::RequestUnion::ProgressRequest(_)))
+                    {
+                        let _ = fake.progress().map(|response| sender.send(Ok(response)));
+                    }
                     continue;
                 };
                 let stale = token < fake.script().oldest_token;
@@ -321,6 +348,13 @@ impl Lease for Fake {
             let ttl = fake.script().ttls.pop_front().unwrap_or(0);
             request.map(|request| LeaseKeepAliveResponse { header: None, id: request.id, ttl })
         });
+        let delay = self.script().renewal_delay;
+        let answers = answers.then(move |answer| async move {
+            tokio::time::sleep(delay).await;
+            answer
+        });
+        let headers_delay = self.script().renewal_headers_delay;
+        tokio::time::sleep(headers_delay).await;
         Ok(Response::new(Box::pin(answers)))
     }
 
@@ -328,6 +362,7 @@ impl Lease for Fake {
         &self,
         request: Request<LeaseGrantRequest>,
     ) -> Result<Response<LeaseGrantResponse>, Status> {
+        self.script().grants += 1;
         self.answer(&request)
     }
 
