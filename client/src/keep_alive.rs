@@ -3,6 +3,7 @@
 //! A [`keeper`] task renews all leases of a client over one stream. A [`KeepAlive`] is a holder's handle to it.
 
 mod keeper;
+mod overdue;
 
 use crate::{
     Client,

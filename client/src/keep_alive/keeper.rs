@@ -1,14 +1,16 @@
 //! The task that renews leases.
 //!
-//! Each lease is renewed every third of its TTL. The stream is reopened when it breaks, or when a renewal gets no
-//! response for that long. Every wait goes through [`Keeper::drive`], so that a lease's expiry is reported on time
-//! whatever the task is waiting for.
+//! Each lease is renewed every third of its TTL, counted from the sending of the last renewal. The stream is reopened when
+//! it breaks, or when a renewal gets no response for that long; a late response still counts, see [`OverdueStreams`]. Every
+//! wait goes through [`Keeper::drive`], so that a lease's expiry is reported on time whatever the task is waiting for.
 
+use super::overdue::{OverdueStream, OverdueStreams, Responses};
 use crate::{
     Client, Error, ErrorKind,
     refusals::Refusals,
     shared::renewal::{Command, Confirmed, Holder},
 };
+use futures::{FutureExt as _, StreamExt as _, stream};
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse},
@@ -27,8 +29,16 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Starts the task, which exits when all senders are dropped.
 pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
     let (commands, receiver) = mpsc::unbounded_channel();
-    let (leases, timers) = (HashMap::new(), BTreeSet::new());
-    tokio::spawn(Keeper { client, commands: receiver, leases, timers, requests: None, stalled: false }.run());
+    let keeper = Keeper {
+        client,
+        commands: receiver,
+        leases: HashMap::new(),
+        timers: BTreeSet::new(),
+        requests: None,
+        stalled: false,
+        overdue: OverdueStreams::default(),
+    };
+    tokio::spawn(keeper.run());
     commands
 }
 
@@ -50,13 +60,14 @@ struct Keeper {
     requests: Option<mpsc::UnboundedSender<LeaseKeepAliveRequest>>,
     /// The stream has stopped responding.
     stalled: bool,
+    overdue: OverdueStreams,
 }
 
 struct Lease {
     holders: Vec<Holder>,
     /// The earliest time at which the lease may expire.
     deadline: Instant,
-    /// When the pending renewal was sent.
+    /// When the pending renewal of the current stream was sent.
     sent_at: Option<Instant>,
     /// The renewal interval, and the timeout of a renewal.
     interval: Duration,
@@ -73,6 +84,7 @@ impl Keeper {
                     refusals.clear();
                 }
             }
+            self.overdue = OverdueStreams::default();
         }
     }
 
@@ -85,16 +97,22 @@ impl Keeper {
         let ids: Vec<_> = self.leases.keys().copied().collect();
         ids.into_iter().for_each(|id| self.renew(id));
         let client = self.client.clone();
-        let error = match self.drive(client.open_keep_alive(receiver, refusals)).await? {
+        let error = match self.open(receiver, refusals).await? {
             Err(error) => Some(error),
-            Ok(mut stream) => loop {
-                match self.drive(stream.message()).await? {
-                    Ok(Some(response)) => {
+            Ok(mut responses) => loop {
+                match self.drive(responses.next()).await {
+                    Some(Some(Ok(response))) => {
                         refusals.clear();
-                        self.on_response(response);
+                        let sent_at =
+                            self.leases.get_mut(&response.id).and_then(|lease| lease.sent_at.take());
+                        self.on_response(response, sent_at);
                     }
-                    Ok(None) => break None,
-                    Err(status) => break Some(Error::from(status)),
+                    Some(Some(Err(status))) => break Some(Error::from(status)),
+                    Some(None) => break None,
+                    None => {
+                        self.set_aside(responses);
+                        return None;
+                    }
                 }
             },
         };
@@ -122,7 +140,36 @@ impl Keeper {
         Some(Ended::Broken)
     }
 
-    /// Awaits `work` while handling commands and timers. Returns `None` if no lease is left or the stream has stalled.
+    /// Opens a stream. Returns `None` if the wait was abandoned.
+    async fn open(
+        &mut self,
+        requests: mpsc::UnboundedReceiver<LeaseKeepAliveRequest>,
+        refusals: &mut Refusals,
+    ) -> Option<Result<Responses, Error>> {
+        // The future owns what it uses, because it outlives this call if the first response is overdue.
+        let client = self.client.clone();
+        let mut own_refusals = std::mem::take(refusals);
+        let mut opening = Box::pin(async move {
+            let opened = client.open_keep_alive(requests, &mut own_refusals).await;
+            (opened, own_refusals)
+        });
+        let Some((opened, own_refusals)) = self.drive(&mut opening).await else {
+            let responses = opening.map(|(opened, _)| stream::iter(opened.ok()).flatten()).flatten_stream();
+            self.set_aside(responses.boxed());
+            return None;
+        };
+        *refusals = own_refusals;
+        Some(opened.map(|responses| responses.boxed()))
+    }
+
+    /// Sends no more renewals on the current stream, but keeps reading the responses to its pending ones.
+    fn set_aside(&mut self, responses: Responses) {
+        let Some(requests) = self.requests.take() else { return };
+        let pending = self.leases.iter_mut().filter_map(|(id, lease)| Some((*id, lease.sent_at.take()?)));
+        self.overdue.push(OverdueStream { responses, pending: pending.collect(), _requests: requests });
+    }
+
+    /// Awaits `work` while handling commands, timers and late responses. Returns `None` if no lease is left or the stream has stalled.
     async fn drive<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
         tokio::pin!(work);
         while !self.leases.is_empty() && !self.stalled {
@@ -134,6 +181,7 @@ impl Keeper {
                     // All holders have been dropped.
                     None => self.leases.clear(),
                 },
+                (response, sent_at) = self.overdue.next() => self.on_response(response, Some(sent_at)),
                 () = tokio::time::sleep_until(timer) => self.fire_timers(Instant::now()),
             }
         }
@@ -196,7 +244,8 @@ impl Keeper {
         self.set_timer(id, next);
     }
 
-    fn on_response(&mut self, response: LeaseKeepAliveResponse) {
+    /// Handles the response to the renewal that was sent at `sent_at`.
+    fn on_response(&mut self, response: LeaseKeepAliveResponse, sent_at: Option<Instant>) {
         let id = response.id;
         let Some(lease) = self.leases.get_mut(&id) else { return };
         let Ok(seconds @ 1..) = u64::try_from(response.ttl) else {
@@ -204,14 +253,17 @@ impl Keeper {
             return self.remove(id);
         };
         // A response without a pending request is stale.
-        let Some(sent_at) = lease.sent_at.take() else { return };
+        let Some(sent_at) = sent_at else { return };
+        // The response to an older renewal would move the deadline back.
+        self.overdue.forget(id, sent_at);
         let ttl = Duration::from_secs(seconds);
         lease.deadline = sent_at.checked_add(ttl).unwrap_or(lease.deadline);
         lease.interval = ttl / 3;
         let confirmed = Confirmed { response, valid_until: lease.deadline };
         // A full queue drops the confirmation.
         lease.holders.iter().for_each(|holder| drop(holder.sender.try_send(confirmed.clone())));
-        let next = Instant::now().checked_add(lease.interval.max(PAUSE));
+        // If this response was late, the next renewal may be pending already.
+        let next = lease.sent_at.unwrap_or(sent_at).checked_add(lease.interval.max(PAUSE));
         self.set_timer(id, next);
     }
 
@@ -227,6 +279,7 @@ impl Keeper {
     fn remove(&mut self, id: LeaseId) {
         if let Some(lease) = self.leases.remove(&id) {
             self.timers.remove(&(lease.timer, id));
+            self.overdue.forget(id, Instant::now());
         }
     }
 }

@@ -135,6 +135,26 @@ async fn a_lease_is_renewed_elsewhere_when_a_member_is_silent() {
     }
 }
 
+/// A renewal is overdue after a third of the TTL, but its response still counts.
+#[tokio::test]
+#[ignore = "full tier"]
+async fn slow_renewals_keep_a_lease_unless_they_take_its_whole_ttl() {
+    const TTL_S: i64 = 6;
+    const RENEWALS: usize = 4;
+    let confirmations = async |response_delay_ms, headers_delay_ms| {
+        let fake = Fake::default();
+        fake.script().ttls.extend([TTL_S; 100]);
+        fake.script().renewal_delay = Duration::from_millis(response_delay_ms);
+        fake.script().renewal_headers_delay = Duration::from_millis(headers_delay_ms);
+        let server = fake.start();
+        let client = client(&[&server.endpoint], None).await.expect("no login");
+        let renewals = futures::StreamExt::take(client.keep_alive(7), RENEWALS);
+        tokio::time::timeout(PATIENCE, futures::StreamExt::count(renewals)).await.expect("it ends")
+    };
+    let counts = tokio::join!(confirmations(2100, 0), confirmations(0, 2100), confirmations(6000, 0));
+    assert_eq!(counts, (RENEWALS, RENEWALS, 0));
+}
+
 #[tokio::test]
 async fn an_endpoint_that_was_never_reached_is_named_with_the_reason() {
     use crate::members::soon;
