@@ -87,6 +87,16 @@ impl Error {
         matches!(self, Error::Etcd { message, .. } if message == etcd_message)
     }
 
+    /// Whether the cluster is down, overloaded or changing its leader, so that the same call may succeed later.
+    #[doc(hidden)]
+    pub fn is_transient(&self) -> bool {
+        // A member that is stopping may cancel its calls.
+        matches!(self.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
+            || self.kind() == Some(ErrorKind::TooManyRequests)
+            // etcd says this, with the code `Unknown`, while it transfers leadership.
+            || self.message() == "raft proposal dropped"
+    }
+
     /// Whether this is [`Error::Etcd`] of that kind.
     pub(crate) fn is_kind(&self, kind: ErrorKind) -> bool {
         self.is(kind.message())

@@ -25,6 +25,8 @@ use tonic::Code;
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 /// The longest backoff.
 const MAX_BACKOFF: Duration = Duration::from_millis(100);
+/// The pause after a login has failed for a transient reason. Logins are expensive for a member.
+const LOGIN_BACKOFF: Duration = Duration::from_millis(500);
 
 /// How long a stream waits for the reader of a full queue. Not forever: unread streams use up the connection's window.
 const MAX_STALL: Duration = Duration::from_secs(1);
@@ -100,6 +102,7 @@ impl Driver {
     async fn run(&mut self, mut waiting: Vec<Action>) -> Option<Error> {
         let mut backoff = FIRST_BACKOFF;
         let mut refusals = Refusals::default();
+        let deadline = self.client.options.deadline();
         loop {
             let started = Instant::now();
             let (requests, receiver) = mpsc::unbounded_channel();
@@ -115,6 +118,12 @@ impl Driver {
             }
             let renewed = match self.client.renew_token(&error, started).await {
                 Ok(renewed) => renewed,
+                // The next stream is rejected for its token too, which repeats the login.
+                Err(error) if error.is_transient() && deadline.is_none_or(|at| Instant::now() < at) => {
+                    tracing::warn!(%error, "failed to renew the auth token for a watch; retrying");
+                    tokio::time::sleep(LOGIN_BACKOFF).await;
+                    continue;
+                }
                 Err(error) => return Some(error),
             };
             let transient = matches!(error.code(), Code::Unavailable | Code::Internal)

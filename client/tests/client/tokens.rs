@@ -5,6 +5,7 @@ use crate::fake::{Fake, INVALID_TOKEN};
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
 use oxetcd_client::{Client, Config, Credentials, WatchUpdate, concurrency::Session};
 use std::time::Duration;
+use tonic::Status;
 
 /// A call that never ends fails the test.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -50,6 +51,36 @@ async fn watch_is_recreated_with_a_new_token() {
     }
     assert_eq!(got, [5, 6, 7, 8], "where it was");
     assert_eq!(fake.script().logins, 2);
+}
+
+/// Creates a watch whose token has expired, while the next logins fail with `errors`.
+async fn watch_after_failed_logins(errors: Vec<Status>) -> Result<(), oxetcd_client::Error> {
+    let fake = Fake::default();
+    fake.script().hold_streams = true;
+    let server = fake.start();
+    let client = client(&server.endpoint, password()).await;
+    fake.script().oldest_token = 2;
+    fake.script().login_errors.extend(errors);
+    let watch = client.watch(WatchCreateRequest::default());
+    tokio::time::timeout(PATIENCE, watch.created()).await.expect("it ends").map(drop)
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_watch_outlasts_failed_logins_unless_its_password_is_refused() {
+    let transient = [
+        // More than one login repeats by itself.
+        vec![Status::unavailable("etcdserver: no leader"); 10],
+        vec![Status::resource_exhausted("etcdserver: too many requests")],
+        vec![Status::unknown("raft proposal dropped")],
+        vec![Status::deadline_exceeded("context deadline exceeded")],
+    ];
+    for outcome in futures::future::join_all(transient.map(watch_after_failed_logins)).await {
+        assert_eq!(outcome, Ok(()));
+    }
+    let refusal = "etcdserver: authentication failed, invalid user ID or password";
+    let outcome = watch_after_failed_logins(vec![Status::invalid_argument(refusal)]).await;
+    assert!(outcome.expect_err("the password is wrong").is(refusal));
 }
 
 /// A token that was given, and not fetched, cannot be replaced.
