@@ -4,6 +4,7 @@
 //! destination.
 
 mod backlog;
+mod destination;
 
 use super::{bad_args, failed};
 use crate::{
@@ -16,13 +17,14 @@ use crate::{
 };
 use backlog::Backlog;
 use bytes::Bytes;
+use destination::Destination;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use oxetcd_api::{
-    etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op::Request},
+    etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, request_op::Request},
     mvccpb::{Event, event::EventType},
 };
-use oxetcd_client::{Client, Code, Credentials, Error, ErrorKind, TlsConnector, TlsOptions, mirror::Syncer};
+use oxetcd_client::{Client, Credentials, Error, TlsConnector, TlsOptions, mirror::Syncer};
 use prost::Message as _;
 use std::{
     cell::Cell,
@@ -153,11 +155,14 @@ struct Batch {
     /// Whether the operations are one transaction. If not, they are independent.
     #[prost(bool, tag = "2")]
     is_atomic: bool,
+    /// A key that the transaction updates or deletes, as it is named in the destination.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    existing_key: Option<Bytes>,
 }
 
 struct Mirror {
     from: Client,
-    to: Client,
+    to: Destination,
     prefix: Vec<u8>,
     destination_prefix: Vec<u8>,
     max_operations: usize,
@@ -176,7 +181,7 @@ impl Mirror {
         let max_operations = usize::try_from(matches.uint(&MAX_TXN_OPS)).unwrap_or(usize::MAX).max(1);
         Mirror {
             from,
-            to,
+            to: Destination::new(to),
             prefix,
             destination_prefix,
             max_operations,
@@ -206,7 +211,9 @@ impl Mirror {
             for kvs in page.chunks(COPY_BATCH_KEYS) {
                 let operations =
                     kvs.iter().map(|kv| self.put(kv.key.clone(), kv.value.clone()).into()).collect();
-                backlog.push(&Batch { operations, is_atomic: false }.encode_to_vec()).await;
+                backlog
+                    .push(&Batch { operations, is_atomic: false, existing_key: None }.encode_to_vec())
+                    .await;
             }
         }
         let mut watch = syncer.updates();
@@ -216,7 +223,10 @@ impl Mirror {
             }
             for events in group(&update.response.events, self.max_operations) {
                 let operations = events.iter().map(|event| self.operation(event)).collect();
-                backlog.push(&Batch { operations, is_atomic: true }.encode_to_vec()).await;
+                // The version of a deletion is 0.
+                let existing = events.iter().filter_map(|event| event.kv.as_ref()).find(|kv| kv.version != 1);
+                let existing_key = existing.map(|kv| self.renamed(&kv.key));
+                backlog.push(&Batch { operations, is_atomic: true, existing_key }.encode_to_vec()).await;
             }
         }
         Ok(())
@@ -229,28 +239,18 @@ impl Mirror {
             let size = if batch.is_atomic { self.max_operations } else { 1 };
             let writes = stream::iter(batch.operations.chunks(size)).map(Ok);
             writes
-                .try_for_each_concurrent(CONCURRENT_WRITES, |ops| self.commit(ops))
+                .try_for_each_concurrent(CONCURRENT_WRITES, |ops| {
+                    self.commit(ops, batch.existing_key.as_ref())
+                })
                 .await
                 .map_err(failed)?;
         }
         Ok(())
     }
 
-    /// Writes to the destination. A write whose response was lost is repeated. Its first copy, if a network still delivers
-    /// it after later writes, can leave an outdated value.
-    async fn commit(&self, operations: &[RequestOp]) -> Result<(), Error> {
-        let send = async || match operations {
-            // A transaction around the largest possible put would be too large.
-            [RequestOp { request: Some(Request::RequestPut(put)) }] => {
-                self.to.put(put.clone()).await.map(drop)
-            }
-            _ => self
-                .to
-                .txn(TxnRequest { success: operations.to_vec(), ..TxnRequest::default() })
-                .await
-                .map(drop),
-        };
-        self.retry("destination", send).await?;
+    /// Writes to the destination. A write whose response was lost is repeated.
+    async fn commit(&self, operations: &[RequestOp], existing_key: Option<&Bytes>) -> Result<(), Error> {
+        self.retry("destination", async || self.to.write(operations, existing_key).await).await?;
         self.total.inc(operations.len() as u64);
         Ok(())
     }
@@ -263,7 +263,7 @@ impl Mirror {
     ) -> Result<T, Error> {
         loop {
             match call().await {
-                Err(error) if is_transient(&error) => {
+                Err(error) if error.is_transient() => {
                     if !self.is_failing.replace(true) {
                         errln!("Warning: the {side} is unavailable ({error}); retrying");
                     }
@@ -300,14 +300,6 @@ impl Mirror {
     }
 }
 
-fn is_transient(error: &Error) -> bool {
-    // A member that is stopping may cancel its calls.
-    matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
-        || error.kind() == Some(ErrorKind::TooManyRequests)
-        // etcd says this, with the code `Unknown`, while its leader hands over.
-        || error.message() == "raft proposal dropped"
-}
-
 /// Groups events into transactions: one per revision, split at `limit`.
 fn group(events: &[Event], limit: usize) -> impl Iterator<Item = &[Event]> {
     let revision = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
@@ -318,12 +310,13 @@ fn group(events: &[Event], limit: usize) -> impl Iterator<Item = &[Event]> {
 mod tests {
     use super::*;
     use oxetcd_api::mvccpb::KeyValue;
+    use oxetcd_client::Code;
 
     #[test]
     fn a_leader_transfer_of_etcd_is_transient() {
         let unknown = |message: &str| Error::Rpc { code: Code::Unknown, message: message.to_owned() };
-        assert!(is_transient(&unknown("raft proposal dropped")));
-        assert!(!is_transient(&unknown("something else")));
+        assert!(unknown("raft proposal dropped").is_transient());
+        assert!(!unknown("something else").is_transient());
     }
 
     #[test]
