@@ -1,6 +1,7 @@
 //! `etcd grpc-proxy`: the order of its confirmations, what its watches cost, and its metrics.
 
 use crate::{
+    fake::Fake,
     members::{Members, add_user, client, root, soon},
     relay::Relay,
 };
@@ -103,4 +104,38 @@ async fn many_watches_are_confirmed_in_order_and_cost_little() {
     println!("{count} watches: from {before} to {after} bytes, {each:.0} each");
     assert!(ids.is_sorted(), "confirmations overtake each other");
     assert!(each < 12_000.0, "{each} bytes a watch");
+}
+
+/// A member drops the progress requests of a stream while one of its watchers lags.
+#[tokio::test]
+async fn a_progress_request_that_the_member_drops_is_repeated() {
+    let fake = Fake::default();
+    fake.script().hold_streams = true;
+    fake.script().first_answered_progress = Some(4);
+    let server = fake.start();
+    let relay = Relay::start("grpc-proxy", std::slice::from_ref(&server.endpoint), &[]).await;
+    let client = client(relay.endpoints()).await;
+    let mut watch = client.watch(WatchCreateRequest::key("key"));
+    soon(watch.created()).await.expect("created");
+    client.request_progress();
+    assert!(soon(watch.next()).await.expect("a response").is_progress());
+}
+
+/// A late copy of a put with an abandoned lease would make the entry expire while the proxy runs.
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_failed_registration_is_repeated_with_the_same_lease() {
+    let fake = Fake::default();
+    fake.script().ttls.extend([600; 10]);
+    fake.script().put_errors.extend(vec![tonic::Status::unavailable("etcdserver: request timed out"); 2]);
+    let server = fake.start();
+    let flags = ["--resolver-prefix=proxies", "--resolver-ttl=600"];
+    let _relay = Relay::start("grpc-proxy", std::slice::from_ref(&server.endpoint), &flags).await;
+    soon(async {
+        while !fake.script().put_errors.is_empty() {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    })
+    .await;
+    assert_eq!(fake.script().grants, 1);
 }

@@ -26,7 +26,16 @@ pub(crate) async fn keep_registered(upstream: &Upstream, options: &Options) {
 async fn register(upstream: &Upstream, prefix: &str, address: &str, ttl_s: i64) -> Result<(), Error> {
     let lease = upstream.client().lease_grant(LeaseGrantRequest { ttl: ttl_s, id: 0 }).await?.id;
     let mut alive = upstream.client().keep_alive(lease);
-    Registry::new(upstream.keys(), prefix).add(address, &registration(address), lease).await?;
+    let registry = Registry::new(upstream.keys(), prefix);
+    // A put that has failed may still be applied later, so its retry must use the same lease. Otherwise the late put
+    // would attach the entry to a lease that is no longer renewed.
+    while let Err(error) = registry.add(address, &registration(address), lease).await {
+        if !error.is_transient() {
+            return Err(error);
+        }
+        tracing::warn!(%error, "failed to register");
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
     tracing::info!(addr = address, "lease-ttl" = ttl_s, "registered session with lease");
     while alive.next().await.is_some() {}
     Ok(())

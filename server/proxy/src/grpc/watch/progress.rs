@@ -5,9 +5,40 @@
 //!
 //! Meanwhile a watcher may have sent a later event. Go clients resume after the response's revision, and would get that event
 //! twice, so the members are asked again instead.
+//!
+//! A member drops a progress request while any watcher of the upstream stream lags, which may be another client's. So a
+//! pending request is repeated on a timer: see [`Repeats`].
 
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
+use tokio::time::Instant;
+
+/// The delay before a pending request is first repeated.
+const FIRST_REPEAT_DELAY: Duration = Duration::from_millis(50);
+/// The delay doubles up to this. Some requests stay pending for long, such as those of a watcher of a future revision.
+const MAX_REPEAT_DELAY: Duration = Duration::from_secs(5);
+
+/// When a pending progress request is sent to the members again.
+pub(super) struct Repeats {
+    pub(super) next_at: Instant,
+    delay: Duration,
+}
+
+impl Repeats {
+    /// For a request that was sent just now.
+    pub(super) fn first() -> Self {
+        Repeats::after(FIRST_REPEAT_DELAY)
+    }
+
+    /// For a request that was repeated just now.
+    pub(super) fn backed_off(&self) -> Self {
+        Repeats::after((self.delay * 2).min(MAX_REPEAT_DELAY))
+    }
+
+    fn after(delay: Duration) -> Self {
+        Repeats { next_at: Instant::now() + delay, delay }
+    }
+}
 
 /// The watchers of one stream, and how far each has come.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use super::{
     NO_WATCH_ID,
     group::Groups,
-    progress::Progress,
+    progress::{Progress, Repeats},
     responses::Responses,
     watcher::{DedicatedStream, Sink, Watcher},
 };
@@ -26,6 +26,8 @@ pub(super) struct ClientStream {
     /// The upstream stream for watchers outside a group. It is not shared with other clients.
     dedicated: Arc<DedicatedStream>,
     progress: Arc<Progress>,
+    /// Set while a progress request may be pending.
+    repeats: Option<Repeats>,
     groups: Arc<Groups>,
     metadata: MetadataMap,
     responses: Responses,
@@ -43,7 +45,17 @@ impl ClientStream {
         let keys = Arc::new(upstream.keys_for(&metadata));
         let (dedicated, progress) = (Arc::new(DedicatedStream::new(&keys)), Arc::default());
         let watchers = HashMap::new();
-        ClientStream { keys, dedicated, progress, groups, metadata, responses, watchers, next_id: 0 }
+        ClientStream {
+            keys,
+            dedicated,
+            progress,
+            repeats: None,
+            groups,
+            metadata,
+            responses,
+            watchers,
+            next_id: 0,
+        }
     }
 
     /// Serves the client until it disconnects.
@@ -52,9 +64,20 @@ impl ClientStream {
         mut requests: impl Stream<Item = Result<WatchRequest, Status>> + Unpin,
     ) {
         let responses = self.responses.clone();
+        // A client that has closed its sending side still receives responses.
+        let mut is_sending = true;
         loop {
+            let repeat_at = self.repeats.as_ref().map(|repeats| repeats.next_at);
+            let repeat_due = async move {
+                tokio::time::sleep_until(repeat_at?).await;
+                Some(())
+            };
             let request = tokio::select! {
-                request = requests.try_next() => request,
+                request = requests.try_next(), if is_sending => request,
+                Some(()) = repeat_due => {
+                    self.repeat_progress_request();
+                    continue;
+                }
                 () = responses.closed() => return,
             };
             match request {
@@ -63,12 +86,19 @@ impl ClientStream {
                     () = responses.closed() => return,
                 },
                 Ok(Some(_)) => {}
-                Ok(None) => break,
+                Ok(None) => is_sending = false,
                 Err(status) => return responses.fail(status),
             }
         }
-        // A client that has closed its sending side still receives responses.
-        responses.closed().await;
+    }
+
+    /// Asks the members again if the client's progress request is still pending.
+    fn repeat_progress_request(&mut self) {
+        let repeats = self.repeats.take().filter(|_| self.progress.is_pending());
+        self.repeats = repeats.map(|repeats| repeats.backed_off());
+        if self.repeats.is_some() && !self.watchers.is_empty() {
+            self.dedicated.request_all_progress();
+        }
     }
 
     async fn apply(&mut self, request: RequestUnion) {
@@ -89,6 +119,7 @@ impl ClientStream {
             }
             RequestUnion::ProgressRequest(_) => {
                 self.progress.request();
+                self.repeats = Some(Repeats::first());
                 self.dedicated.request_all_progress();
             }
         }
