@@ -256,3 +256,35 @@ impl Filter {
         usize::from(self.no_put) + 2 * usize::from(self.no_delete)
     }
 }
+
+/// Number of different filters; see [`Filter::variant`].
+const FILTER_VARIANTS: usize = 4;
+
+/// The events of one group, with one lazily built set per filter.
+pub(crate) struct Variants<'a> {
+    chunk: &'a Arc<Chunk>,
+    matching: &'a [u32],
+    made: [Option<Option<EventSet>>; FILTER_VARIANTS],
+}
+
+impl<'a> Variants<'a> {
+    pub(crate) fn new(chunk: &'a Arc<Chunk>, matching: &'a [u32]) -> Self {
+        Variants { chunk, matching, made: [const { None }; FILTER_VARIANTS] }
+    }
+
+    /// The events that `filter` lets through; `None` when there are none.
+    pub(crate) fn get(&mut self, filter: Filter) -> Option<&EventSet> {
+        let made = &mut self.made[filter.variant()];
+        made.get_or_insert_with(|| {
+            let picks = if filter == Filter::default() {
+                Picks::new(self.matching)
+            } else {
+                let events = self.chunk.events();
+                let passes = |at: &u32| filter.passes(&events[*at as usize]);
+                Picks::new(&self.matching.iter().copied().filter(passes).collect::<Vec<u32>>())
+            };
+            picks.map(|picks| EventSet::new(self.chunk.clone(), picks))
+        })
+        .as_ref()
+    }
+}

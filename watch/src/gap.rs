@@ -9,9 +9,8 @@
 use crate::{
     ReadLimit,
     budget::Budget,
-    chunk::{Chunk, EventSet, Filter},
+    chunk::{Chunk, EventSet, Filter, Variants},
     index::Index,
-    publish::Variants,
 };
 use oxetcd_api::{Event, KeyRange};
 use std::{collections::HashMap, sync::Arc};

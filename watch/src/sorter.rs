@@ -2,10 +2,9 @@
 
 use crate::{
     budget::Budget,
-    chunk::{Chunk, EventSet},
+    chunk::{Chunk, EventSet, Variants},
     cohort::{Member, Stage},
     index::Index,
-    publish::Variants,
 };
 use bytes::Bytes;
 use oxetcd_api::{Event, KeyRange};
