@@ -9,7 +9,10 @@ mod permissions;
 
 pub(crate) use permissions::is_segment;
 
-use crate::member::{RootPassword, check_unnamed_dir, read_root_password};
+use crate::{
+    member::{RootPassword, check_unnamed_dir, read_root_password},
+    self_check,
+};
 use oxetcd_config::{ClusterState, Config, Exit, Locate, UNKNOWN_KEY};
 use oxetcd_datadir::{EngineHome, EngineOptions};
 use oxetcd_logging::{Level, Notice, Output};
@@ -136,7 +139,10 @@ impl Findings {
     }
 
     fn try_data(&mut self, config: &Config, is_online: bool) {
-        match check_data(config, is_online) {
+        let checked = check_data(config, is_online, |id, members| {
+            self.warnings.extend(self_check::membership::warnings(config, id, members));
+        });
+        match checked {
             Ok(DataCheck::NoTakeover) => {}
             Ok(DataCheck::Takeover) => self.is_takeover = true,
             Ok(DataCheck::UntriedTakeover) => {
@@ -162,6 +168,7 @@ impl Findings {
     fn look(&mut self, config: &Config) {
         self.note(oxetcd_datadir::validate_engine(&config.member.backend));
         self.note(check_tls(config));
+        self.warnings.extend(self_check::certificates::warnings(config));
         self.note(check_listeners(config));
         self.try_root_password(config);
         let checked = check_unnamed_dir(config, |warning| self.warnings.push(warning));

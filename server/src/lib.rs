@@ -14,6 +14,7 @@ mod http;
 mod member;
 pub mod notify;
 mod port;
+mod self_check;
 #[cfg(feature = "testing")]
 mod testing;
 

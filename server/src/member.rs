@@ -17,6 +17,7 @@ use crate::{
     audit::Audit,
     http::{Http, PeerHttp, Role, check_all},
     port::{Port, Speaks},
+    self_check::{certificates, membership},
 };
 use futures::future::BoxFuture;
 use oxetcd_config::Config;
@@ -126,7 +127,9 @@ impl Member {
         announce(&config);
         check_unnamed_dir(&config, |warning| tracing::warn!("{warning}"))?;
         let root_password = read_root_password(&config, |warning| tracing::warn!("{warning}"))?;
+        let certificates = certificates::Monitor::new(&config);
         let mut prepared = PreparedNode::new(config).await?;
+        certificates.spawn(prepared.metrics().clone());
         prepared.metrics().server.identify_build(env!("CARGO_PKG_VERSION"), env!("OXETCD_GIT_SHA"));
         waiting::wait_for_cluster(&mut prepared, &runtime, factory.is_some()).await?;
         let config = prepared.config().clone();
@@ -143,6 +146,7 @@ impl Member {
         let Sockets { client, client_http, metrics, peer } = sockets;
         member.serve_peers(&config, peer, audit.as_ref());
         member.serve_metrics(&config, metrics);
+        member.check_membership(&config).await;
         member.running.join_cluster().await?;
         // A member that is removed or has failed is about to exit.
         let mut may_serve = !member.running.is_removed();
@@ -162,6 +166,18 @@ impl Member {
             member.serve_clients(&config, (client, client_http), audit);
         }
         Ok(member)
+    }
+
+    /// Warns of settings that the stored member list contradicts. That comes before the wait for a quorum, which they may prevent.
+    async fn check_membership(&self, config: &Config) {
+        // On an external database, a member registers its URLs anew at every startup.
+        if config.datastore().endpoint.is_some() {
+            return;
+        }
+        self.running.replay_log().await;
+        for warning in membership::warnings(config, self.node.member_id(), &self.node.cluster().members()) {
+            tracing::warn!("{warning}");
+        }
     }
 
     fn serve_clients(

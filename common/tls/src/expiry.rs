@@ -3,7 +3,7 @@
 use crate::{TlsError, load, x509::Certificate};
 use std::path::Path;
 
-/// A certificate's names, and the end of its validity.
+/// A certificate's names, and its period of validity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Expiry {
@@ -13,7 +13,9 @@ pub struct Expiry {
     pub subject: Vec<u8>,
     /// The issuer, in DER.
     pub issuer: Vec<u8>,
-    /// In seconds since 1970.
+    /// The start of its validity, in seconds since 1970.
+    pub not_before_s: i64,
+    /// The end of its validity, in seconds since 1970.
     pub not_after_s: i64,
 }
 
@@ -28,6 +30,6 @@ impl Expiry {
 
     pub(crate) fn of(certificate: Certificate) -> Expiry {
         let Certificate { common_name, subject, issuer, validity_s, .. } = certificate;
-        Expiry { common_name, subject, issuer, not_after_s: validity_s.end }
+        Expiry { common_name, subject, issuer, not_before_s: validity_s.start, not_after_s: validity_s.end }
     }
 }

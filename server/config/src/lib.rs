@@ -33,6 +33,7 @@ mod listen;
 mod log;
 mod member;
 mod observe;
+mod overridden;
 mod paths;
 mod peer_urls;
 mod raft;
@@ -206,7 +207,10 @@ impl Config {
         let mut settings = flag_settings(args.get(1..).unwrap_or_default())?;
         let file = file_path(&settings, env).map(|path| locate.map(|locate| locate(&path)).unwrap_or(path));
         let mut settings = match &file {
-            Some(path) => file::load(Path::new(path), notices)?,
+            Some(path) => {
+                notices.extend(overridden::warnings(&settings, env, path));
+                file::load(Path::new(path), notices)?
+            }
             None => {
                 let on_command_line = settings.clone();
                 environment::apply(env, &mut settings, notices)?;

@@ -40,6 +40,7 @@ pub struct QueueMetrics {
     pub jwt_key_reload_failures: IntCounter,
     /// The memory budget and fair shares.
     pub overload: OverloadMetrics,
+    certificate_expiry: IntGaugeVec,
     engine: IntGaugeVec,
     refused: IntCounterVec,
     transport_refused: IntCounterVec,
@@ -93,6 +94,11 @@ impl QueueMetrics {
             jwt_key_reload_failures: to
                 .counter("oxetcd_jwt_key_reload_failures_total", "Failed reloads of JWT keys."),
             overload: OverloadMetrics::new(to),
+            certificate_expiry: to.gauges(
+                "oxetcd_tls_certificate_expiry_timestamp_seconds",
+                "Unix time at which the certificate in the file of this flag expires.",
+                &["flag"],
+            ),
             engine: to.gauges("oxetcd_engine_info", "1, with the storage engine in the label.", &["engine"]),
             refused: to.counters(
                 "oxetcd_requests_refused_total",
@@ -114,6 +120,12 @@ impl QueueMetrics {
     /// Records the storage engine's name.
     pub fn identify_engine(&self, name: &str) {
         self.engine.with_label_values(&[name]).set(1);
+    }
+
+    /// Records when the certificate in the file of `flag` expires, in seconds since 1970.
+    #[doc(hidden)]
+    pub fn set_certificate_expiry(&self, flag: &str, not_after_s: i64) {
+        self.certificate_expiry.with_label_values(&[flag]).set(not_after_s);
     }
 
     /// The transport has refused `total` connections or requests for `reason` so far.

@@ -3,6 +3,7 @@
 //! A contradiction is never a refusal, because NAT or a proxy may bridge it.
 
 use super::report::{Kind, Report};
+use crate::self_check;
 use oxetcd_config::{Config, Url};
 use oxetcd_node::Served;
 use std::{collections::BTreeSet, net::IpAddr, time::Duration};
@@ -19,6 +20,9 @@ pub(super) async fn examine(
     served: &Served,
     report: &mut Report,
 ) {
+    for warning in self_check::membership::warnings(config, id, &served.members) {
+        report.add(Kind::Note, "settings", warning);
+    }
     let Some(record) = served.members.iter().find(|member| member.id == id) else { return };
     let mut add = |is_harmless: bool, summary: String| match is_harmless {
         true => {

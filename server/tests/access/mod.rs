@@ -13,6 +13,7 @@ mod pki;
 mod promotion;
 mod races;
 mod routes;
+mod self_check;
 mod talk;
 mod tls;
 mod tokens;

@@ -52,13 +52,17 @@ fn page(path: &str) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Scrapes a member that has `--metrics extensive`, one peer and an alarm.
+/// Scrapes a member that has `--metrics extensive`, a certificate, one peer and an alarm.
 async fn scraped() -> Result<String, Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     let mine = "http://127.0.0.1:2380";
     let cluster = format!("default={mine}");
     let founder = ["--initial-advertise-peer-urls", mine, "--initial-cluster", &cluster];
-    let server = Server::start(dir.path(), &[&founder[..], &["--metrics", "extensive"]].concat());
+    let files = tempfile::tempdir()?;
+    let (cert, key) = oxetcd_tls::self_signed(files.path(), &["127.0.0.1".to_owned()], 1)?;
+    let (cert, key) = (cert.to_string_lossy(), key.to_string_lossy());
+    let flags = ["--metrics", "extensive", "--peer-cert-file", &cert, "--peer-key-file", &key];
+    let server = Server::start(dir.path(), &[&founder[..], &flags].concat());
     let mut client = Client::connect([server.url()], None).await?;
     client.put("key", "value", None).await?;
     let learner = Some(MemberAddOptions::new().with_is_learner());

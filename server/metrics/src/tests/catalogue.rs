@@ -45,6 +45,7 @@ pub(super) fn used() -> Arc<Metrics> {
         family.with_label_values(&["get"]);
     }
     metrics.health.checked("livez", "serializable_read", true);
+    metrics.queues.set_certificate_expiry("cert-file", 1);
     metrics.queues.overload.held_back("127.0.0.1", "memory");
     metrics.queues.identify_engine("memory");
     metrics.queues.transport_refused("tls_handshake", 0);

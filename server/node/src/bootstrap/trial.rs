@@ -30,7 +30,7 @@ pub(crate) struct Trial {
 /// The result of a trial that has not failed.
 pub(crate) enum Tried {
     /// The files were accepted. `buffer` holds the corrected records, and cannot be committed.
-    Passed { members: Vec<Member>, buffer: Arc<Buffer> },
+    Passed { id: u64, members: Vec<Member>, buffer: Arc<Buffer> },
     /// There are no data yet.
     Empty,
     /// Nothing is known, because a start must write first: it opens another engine than bolt, or installs a leader's snapshot.
@@ -107,6 +107,6 @@ impl Trial {
         }
         let established = self.start.establish(&buffer, &log, &entries, metadata.node_id())?;
         let members = established.membership.members.into_values().collect();
-        Ok(Tried::Passed { members, buffer: Arc::new(buffer) })
+        Ok(Tried::Passed { id: metadata.node_id(), members, buffer: Arc::new(buffer) })
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     workers::archiving,
 };
 use oxetcd_config::{ClusterState, Config};
-use oxetcd_machine::Machine;
+use oxetcd_machine::{Machine, Member};
 
 /// Loads the certificates and keys, except those that auto TLS would generate.
 ///
@@ -116,20 +116,30 @@ pub enum DataCheck {
 }
 
 /// Tries a start on the member's files, and only reads them. Unless `is_thorough`, it reads only what etcd wrote last, and no keys.
+/// If it reads the member list, it calls `on_members` with this member's id and that list.
 ///
 /// # Errors
 /// When a start would fail on them.
-pub fn check_data(config: &Config, is_thorough: bool) -> Result<DataCheck, FatalError> {
+pub fn check_data(
+    config: &Config,
+    is_thorough: bool,
+    on_members: impl FnOnce(u64, &[Member]),
+) -> Result<DataCheck, FatalError> {
     oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
     let trial = Trial::of(config);
     if trial.is_in_use() {
         return Ok(DataCheck::InUse);
     }
-    if !trial.is_takeover() {
-        is_thorough.then(|| trial.run()).transpose()?;
+    let is_takeover = trial.is_takeover();
+    if !is_takeover && !is_thorough {
         return Ok(DataCheck::NoTakeover);
     }
-    match trial.run()? {
+    let tried = trial.run()?;
+    if let Tried::Passed { id, members, .. } = &tried {
+        on_members(*id, members);
+    }
+    match tried {
+        _ if !is_takeover => Ok(DataCheck::NoTakeover),
         Tried::Passed { buffer, .. } => {
             is_thorough.then(|| Machine::open(buffer, lease_config(config))).transpose()?;
             Ok(DataCheck::Takeover)

@@ -85,6 +85,14 @@ impl RunningNode {
         Closer { shared: self.shared.clone(), threads: self.threads.clone() }
     }
 
+    /// Waits until the entries that were committed before startup are applied, which needs no quorum. After a crash, the last
+    /// writes and membership changes are only in the log.
+    #[doc(hidden)]
+    pub async fn replay_log(&self) {
+        let shared = &self.shared;
+        shared.shutdown.token().run_until_cancelled(shared.when_applied(self.committed)).await;
+    }
+
     /// Compares this member's data with its peers' and publishes its client URLs. Waits for a quorum indefinitely.
     ///
     /// # Errors
@@ -94,8 +102,7 @@ impl RunningNode {
         if !shared.log.has_quorum_rule() {
             enrol(shared, &config.member.name, datastore::peer_urls(config)).await?;
         }
-        // After a crash, the last writes and membership changes are only in the log.
-        shared.shutdown.token().run_until_cancelled(shared.when_applied(self.committed)).await;
+        self.replay_log().await;
         let check = check_start(shared).await?;
         let client_urls: Vec<String> =
             config.cluster.advertise_client.iter().map(ToString::to_string).collect();
