@@ -60,7 +60,9 @@ async fn certificates_expire() {
     // The command has the TLS flags, quoted.
     report.decide("member-down", "member remove").await;
     issue("client", true);
-    doctor.finds(&["certificate", "endpoint"]).await.assert_shows("certificate", "critical", "CN=client");
+    let report = doctor.finds(&["certificate", "endpoint"]).await;
+    report.assert_shows("certificate", "critical", "CN=client");
+    assert!(!report.lines("endpoint", "remedy").contains("Start the member"), "{:#?}", report.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

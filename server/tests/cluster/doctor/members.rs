@@ -56,6 +56,7 @@ async fn members_stop(cluster: &mut Cluster) {
     let report = doctor.finds(&["fragile-quorum", "member-down"]).await;
     report.assert_shows("member-down", "warning", "m2 (");
     report.assert_shows("fragile-quorum", "critical", "2 of 3 voters");
+    assert!(report.lines("member-down", "remedy").starts_with("# Read the log of m2"));
     report.paste("member-down").await;
     let members = ask::members(&cluster.member(0).url(), false).await.unwrap();
     assert_eq!(members.len(), 3, "pasting a remedy removes no member");
@@ -93,6 +94,7 @@ async fn a_frozen_member_and_one_that_is_cut_off() {
         !report.lines("no-leader", "remedy").contains("once with --force-new-cluster"),
         "the others have a quorum"
     );
+    assert!(report.0.iter().any(|finding| finding["summary"].to_string().contains("The others have one")));
     cluster.heal();
     doctor.finds(&[]).await;
 }

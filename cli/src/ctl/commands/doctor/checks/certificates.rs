@@ -1,4 +1,5 @@
 //! Checks the expiry of the servers' certificates, of `--cert`, and of the CAs in `--cacert` that signed them.
+//! The dates of peer certificates come from the metrics, which etcd lacks.
 
 use super::{
     super::{
@@ -14,6 +15,8 @@ use jiff::Timestamp;
 use oxetcd_tls::Expiry;
 
 const DAY_S: f64 = 86_400.0;
+const EXPIRY: &str = "oxetcd_tls_certificate_expiry_timestamp_seconds";
+const PEER_FLAGS: [&str; 3] = ["peer-cert-file", "peer-client-cert-file", "peer-trusted-ca-file"];
 
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     let evidence = cluster.evidence;
@@ -34,6 +37,15 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
             judge(cluster, path, issuer, report);
         }
     }
+    for node in &cluster.nodes {
+        let Some([_, metrics]) = node.metrics else { continue };
+        for flag in PEER_FLAGS {
+            let not_after_s = metrics.sum(EXPIRY, &format!("flag=\"{flag}\""));
+            if not_after_s > 0.0 {
+                judge_date(cluster, &format!("{}: --{flag}", node.name()), not_after_s as i64, report);
+            }
+        }
+    }
 }
 
 fn expired(report: &mut Report) -> &mut Finding {
@@ -41,20 +53,25 @@ fn expired(report: &mut Report) -> &mut Finding {
 }
 
 fn judge(cluster: &Cluster, place: &str, certificate: &Expiry, report: &mut Report) {
-    let left_s = certificate.not_after_s as f64 - cluster.evidence.now_s;
+    let name = format!("{place}: CN={}", certificate.common_name);
+    judge_date(cluster, &name, certificate.not_after_s, report);
+}
+
+fn judge_date(cluster: &Cluster, name: &str, not_after_s: i64, report: &mut Report) {
+    let left_s = not_after_s as f64 - cluster.evidence.now_s;
     let finding = match left_s {
         _ if left_s > cluster.limits.cert_expiry_s => return,
         ..DAY_S => expired(report),
         _ => report.finding(Warning, "certificate", "Certificates expire soon."),
     };
-    let end = Timestamp::from_second(certificate.not_after_s).unwrap_or(Timestamp::MAX);
-    advise(cluster, finding.saw(format!("{place}: CN={} is valid until {end}", certificate.common_name)));
+    let end = Timestamp::from_second(not_after_s).unwrap_or(Timestamp::MAX);
+    advise(cluster, finding.saw(format!("{name} is valid until {end}")));
 }
 
 fn advise(cluster: &Cluster, finding: &mut Finding) {
     finding
         .note("Renew them, and rename the new files over the old ones. Members read them at the next connection.")
-        .note("Renew the peer certificates too, which are not visible from here. Restart no member before that: it could not")
+        .note("Check the peer certificates too, which only oxetcd reports. Restart no member with an expired one: it could not")
         .note("connect again. Keep an old CA in the trusted files until no certificate needs it.");
     if cluster.nodes.iter().any(|node| node.is_official()) {
         finding.note("etcd reads a new CA file only at its start: restart one member at a time.");

@@ -14,8 +14,8 @@ use super::{
 
 /// Warns that a member started with `--force-new-cluster` tells the others that they were removed, and they exit. Any
 /// member that does not answer may have been started that way.
-const FORCED: &str = "If a member was started with --force-new-cluster, first copy all data directories: when it reaches the \
-                      others, they exit, and their later writes are lost.";
+const FORCED: &str = "But if a member was started with --force-new-cluster, first copy all data directories. When it \
+                      reaches the others, they exit, and their later writes are lost.";
 
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     cluster_ids(cluster, report);
@@ -59,7 +59,12 @@ fn leader(cluster: &Cluster, node: &Node, report: &mut Report) {
     if !node.is_leaderless() {
         return;
     }
-    let finding = report.finding(Critical, "no-leader", "Members have no leader, and accept no writes.");
+    let others_serve = cluster.voters().any(|other| other.answers() && !other.is_leaderless());
+    let summary = match others_serve {
+        true => "Some members have no leader, and accept no writes. The others have one.",
+        false => "Members have no leader, and accept no writes.",
+    };
+    let finding = report.finding(Critical, "no-leader", summary);
     finding.saw(format!(
         "{} had no leader in both samples{}",
         node.name(),
@@ -68,16 +73,18 @@ fn leader(cluster: &Cluster, node: &Node, report: &mut Report) {
     if cluster.has_datastore() {
         finding
             .note("Restore their connections to the database and to each other. Their logs name the cause.");
-    } else if cluster.voters().any(|other| other.answers() && !other.is_leaderless()) {
+    } else if others_serve {
         finding
-            .note(FORCED)
-            .note("Others have a leader. Restore the connections between the peer URLs, in both directions.");
+            .note("Read the logs of these members, which name the peers that they cannot reach, and why.")
+            .note("Restore the connections between the peer URLs, in both directions.")
+            .note(FORCED);
     } else {
         finding
             .note("Start the stopped members with their data, and restore the connections between the peer URLs.")
             .note("Members that do not answer here may still serve others. Only if a majority is lost for good, and cannot")
             .note("return: stop all members, copy their data directories, compare those with etcdutl recover --dry-run, and")
-            .note("start the one that it names once with --force-new-cluster. That can lose acknowledged writes.");
+            .note("start the one that it names once with --force-new-cluster. That can lose acknowledged writes.")
+            .note("A member with a configuration file ignores flags: see \"After losing the quorum\" in docs/recovery.md.");
     }
 }
 
@@ -100,12 +107,14 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
             .note("have voted, so keep its data directory. Otherwise give it a new one.");
     } else {
         finding.saw(format!("{name} ({:x}) does not answer, and no peer hears from it", node.id));
-        if !cluster.has_datastore() {
-            finding.note(FORCED);
-        }
+        finding
+            .note(format!("Read the log of {name}, and look up its last error in docs/troubleshooting.md."));
         finding.note(format!(
             "{start}, or restart it if it hangs. If it runs, check that peers reach {peer_urls}."
         ));
+        if !cluster.has_datastore() {
+            finding.note(FORCED);
+        }
     }
     for probe in &node.probes {
         finding.saw(probe.problem());
@@ -113,6 +122,9 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
     if cluster.nodes.iter().any(Node::is_leader) || !cluster.nodes.iter().any(Node::is_leaderless) {
         finding.note(format!("Only if {name} is gone for good:"));
         removal::advise(cluster, node, finding);
+        finding.note(format!(
+            "Then add a member in place of {name}: see \"Replace a member\" in docs/recovery.md."
+        ));
     }
 }
 
@@ -125,8 +137,8 @@ fn links(cluster: &Cluster, node: &Node, report: &mut Report) {
             report
                 .finding(Warning, "broken-link", "Voters cannot reach each other, so an election may fail.")
                 .saw(format!("{} is not connected to {}", node.name(), peer.name()))
-                .note(FORCED)
-                .note("Restore the connections between their peer URLs, in both directions. Their logs name the error.");
+                .note("Read their logs, which name the error. Restore the connections between their peer URLs, in both directions.")
+                .note(FORCED);
         }
     }
 }

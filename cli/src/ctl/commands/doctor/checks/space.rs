@@ -4,7 +4,7 @@ use super::{
     super::{
         evidence::Node,
         report::{
-            Report,
+            Finding, Report,
             Severity::{Critical, Warning},
         },
     },
@@ -122,6 +122,10 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
         return false;
     }
     let revision = revision_to_compact(cluster, &full);
+    if revision.is_none() && full.iter().any(|node| is_full_of_records(node)) {
+        advise_on_current_keys(cluster, !alarms.is_empty(), finding);
+        return false;
+    }
     if let Some(revision) = revision {
         finding
             .note("Save the history, and discard it. Current values stay, but reads and watches of older revisions then fail.")
@@ -146,6 +150,23 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
     }
     finding.note("If that frees too little, delete keys and run doctor again, or raise --quota-backend-bytes on every member.");
     revision.is_some()
+}
+
+/// Whether the member would be nearly full even after a defragmentation. RocksDB counts removed records until then.
+fn is_full_of_records(node: &Node) -> bool {
+    let share = node.value(SIZE_IN_USE).zip(usage(node)).map(|(used, (_, quota))| used / quota);
+    share > Some(NEARLY_FULL) && node.engine().as_deref() != Some("rocksdb")
+}
+
+/// The remedy for a full store that has no history left. Clearing the alarm alone would only raise it again.
+fn advise_on_current_keys(cluster: &Cluster, has_alarm: bool, finding: &mut Finding) {
+    finding
+        .note("The history is compacted already, so current keys fill the store. Raise --quota-backend-bytes on every member,")
+        .note("one at a time. Or delete keys, and run doctor again to have their space freed. This shows the largest prefixes:")
+        .note(cluster.command("top --once"));
+    if has_alarm {
+        finding.note("Once there is room, clear the alarm:").note(cluster.command("alarm disarm"));
+    }
 }
 
 /// The comment on a defragmentation, if a compaction alone may leave the member's quota used up. On the other engines, the
@@ -207,5 +228,7 @@ fn history(cluster: &Cluster, omits_compaction: bool, report: &mut Report) {
             .note("Save the history, and discard all but its last tenth. Reads and watches of older revisions then fail.")
             .run(compaction(cluster, (revision * 0.9) as i64));
     }
-    finding.note("To compact from now on, restart one member at a time with --auto-compaction-retention=1h.");
+    finding
+        .note("If automatic compaction is off, restart one member at a time with --auto-compaction-retention=1h. If it is on,")
+        .note("its first period has not passed yet: shorten the retention if the quota will not last that long.");
 }

@@ -57,7 +57,8 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) -> bool {
         .note("Compare the files with etcdutl export, and choose the side to keep. Stop the other members, and keep their data")
         .note("directories. If the kept side still has a quorum, remove those that it lists, and add them as new members with")
         .note("empty directories. If not, stop all, and restore all from its snapshot into new directories, with etcdutl")
-        .note("snapshot restore --bump-revision 1000000000 --mark-compacted. Then import the keys that only the others had.")
+        .note("snapshot restore and a revision bump: see \"Restore a backup\" in docs/recovery.md. Then import the keys that only")
+        .note("the others had.")
         .note("If the endpoints are meant to be separate clusters, examine each alone.");
     true
 }

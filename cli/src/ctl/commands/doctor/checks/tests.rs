@@ -304,3 +304,27 @@ fn corrupt_alarm_suppresses_compact_and_disarm_advice() {
         text.lines().filter(|line| line.contains("ETCDCTL") && !line.starts_with("    #")).collect();
     assert_eq!(commands, ["    ETCDCTL_ENDPOINTS=m1 etcdctl endpoint hashkv --cluster"]);
 }
+
+#[test]
+fn a_store_full_of_current_keys_needs_a_larger_quota_or_deletions() {
+    for (compacted, is_compacted) in [(9, true), (8, false)] {
+        let full = format!(
+            "etcd_mvcc_db_total_size_in_use_in_bytes 950\netcd_debugging_mvcc_compact_revision {compacted}\n\
+             oxetcd_engine_info{{engine=\"bolt\"}} 1"
+        );
+        let text = leader_report(DAY_S, [&full; 2]).to_string();
+        assert_eq!(text.contains("current keys fill the store"), is_compacted, "{text}");
+        assert_eq!(text.contains("etcdctl compaction"), !is_compacted, "{text}");
+    }
+}
+
+#[test]
+fn an_expiring_peer_certificate_is_found_in_the_metrics() {
+    for (days_left, expected) in [(2.0, ""), (0.5, "CRITICAL certificate")] {
+        let not_after_s = NOW_S + days_left * DAY_S;
+        let page = format!(
+            "oxetcd_tls_certificate_expiry_timestamp_seconds{{flag=\"peer-cert-file\"}} {not_after_s}"
+        );
+        assert_eq!(names(&leader_report(DAY_S, [&page; 2])), expected);
+    }
+}

@@ -11,6 +11,7 @@ use super::{
     Cluster, START_TIME, load, space,
 };
 
+const NO_MEMBER: &str = "Endpoints do not lead to a member.";
 const CREDENTIALS: &str =
     "With users on, give --user or --cert and --key. Some releases of etcd require the role root.";
 
@@ -55,6 +56,11 @@ fn endpoint(cluster: &Cluster, probe: &Probe, report: &mut Report) {
             .note("Delete no data directory, and force no new cluster yet.");
         return;
     }
+    let is_dead = problem.contains("connection refused") || matches!(probe.error(), Some(ReadError::Timeout));
+    // Otherwise the endpoint may be another address of a listed member that is down.
+    if is_dead && cluster.evidence.lists().is_some() && cluster.nodes.iter().all(Node::answers) {
+        return unlisted_endpoint(cluster, problem, report);
+    }
     let advice = match probe.error() {
         None => {
             "A member that is not listed was removed, or left behind by --force-new-cluster. Keep its data directory: it \
@@ -71,9 +77,30 @@ fn endpoint(cluster: &Cluster, probe: &Probe, report: &mut Report) {
             "Nothing listens on a port that refuses. Start the member with its data, or correct --endpoints. If it runs \
              with --autopilot, /readyz on its --listen-metrics-urls says what it waits for."
         }
-        Some(_) => "Start the member with its data, or correct --endpoints and the TLS flags.",
+        Some(_) => {
+            "Check --endpoints, --cacert, --cert and --key, and the expiry of those certificates. If the member has \
+             rejected the connection, its log says why."
+        }
     };
-    report.finding(Unknown, "endpoint", "Endpoints do not lead to a member.").saw(problem).note(advice);
+    report.finding(Unknown, "endpoint", NO_MEMBER).saw(problem).note(advice);
+}
+
+/// Reports an endpoint at which nothing answers, although every listed member does.
+fn unlisted_endpoint(cluster: &Cluster, problem: String, report: &mut Report) {
+    let finding = report.finding(Unknown, "endpoint", NO_MEMBER).saw(problem).note(
+        "All listed members answer at other addresses. Correct --endpoints, unless a member belongs here.",
+    );
+    if cluster.has_datastore() {
+        return;
+    }
+    finding
+        .note("A member that was removed, or dropped by --force-new-cluster, cannot return with its data. Keep its data")
+        .note("directory, and add it again with an empty one: see \"Grow back to three members\" in docs/recovery.md.");
+    if cluster.voters().count() == 1 {
+        finding
+            .note("Until then the cluster has one voter, and survives no failure. If that voter was started with")
+            .note("--force-new-cluster, remove the flag from its settings now.");
+    }
 }
 
 fn member(cluster: &Cluster, node: &Node, report: &mut Report) {
