@@ -79,6 +79,14 @@ pub(crate) fn failures() -> Option<String> {
     (!causes.is_empty()).then(|| causes.join("; "))
 }
 
+/// Whether `message` reports a timeout while some endpoints cannot be reached, and others have no connection error.
+pub(crate) fn timed_out_with_some_unreachable(message: &str) -> bool {
+    let has_other_endpoints = |client: &Client| {
+        client.unreachable().is_some_and(|failures| failures.split("; ").count() < client.endpoints().len())
+    };
+    message.contains(TIMED_OUT) && clients().values().any(has_other_endpoints)
+}
+
 /// Formats one member's connection error, with the usual remedy.
 pub(crate) fn cause(reason: &str) -> String {
     const REMEDIES: [(&str, &str); 6] = [

@@ -42,6 +42,8 @@ const REMEDIES: &[(&str, &str)] = &[
 ];
 pub(crate) const MEMBER_ID: &str =
     "a member ID is hexadecimal; it is the first column of `etcdctl member list`";
+pub(crate) const QUORUM: &str = "some members cannot be reached, and the others did not answer in time, so the cluster \
+                                 may have lost its quorum; `etcdctl doctor` looks for the cause";
 const DOCTOR: &str = "`etcdctl doctor` looks for the cause";
 
 /// What the gRPC library says before the status of a response that is plain HTTP.

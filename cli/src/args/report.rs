@@ -57,6 +57,8 @@ pub(super) fn failure(path: &[&'static Command], failure: Failure) {
         connectivity::failures().filter(|causes| !last_call.is_empty() && !message.contains(causes));
     if let Some(causes) = unreachable {
         remedy::show(&format!("cannot reach {causes}"));
+    } else if connectivity::timed_out_with_some_unreachable(&message) {
+        remedy::show(remedy::QUORUM);
     } else if let Some(advice) = remedy::wrong_port(&last_call).or_else(|| remedy::of(&message)) {
         remedy::show(advice);
     } else if failure.code == exit::BAD_ARGS {

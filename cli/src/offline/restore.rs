@@ -8,7 +8,7 @@ use crate::{
     progress,
 };
 use oxetcd_config::{ClusterError, Url, founding_members, parse_urls};
-use oxetcd_datadir::{EngineHome, Member, Restore, member_id};
+use oxetcd_datadir::{EngineHome, Member, Offline, Restore, member_id, members::stored_members};
 use std::{
     fs,
     path::{self, Path, PathBuf},
@@ -123,7 +123,22 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         tracing::info!("added-peer-id" = id, "added-peer-peer-urls" = ?urls, "added member");
     }
     log_step("restored snapshot", &restore);
+    if !matches.is_set(&INITIAL_CLUSTER) {
+        warn_if_cluster_shrinks(&restore.snapshot);
+    }
     Ok(())
+}
+
+/// Warns if the snapshot is of several members, since the default flags restore a cluster of one.
+fn warn_if_cluster_shrinks(snapshot: &Path) {
+    let count = stored_members(&Offline::File(snapshot.to_owned())).map_or(0, |members| members.len());
+    if count > 1 {
+        tracing::warn!(
+            "the snapshot is of a cluster of {count} members, but without --initial-cluster it was restored as a cluster \
+             of one member. To restore several, give each its --name, its --initial-advertise-peer-urls and the whole \
+             --initial-cluster"
+        );
+    }
 }
 
 /// If `snapshot` is a member's `db`, refuses corrupt data, and warns if the data are in an engine's directory. After a crash that

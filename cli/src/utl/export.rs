@@ -1,6 +1,6 @@
 //! `export`: writes keys from a snapshot, in the format of `etcdctl export`.
 
-use super::{failed, usage, wait};
+use super::{failed, usage, wait, with_wal_advice};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     offline::{ReadError, open_store, stat},
@@ -30,13 +30,15 @@ const PAGE_KEYS: usize = 16;
 static REV: Flag = Flag::int("rev", "export the keys as they were at this revision (default: the latest)");
 static SKIP_HASH_CHECK: Flag =
     Flag::switch("skip-hash-check", "read a snapshot even if its checksum is wrong");
+static WAL_DIR: Flag =
+    Flag::text("wal-dir", "", "WAL directory of the stopped member, if it ran with --wal-dir");
 
 pub(super) static EXPORT: Command = Command {
     usage: "<filename> <prefix>",
     long: "Writes the keys with a prefix to standard output, from a snapshot or the data directory of a stopped member. \
            `etcdctl import` reads it. The prefix \"\" is all keys.",
     example: "  etcdutl export backup.db /app/ | etcdctl import - --skip-existing",
-    flags: &[&REV, &SKIP_HASH_CHECK],
+    flags: &[&REV, &SKIP_HASH_CHECK, &WAL_DIR],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("export", "Writes the keys with a prefix from a snapshot as lines of JSON")
 };
@@ -50,13 +52,17 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         return Err(usage(invocation, "--rev cannot be negative"));
     }
     let path = Path::new(OsStr::from_bytes(path));
+    let data_dir = data_dir_of(path);
+    let wal_dir = matches.path(&WAL_DIR);
+    if wal_dir.is_some() && data_dir.is_none() {
+        return Err(usage(invocation, "--wal-dir applies only to a data directory, not to a snapshot"));
+    }
     let clock = progress::clock("Reading").with_finish(ProgressFinish::AndClear);
     let lacks_checksum = if matches.bool(&SKIP_HASH_CHECK) { false } else { verify(path)? };
     let opened = open_store(path, wait(invocation));
     clock.finish_and_clear();
     let (store, revision) = (opened.map_err(failed)?, matches.int(&REV));
     export(&store, prefix, revision, &invocation.out).map_err(failed)?;
-    let data_dir = data_dir_of(path);
     if lacks_checksum && data_dir.is_none() {
         errln!(
             "Warning: the file has no checksum, so it is not verified. It is a snapshot that lost its end, or a copy of a \
@@ -65,13 +71,14 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     }
     // A revision that the database has is complete.
     if let Some(data_dir) = data_dir.filter(|_| revision == 0) {
-        match lags_its_wal(&store, &data_dir) {
+        match lags_its_wal(&store, &data_dir, wal_dir.as_deref()) {
             Ok(false) => {}
             Ok(true) => errln!(
                 "Warning: the export may lack the member's last writes: its WAL has entries that are not in the database. \
                  The member applies them when it starts and has a quorum."
             ),
             Err(error) => {
+                let error = with_wal_advice(error, &data_dir, wal_dir.as_deref());
                 errln!("Warning: cannot tell whether the export has the member's last writes: {error}")
             }
         }
@@ -106,8 +113,9 @@ fn data_dir_of(path: &Path) -> Option<PathBuf> {
 }
 
 /// Whether the WAL has writes that the database lacks, as after a crash.
-fn lags_its_wal(store: &Store, data_dir: &Path) -> Result<bool, DatadirError> {
-    let (applied, wal) = (read_applied_index(store.buffer())?, Survivor::from_wal(data_dir, None)?);
+fn lags_its_wal(store: &Store, data_dir: &Path, wal_dir: Option<&Path>) -> Result<bool, DatadirError> {
+    let applied = read_applied_index(store.buffer())?;
+    let wal = Survivor::from_wal(data_dir, wal_dir)?;
     let unapplied = wal.entries.iter().filter(|entry| entry.index() > applied);
     let has_writes =
         unapplied.filter_map(|entry| InternalRaftRequest::decode(entry.data()).ok()).any(|request| {

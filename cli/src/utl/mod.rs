@@ -18,6 +18,7 @@ use crate::{
     exit,
     offline::{TIMEOUT, WRITE_OUT, failed, modify, style, wait},
 };
+use std::{fmt::Display, path::Path};
 
 /// The program.
 pub static ETCDUTL: Command = Command {
@@ -54,4 +55,13 @@ fn usage(invocation: &Invocation, message: &str) -> Failure {
     invocation.out.flush();
     crate::args::with_usage(&invocation.path, message, None);
     Failure::silent(exit::ERROR)
+}
+
+/// The message of `error`. It points to `--wal-dir` if that was not given, and `data_dir` has a database but no WAL.
+fn with_wal_advice(error: impl Display, data_dir: &Path, wal_dir: Option<&Path>) -> String {
+    let has_files = |dir| data_dir.join(dir).read_dir().is_ok_and(|mut files| files.next().is_some());
+    if wal_dir.is_none() && has_files("member/snap") && !has_files("member/wal") {
+        return format!("{error}; if the member ran with --wal-dir, give that flag here too");
+    }
+    error.to_string()
 }

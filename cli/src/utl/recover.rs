@@ -1,6 +1,6 @@
 //! `recover --dry-run`: after quorum loss, shows which member to recover from and which entries that would lose.
 
-use super::{failed, usage, wait};
+use super::{failed, usage, wait, with_wal_advice};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     go::quote::quote,
@@ -23,6 +23,12 @@ static DATA_DIR: Flag = Flag::new(
     "",
     "data directory of a stopped surviving member; repeat for each (required)",
 );
+static WAL_DIR: Flag = Flag::new(
+    "wal-dir",
+    Kind::List,
+    "",
+    "WAL directory, if a member ran with --wal-dir; give one for each --data-dir, in the same order",
+);
 static DRY_RUN: Flag =
     Flag::switch("dry-run", "only report what would be lost (required; there is no other mode)");
 
@@ -30,7 +36,7 @@ pub(super) static RECOVER: Command = Command {
     long: "Reads the logs of the surviving members of a cluster that has lost its quorum, and prints for each which \
            entries would be lost by restarting it with `etcd --force-new-cluster`. Modifies nothing. The official \
            etcdutl has no such command.",
-    flags: &[&DATA_DIR, &DRY_RUN],
+    flags: &[&DATA_DIR, &DRY_RUN, &WAL_DIR],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("recover", "Shows what recovery from quorum loss would discard")
 };
@@ -56,13 +62,11 @@ impl MemberState {
 }
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
-    let dirs: Vec<PathBuf> = invocation
-        .matches
-        .list(&DATA_DIR)
-        .into_iter()
-        .filter(|dir| !dir.is_empty())
-        .map(PathBuf::from)
-        .collect();
+    let paths = |flag| -> Vec<PathBuf> {
+        invocation.matches.list(flag).into_iter().filter(|dir| !dir.is_empty()).map(PathBuf::from).collect()
+    };
+    let dirs = paths(&DATA_DIR);
+    let wal_dirs = paths(&WAL_DIR);
     if dirs.is_empty() {
         return Err(usage(invocation, "required flag(s) \"data-dir\" not set"));
     }
@@ -71,8 +75,18 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
                       `etcd --force-new-cluster`";
         return Err(usage(invocation, advice));
     }
+    if !wal_dirs.is_empty() && wal_dirs.len() != dirs.len() {
+        let advice = "give one --wal-dir for each --data-dir, in the same order; a member without that flag has its WAL in \
+                      member/wal of its data directory";
+        return Err(usage(invocation, advice));
+    }
     let wait = wait(invocation);
-    let members = dirs.iter().map(|dir| inspect(dir, wait)).collect::<Result<Vec<_>, _>>().map_err(failed)?;
+    let mut members = Vec::new();
+    for (at, dir) in dirs.iter().enumerate() {
+        let wal_dir = wal_dirs.get(at).map(PathBuf::as_path);
+        let member = inspect(dir, wal_dir, wait);
+        members.push(member.map_err(|error| failed(with_wal_advice(error, dir, wal_dir)))?);
+    }
     let out = &invocation.out;
     let recovery = assess(&members)?;
     let cluster_id = members[0].survivor.cluster_id;
@@ -130,9 +144,9 @@ fn show_histories(out: &Output, members: Vec<MemberState>) -> Result<(), Failure
     Ok(())
 }
 
-fn inspect(dir: &Path, wait: Duration) -> Result<MemberState, ReadError> {
+fn inspect(dir: &Path, wal_dir: Option<&Path>, wait: Duration) -> Result<MemberState, ReadError> {
     refuse_cache_mismatch(&dir.join("member/snap"))?;
-    let survivor = Survivor::from_wal(dir, None)?;
+    let survivor = Survivor::from_wal(dir, wal_dir)?;
     // A member that never applied an entry has no database.
     if !dir.join("member/snap").is_dir() {
         return Ok(MemberState { survivor, applied: 0, revision: 0 });

@@ -9,7 +9,7 @@ use oxetcd_testkit::{free_port, server_program};
 use std::path::Path;
 
 /// All output of a shell command on a terminal of this type, followed by its exit code.
-fn screen(dir: &Path, term: &str, line: &str) -> String {
+pub(super) fn screen(dir: &Path, term: &str, line: &str) -> String {
     let programs = Path::new(ETCDCTL).parent().expect("a program is in a folder").display();
     let script = format!("PATH='{programs}':$PATH; etcd() {{ \"$0\" \"$@\"; }}; {line}; echo $? is the code");
     let environment = [("TERM", term), ("NO_COLOR", "1"), ("ETCDCTL_COMMAND_TIMEOUT", "100s")];

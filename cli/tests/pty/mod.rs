@@ -26,6 +26,7 @@ mod operations;
 mod pipes;
 mod prompts;
 mod proxies;
+mod recovery;
 mod screen;
 mod scripts;
 mod server;

@@ -12,6 +12,7 @@ use crate::{
     },
     progress, waiting,
 };
+use oxetcd_api::etcdserverpb::StatusRequest;
 use oxetcd_client::{Client, Error as ClientError};
 use oxetcd_datadir::{ReplaceError, Replacement};
 use oxetcd_pace::SyncPace;
@@ -22,8 +23,12 @@ use std::{
     io::{self, Write as _},
     os::unix::ffi::OsStringExt as _,
     path::{Path, PathBuf},
+    time::Duration,
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// How long a finished download waits to learn whether the member has a leader.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 const EXAMPLES: &str = "  # A snapshot of the member on this machine
   etcdctl snapshot save /backup/etcd-snapshot.db
@@ -110,7 +115,8 @@ async fn save(invocation: &mut Invocation) -> Result<(), Failure> {
         }
         false => fetch.await,
     };
-    let version = fetched.map_err(|message| Failure::new(exit::INTERRUPTED, message))?;
+    let (version, client) = fetched.map_err(|message| Failure::new(exit::INTERRUPTED, message))?;
+    warn_if_leaderless(&client).await;
     if is_stream(&path) {
         // Standard output may be that very stream.
         tracing::info!(path = %path.display(), version, "snapshot written");
@@ -123,6 +129,17 @@ async fn save(invocation: &mut Invocation) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Warns that the snapshot may be stale. That is no error, because a survivor without a quorum must be able to give a backup.
+async fn warn_if_leaderless(client: &Client) {
+    let status = timeout(STATUS_TIMEOUT, client.status(StatusRequest::default())).await;
+    if matches!(status, Ok(Ok(status)) if status.leader == 0) {
+        errln!(
+            "Warning: this member has no leader, so the snapshot may lack acknowledged writes. If other members have a \
+             quorum, save one from them."
+        );
+    }
+}
+
 /// Whether `path` is a pipe or a device, which is written in place instead of being replaced. That includes
 /// `/dev/stdout` redirected to a file.
 fn is_stream(path: &Path) -> bool {
@@ -132,24 +149,24 @@ fn is_stream(path: &Path) -> bool {
 }
 
 /// Downloads to `PATH.part`, and renames that once it is complete and synced. A [stream](is_stream) is written
-/// directly. Returns the server's version.
-async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<String, SaveError> {
+/// directly. Returns the server's version, and the client.
+async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<(String, Client), SaveError> {
     let [endpoint] = session.endpoints() else {
         return Err(SaveError::MultipleEndpoints(session.endpoints().to_vec()));
     };
     let client = session.connect_to(endpoint).await?;
-    let client = if limited { client.with_deadline(session.deadline()) } else { client };
+    let downloader = if limited { client.with_deadline(session.deadline()) } else { client.clone() };
     let destination = Destination::open(path)?;
     let start = Instant::now();
     tracing::info!(endpoint, "fetching snapshot");
-    let (size, version) = download(&client, &destination).await?;
+    let (size, version) = download(&downloader, &destination).await?;
     let (size, took) = (human_bytes(size), GoDuration::from(start.elapsed()).to_string());
     tracing::info!(endpoint, size, took, etcd_version = version, "fetched snapshot");
     if let Destination::File(part) = destination {
         part.commit()?;
     }
     tracing::info!(path = %path.display(), "saved");
-    Ok(version)
+    Ok((version, client))
 }
 
 async fn download(client: &Client, destination: &Destination) -> Result<(u64, String), SaveError> {

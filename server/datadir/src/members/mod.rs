@@ -25,7 +25,7 @@ mod tests;
 pub use change::{InvalidChange, decode_change, encode_change};
 pub use establish::{Established, Occasion, establish};
 pub use membership::{Membership, Mismatch, Roles};
-pub use names::lists_name;
+pub use names::{lists_name, stored_members};
 pub use refusal::{EstablishError, Refusal};
 pub use replay::RaftFiles;
 pub(crate) use replay::Replayed;

@@ -1,21 +1,29 @@
-//! Looks for a member's name in the data directory of a stopped member.
+//! Reads the member list of a snapshot, or of the data directory of a stopped member.
 
 use super::decode_change;
 use crate::{DatadirError, Offline, Survivor};
 use oxetcd_consensus::raftpb::EntryType;
-use oxetcd_machine::{MemberChange, Members};
+use oxetcd_machine::{Member, MemberChange, Members};
 use std::{path::Path, time::Duration};
 
 /// How long to wait for a database that is in use.
 const LOCK_WAIT: Duration = Duration::from_millis(100);
+
+/// The members that a database lists.
+///
+/// # Errors
+/// When the database is locked or damaged.
+#[doc(hidden)]
+pub fn stored_members(data: &Offline) -> Result<Vec<Member>, DatadirError> {
+    Ok(Members::open(&*data.open_buffer(LOCK_WAIT)?)?.list())
+}
 
 /// Whether the store in `data_dir` lists a member called `name`. Writes nothing there.
 ///
 /// # Errors
 /// When the database is locked or damaged, and the WAL does not have the name either.
 pub fn lists_name(data_dir: &Path, name: &str) -> Result<bool, DatadirError> {
-    let stored = Offline::find_read_only(data_dir, LOCK_WAIT)
-        .and_then(|data| Ok(Members::open(&*data.open_buffer(LOCK_WAIT)?)?.list()));
+    let stored = Offline::find_read_only(data_dir, LOCK_WAIT).and_then(|data| stored_members(&data));
     match stored {
         Ok(members) if !members.is_empty() => Ok(members.iter().any(|member| member.name == name)),
         // The engine is volatile or unreadable, or the member was killed before its first commit.

@@ -3,6 +3,7 @@
 //! It uses only the public API: one paginated read at a fixed revision, then a watch with previous values. The totals
 //! are therefore exact, and cost the members one scan and one watcher. Only totals per prefix are kept, no keys.
 
+mod history;
 mod sums;
 mod view;
 
@@ -63,15 +64,21 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let client = session.connect().await?;
     let mut top = Top { sums: Sums::new(&prefix, depth), revision: 0, client, prefix };
     top.read_all().await.map_err(failed)?;
+    // The database's size cannot be compared with a part of the keys.
+    let note = if top.prefix.is_empty() { history::note(&top.client, &top.sums).await } else { None };
+    let other_lines = view::OTHER_LINES + note.as_ref().map_or(0, |note| note.lines().count());
     top.follow(interval, |top, took| {
         if redraws {
             // Moves the cursor home and clears the screen.
             session.out.write(b"\x1b[H\x1b[2J");
         }
         let window = session.out.window().filter(|_| redraws);
-        let limit = window.map_or(limit, |window| limit.min(window.rows.saturating_sub(view::OTHER_LINES)));
+        let limit = window.map_or(limit, |window| limit.min(window.rows.saturating_sub(other_lines)));
         view::show(&session.out, &top.sums, top.revision, took, order, limit);
         session.out.flush();
+        if let Some(note) = &note {
+            errln!("{note}");
+        }
         redraws
     })
     .await
