@@ -27,7 +27,7 @@ const PAGES = [
 const links = PAGES.map(({ name }) => h("a", { href: `#${name.toLowerCase()}` }, name));
 const state = h("span", { class: "state" });
 const account = h("span", { class: "row" });
-const banner = h("div", { class: "banner", role: "alert" });
+const banner = h("div", { class: "banner bad", role: "alert" });
 const main = h("main", {});
 const staleBanner = h("div", { class: "banner stale", role: "status" });
 let visit = new AbortController();
@@ -103,8 +103,17 @@ function showStaleness(learner) {
     : reads.stale
       ? "This page was read without a quorum, and may be stale."
       : "";
+  staleBanner.classList.toggle("bad", reads.local && !learner);
   if ((staleBanner.firstChild?.textContent ?? "") !== text)
     fill(staleBanner, text, text && !reads.local && button("Read again", route));
+}
+
+/** @param {string[]} errors Of the member's status. */
+async function describeAlarms(errors) {
+  if (errors.length === 0) return [];
+  // Without the list, the sentences show ids instead of names.
+  const { members } = await call("cluster/member/list").catch(() => ({ members: [] }));
+  return errors.map((error) => explainAlarm(error, members));
 }
 
 async function checkMember() {
@@ -115,7 +124,7 @@ async function checkMember() {
   try {
     const { header, leader, isLearner = false, errors = [] } = await call("maintenance/status");
     reads.local = !leader || isLearner;
-    const alarms = errors.filter((error) => !error.includes("no leader")).map(explainAlarm);
+    const alarms = await describeAlarms(errors.filter((error) => !error.includes("no leader")));
     const faults = leader ? [] : ["no leader"];
     if (unreachable.length > 0) faults.push(`${unreachable.join(", ")} unreachable`);
     showState(`Revision ${number(header.revision)}`, alarms.join(" "), faults);
@@ -151,7 +160,7 @@ addEventListener("keydown", (event) => {
   main.querySelector("input")?.focus();
 });
 const brand = h("b", { class: "brand" }, h("img", { src: "icon.svg", alt: "" }), location.host);
-fill(document.body, h("header", {}, brand, h("nav", {}, links), state, account), staleBanner, main, banner);
+fill(document.body, h("header", {}, brand, h("nav", {}, links), state, account), banner, staleBanner, main);
 const firstStatus = checkMember();
 route();
 await firstStatus;

@@ -32,7 +32,7 @@ async fn a_member_is_observed_and_maintained() -> Outcome {
     let alarm = format!(r#"{{"action":"ACTIVATE","alarm":"NOSPACE","memberID":"{id}"}}"#);
     assert_eq!(http(member.server.endpoint(), "POST", "/v3/maintenance/alarm", &alarm).status, 200);
     page.click("Cluster").await?;
-    page.sees(".banner", &format!("Member {id:x} is out of space (NOSPACE), so")).await?;
+    page.sees(".banner.bad", "Member default is out of space (NOSPACE), so").await?;
     page.sees(".plot b", "/s").await?;
     page.sees(".plot b", "MiB").await?;
     page.dialog("Disarm", &[]).await?;
@@ -139,5 +139,7 @@ async fn without_a_quorum_the_members_own_data_is_shown() -> Outcome {
     let file = String::from_utf8(page.downloaded("app-2.jsonl").await?)?;
     assert!(file.contains(r#"{"key":"app/a","value":"last known","lease":"0000000000000007"}"#), "{file}");
     page.click("Cluster").await?;
-    page.sees("dl", "Leader none").await
+    page.sees("dl", &format!("Leader none oxetcd {}", env!("CARGO_PKG_VERSION"))).await?;
+    page.sees("table", "voter unreachable").await?;
+    page.sees_no("main", "The leader's console").await
 }

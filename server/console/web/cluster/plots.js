@@ -39,7 +39,7 @@ export function plots() {
     "plots",
     plot("Requests", "requests", rate),
     plot("Request latency, p99", "latency", ms),
-    plot("Log sync, p99", "fsync", ms),
+    plot("WAL fsync, p99", "fsync", ms),
     plot("Watch events", "events", rate),
     plot("Memory", "memory", size),
   );

@@ -1,11 +1,15 @@
 // The cluster as this member sees it. The page calls no other host, so it links to the other members' consoles.
 import { call, request } from "../etcd/gateway.js";
 import { isRoot, mayAdminister } from "../etcd/rights.js";
+import { alarmOf } from "../etcd/sentences.js";
 import { hexId, number, size } from "../text/units.js";
 import { badge, button, code, div, facts, h, heading, note, polled, table, titled } from "../ui/dom.js";
 import { compact, defragment, disarm, moveLeader, snapshot } from "./actions.js";
 import { sample } from "./metrics.js";
 import { plots } from "./plots.js";
+
+/** The share of the quota above which etcdctl doctor reports it too. */
+const NEARLY_FULL = 0.9;
 
 /** @type {View} */
 export function clusterView(_, signal) {
@@ -30,17 +34,19 @@ async function overview(defragmenting) {
     json("version"),
   ]);
   defragmenting.hidden = metrics.hasDatastore;
-  // Listing alarms takes a log entry, so it is done only when the status reports an error.
-  const { alarms = [] } =
-    status.leader && !status.isLearner && status.errors ? await call("maintenance/alarm") : {};
+  // The status has the alarms even without a leader, which listing them would need.
+  const alarms = (status.errors ?? []).flatMap((error) => alarmOf(error) ?? []);
+  const quota = Number(status.dbSizeQuota);
+  const isFull = quota > 0 && Number(status.dbSizeInUse) > NEARLY_FULL * quota;
   const nameOf = (id = "0") => members.find(({ ID }) => ID === id)?.name ?? hexId(id);
   const summary = facts({
     Name: nameOf(status.header.member_id),
-    Leader: status.leader ? nameOf(status.leader) : "none",
-    Version: status.version,
+    Leader: status.leader ? nameOf(status.leader) : badge("none", "bad"),
+    oxetcd: metrics.release,
+    "etcd API": status.version,
     "Cluster version": versions.etcdcluster,
     Keys: number(metrics.keys),
-    "In use": size(status.dbSizeInUse),
+    "In use": isFull ? badge(size(status.dbSizeInUse), "bad") : size(status.dbSizeInUse),
     "On disk": size(status.dbSize),
     Quota: size(status.dbSizeQuota),
     ...(metrics.archiveAge >= 0 && {
@@ -67,12 +73,13 @@ async function overview(defragmenting) {
     plots(),
     heading(
       "Members",
-      status.leader !== status.header.member_id &&
+      Boolean(status.leader) &&
+        status.leader !== status.header.member_id &&
         note("The leader's console shows lag and moves the leader."),
     ),
     table(["Name", "Role", "Connection", "Lag", "ID", "Console", ""], memberRows),
     heading("Alarms"),
-    table(["Alarm", "Member", ""], alarmRows, status.leader ? "No alarms." : "Unknown without a leader."),
+    table(["Alarm", "Member", ""], alarmRows, status.leader ? "No alarms." : "No alarms are known here."),
   ];
 }
 
@@ -88,9 +95,11 @@ function rowOf(member, { leader, header }, peers, progress) {
     div("", /^https?:\/\//.test(url) ? h("a", { href: `${url}/console/#cluster` }, url) : url),
   );
   const eligible = mayAdminister() && leader === header.member_id && !own && !member.isLearner;
+  // A voter that cannot be reached may be down, or may follow another leader.
+  const voter = leader && (own || peers.get(id)) ? "follower" : "voter";
   return [
     h("b", {}, member.name ?? "not started"),
-    member.ID === leader ? badge("leader", "good") : badge(member.isLearner ? "learner" : "follower"),
+    member.ID === leader ? badge("leader", "good") : badge(member.isLearner ? "learner" : voter),
     own ? "this member" : peers.get(id) ? "connected" : badge("unreachable", "bad"),
     Number.isNaN(lag) ? "–" : `${number(Math.max(0, lag))} entries`,
     code(id),

@@ -37,12 +37,20 @@ const ALARMS = {
   NOSPACE:
     "is out of space (NOSPACE), so the cluster refuses puts. Free space as etcdctl doctor says, then disarm the alarm.",
   CORRUPT:
-    "has data that differs from the others' (CORRUPT), so the cluster refuses writes. Replace that member.",
+    "has data that differs from the others' (CORRUPT), so the cluster refuses writes. " +
+    "Run etcdctl doctor before you replace a member, because the majority can be the wrong side.",
 };
 
-/** @param {string} error An entry of a status's `errors`. */
-export function explainAlarm(error) {
-  const [, id = "0", alarm] = error.match(/(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)/) ?? [];
-  if (!alarm) return explain(error.replace("etcdserver: ", ""));
-  return `Member ${hexId(id)} ${ALARMS[alarm] ?? `has raised the alarm ${alarm}.`}`;
+/** The alarm that an entry of a status's `errors` reports, if any. @param {string} error */
+export function alarmOf(error) {
+  const [, memberID = "0", alarm] = error.match(/(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)/) ?? [];
+  return alarm ? { memberID, alarm } : undefined;
+}
+
+/** @param {string} error An entry of a status's `errors`. @param {Wire.Member[]} members */
+export function explainAlarm(error, members) {
+  const { memberID, alarm } = alarmOf(error) ?? {};
+  if (!memberID || !alarm) return explain(error.replace("etcdserver: ", ""));
+  const name = members.find(({ ID }) => ID === memberID)?.name ?? hexId(memberID);
+  return `Member ${name} ${ALARMS[alarm] ?? `has raised the alarm ${alarm}.`}`;
 }
