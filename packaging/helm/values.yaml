@@ -118,7 +118,8 @@ podSecurityContext:
 # No port answers while a member opens its data, which takes minutes if that is large.
 startupProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 720}
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 30}
-readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3}
+# The delay lets DNS caches learn a new pod's address before an update or a drain stops the next pod. A single member needs none.
+readinessProbe: {initialDelaySeconds: 30, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3}
 
 # Further flags, as --name=value. Those that the chart sets, or that would lose data here, are refused.
 extraArgs: []

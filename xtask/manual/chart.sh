@@ -44,8 +44,13 @@ grep -F 'oxetcd_held_back_total{namespace="default",service="etcd-peers",reason=
 cmp "$chart/files/oxetcd.rules.yml" "$CHECKOUT/packaging/prometheus/oxetcd.rules.yml"
 
 # With --reuse-values, a release of version 0.1.0 lacks the later values.
-later=(fullnameOverride updateStrategy skipQuorumCheckAtRevision auth networkPolicy prometheusRule tests nodeAffinity tls.configureEtcdctl)
+later=(fullnameOverride updateStrategy skipQuorumCheckAtRevision auth networkPolicy prometheusRule tests nodeAffinity tls.configureEtcdctl
+    readinessProbe.initialDelaySeconds)
 render --set "$(printf '%s=null,' "${later[@]}")replicas=3" | diff <(render) -
+
+# The pause between the restarts of an update is in the pod, where every release of Kubernetes obeys it.
+render --kube-version 1.27.0 | grep -A4 readinessProbe: | grep -x ' *initialDelaySeconds: 30'
+render --set readinessProbe.initialDelaySeconds=0 | grep -x ' *initialDelaySeconds: 0'
 
 # Scaling must not restart the pods, or delete their volumes.
 render >three.yaml

@@ -70,7 +70,13 @@ spec:
       {{- range $probe, $path := dict "startupProbe" "/livez" "livenessProbe" "/livez" "readinessProbe" "/readyz" }}
       {{ $probe }}:
         httpGet: {port: metrics, path: {{ $path }}}
-        {{- get $.Values $probe | toYaml | nindent 8 }}
+        {{- $settings := deepCopy (get $.Values $probe) }}
+        {{- /* This delay is the pause of a rolling update. Under the policy Parallel, Kubernetes 1.33 ignores minReadySeconds. */}}
+        {{- /* With --reuse-values, an older release lacks the value. */}}
+        {{- if and (eq $probe "readinessProbe") (not (hasKey $settings "initialDelaySeconds")) }}
+        {{- $_ := set $settings "initialDelaySeconds" 30 }}
+        {{- end }}
+        {{- toYaml $settings | nindent 8 }}
       {{- end }}
       resources: {{- toYaml .Values.resources | nindent 8 }}
       terminationMessagePolicy: FallbackToLogsOnError

@@ -15,8 +15,6 @@ spec:
   serviceName: {{ $name }}-peers
   # No founder is ready before all of them run.
   podManagementPolicy: Parallel
-  # A pod can be ready before DNS caches have its new address; an update waits for that too.
-  minReadySeconds: 30
   {{- if eq (include "oxetcd.updateStrategy" .) "OnDelete" }}
   updateStrategy: {type: OnDelete, rollingUpdate: null}
   {{- else }}
