@@ -120,3 +120,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} failed to reload its TLS files."
+      # The first rule waits until 14 days are left, because tools such as cert-manager renew 30 days ahead.
+      - alert: OxetcdCertificateExpiresSoon
+        expr: oxetcd_tls_certificate_expiry_timestamp_seconds - time() < 1209600
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate in --{{ $labels.flag }} of {{ $labels.instance }} expires within 14 days: renew it."
+      - alert: OxetcdCertificateExpired
+        expr: oxetcd_tls_certificate_expiry_timestamp_seconds - time() < 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The certificate in --{{ $labels.flag }} of {{ $labels.instance }} has expired, so new connections fail: renew it."
