@@ -17,7 +17,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 17] = [
+const PARTS: [&str; 19] = [
     "links",
     "paths",
     "tutorial",
@@ -26,12 +26,14 @@ const PARTS: [&str; 17] = [
     "autopilot",
     "security",
     "recovery",
+    "hosts",
     "archive",
     "upgrading",
     "moving",
     "engines",
     "keys",
     "deployments",
+    "alerts",
     "chart",
     "upgrades",
     "packages",
