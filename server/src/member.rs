@@ -129,7 +129,7 @@ impl Member {
         let root_password = read_root_password(&config, |warning| tracing::warn!("{warning}"))?;
         let certificates = certificates::Monitor::new(&config);
         let mut prepared = PreparedNode::new(config).await?;
-        certificates.spawn(prepared.metrics().clone());
+        certificates.export(prepared.metrics());
         prepared.metrics().server.identify_build(env!("CARGO_PKG_VERSION"), env!("OXETCD_GIT_SHA"));
         waiting::wait_for_cluster(&mut prepared, &runtime, factory.is_some()).await?;
         let config = prepared.config().clone();
@@ -146,6 +146,7 @@ impl Member {
         let Sockets { client, client_http, metrics, peer } = sockets;
         member.serve_peers(&config, peer, audit.as_ref());
         member.serve_metrics(&config, metrics);
+        member.monitor_certificates(certificates);
         member.check_membership(&config).await;
         member.running.join_cluster().await?;
         // A member that is removed or has failed is about to exit.
@@ -166,6 +167,15 @@ impl Member {
             member.serve_clients(&config, (client, client_http), audit);
         }
         Ok(member)
+    }
+
+    fn monitor_certificates(&mut self, monitor: certificates::Monitor) {
+        let closing = self.closing.clone();
+        let checking = monitor.run(self.node.metrics().clone());
+        let until_closing = async move {
+            closing.run_until_cancelled(checking).await;
+        };
+        self.servers.spawn(self.running.essential("certificate-check", until_closing));
     }
 
     /// Warns of settings that the stored member list contradicts. That comes before the wait for a quorum, which they may prevent.

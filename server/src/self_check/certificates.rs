@@ -49,24 +49,18 @@ impl Monitor {
         monitor
     }
 
-    /// Keeps checking until the current runtime shuts down.
-    pub(crate) fn spawn(mut self, metrics: Arc<Metrics>) {
-        if self.sides.is_empty() {
-            return;
+    /// Keeps checking until it is dropped. Returns at once if the member has no certificates.
+    pub(crate) async fn run(mut self, metrics: Arc<Metrics>) {
+        while !self.sides.is_empty() {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let checking = tokio::task::spawn_blocking(move || {
+                self.check();
+                self
+            });
+            let Ok(checked) = checking.await else { return };
+            self = checked;
+            self.export(&metrics);
         }
-        self.export(&metrics);
-        tokio::spawn(async move {
-            loop {
-                tokio::time::sleep(CHECK_INTERVAL).await;
-                let checking = tokio::task::spawn_blocking(move || {
-                    self.check();
-                    self
-                });
-                let Ok(checked) = checking.await else { return };
-                self = checked;
-                self.export(&metrics);
-            }
-        });
     }
 
     fn check(&mut self) {
@@ -86,7 +80,8 @@ impl Monitor {
         }
     }
 
-    fn export(&self, metrics: &Metrics) {
+    /// Sets the metrics to the dates of the last check.
+    pub(crate) fn export(&self, metrics: &Metrics) {
         for file in &self.files {
             metrics.queues.set_certificate_expiry(&file.flag, file.certificate.not_after_s);
         }
