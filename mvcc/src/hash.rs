@@ -154,7 +154,13 @@ impl Hasher {
         let legacy = if self.bump.is_some() { self.legacy_crc.finish() } else { crc };
         let twin = self.twin.as_ref().map(|twin| twin.finish());
         let alternatives = twin.map_or([crc, legacy], |twin| [twin.etcd.hash, twin.legacy]);
-        HashPair { etcd: KeyValueHash { hash: crc, compact_revision, revision }, legacy, alternatives }
+        let is_emptied = compact_revision > 0 && !self.keeps_any;
+        HashPair {
+            etcd: KeyValueHash { hash: crc, compact_revision, revision },
+            legacy,
+            alternatives,
+            is_emptied,
+        }
     }
 }
 

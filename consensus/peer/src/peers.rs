@@ -79,6 +79,14 @@ impl Peers {
         self.inner.table.read().members.keys().copied().collect()
     }
 
+    /// The URL at which this member answers `id`, which may be a sender that is no known member.
+    #[doc(hidden)]
+    pub fn url_of(&self, id: u64) -> Option<String> {
+        let table = self.inner.table.read();
+        let peer = table.members.get(&id).or_else(|| table.remotes.get(&id))?;
+        peer.urls.pick().map(|url| url.to_string())
+    }
+
     /// Since when a peer has been active; `None` if it is inactive.
     pub fn active_since(&self, id: u64) -> Option<Instant> {
         self.inner.peer(id)?.status.active_since()

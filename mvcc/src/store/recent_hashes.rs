@@ -28,12 +28,20 @@ pub struct HashPair {
     /// etcd then counts the records from before the last compaction in `HashKV`, but not while it compacts that
     /// revision.
     pub(crate) alternatives: [u32; 2],
+    pub(crate) is_emptied: bool,
 }
 
 impl HashPair {
     /// Whether a store with the same records may report `hash`.
     pub fn matches(&self, hash: u32) -> bool {
         self.accepted().contains(&hash)
+    }
+
+    /// Whether the store was compacted, and has no key at the hashed revision. etcd's hash then also covers the
+    /// records that its running compaction has yet to remove, so it may not match although the data are the same.
+    #[doc(hidden)]
+    pub fn is_emptied(&self) -> bool {
+        self.is_emptied
     }
 
     /// The hashes that [match](HashPair::matches), etcd's first.

@@ -116,10 +116,20 @@ pub fn decide(
     if let Some(refusal) = refusal_of_log(stored, log) {
         return Start::Refused(refusal);
     }
-    if !has_quorum() {
-        return stored.refusal_of_data().map_or(Start::Forced, Start::Refused);
+    // The peers' silence must not decide this. A supervisor repeats a refused start until they are silent, and
+    // the member would then drop them, along with the writes that they have acknowledged since.
+    if has_moved && !is_sole_voter(log.id, log.members) {
+        return Start::ForcedCopy;
     }
-    if has_moved { Start::ForcedCopy } else { Start::IgnoringFlag }
+    if has_quorum() {
+        return Start::IgnoringFlag;
+    }
+    stored.refusal_of_data().map_or(Start::Forced, Start::Refused)
+}
+
+/// Whether `members` have no voter but member `id`.
+pub fn is_sole_voter(id: u64, members: &[Peer]) -> bool {
+    members.iter().filter(|member| !member.is_learner).map(|member| member.id).eq([id])
 }
 
 /// The refusal that no peer can lift.

@@ -96,7 +96,7 @@ impl Comparison<'_> {
         let by_hash = match &answer {
             // An official member may have told its revision along with another hash.
             Ok(sample) if !self.compares_hashes || own.accepted.contains(&sample.hash) => Outcome::Same,
-            Ok(sample) if sample.compact_revision == own.compact_revision => Outcome::OtherData,
+            Ok(sample) if self.is_comparable(peer, own, *sample).await => Outcome::OtherData,
             Ok(_) | Err(NoSample::Behind | NoSample::Compacted) => Outcome::Incomparable,
             Err(_) => Outcome::NoAnswer,
         };
@@ -112,6 +112,13 @@ impl Comparison<'_> {
                 self.by_history(peer, (!has_revision).then_some(revision)).await.unwrap_or(by_hash)
             }
         }
+    }
+
+    /// Whether a `sample` of `peer` that differs from `own` would show other records.
+    async fn is_comparable(&self, peer: &Peer, own: OwnHash, sample: Sample) -> bool {
+        // etcd's hash of an emptied store changes while it compacts. A peer of unknown rank may run etcd.
+        sample.compact_revision == own.compact_revision
+            && (!own.is_emptied || self.host.rank(peer).await == Rank::Ours)
     }
 
     /// At a compacted revision, one side may answer with the cached hash of that compaction. That names the previous compacted revision,
@@ -138,7 +145,8 @@ impl Comparison<'_> {
             History::Other => Some(Outcome::OtherHistory),
             History::Unknown => Some(match self.shares_prefix(peer).await {
                 Some(false) => Outcome::OtherData,
-                // It has no leader, so it may need this member to catch up.
+                // It has no leader, so it may need this member to catch up. The disputed records may be among
+                // those that it lacks, so `Gate::check_start` has them compared again after joining.
                 Some(true) if self.stage == Stage::Refused(Refusal::Disputed) => Outcome::Same,
                 _ => Outcome::Incomparable,
             }),
@@ -158,7 +166,7 @@ impl Comparison<'_> {
         if !is_same {
             log_difference(host.id(), own, peer, &Ok(sample));
         }
-        (is_same || sample.compact_revision == own.compact_revision).then_some(is_same)
+        (is_same || self.is_comparable(peer, own, sample).await).then_some(is_same)
     }
 
     /// After linearizable reads on both sides, the peer's revision lies between this member's earlier `revision` and its current one.

@@ -1,9 +1,10 @@
 //! The gate between the transport and the replica, and the one check by which it asks the voters.
 
 use crate::{
-    Admission, HeldMessages, Host, REVISION_TIMEOUTS, Rank, Refusal, Role, Sender, Stop, Verdict, Wait, boot,
+    Admission, HeldMessages, Host, Peer, REVISION_TIMEOUTS, Rank, Refusal, Role, Sender, Stop, Verdict, Wait,
+    boot,
     comparison::{Comparison, Round},
-    history::Patience,
+    history::{self, Patience},
     host::within,
     verdict::{Action, Outcome, Stage, action},
 };
@@ -66,11 +67,17 @@ impl Gate {
     }
 
     /// Delivers, holds or drops `message`. Returns its sender if the host must run [`Gate::admit`], beside any other calls of it.
-    pub fn receive(&self, message: Message, now: Duration) -> Option<Sender> {
+    /// `is_listed` says whether the applied member list has an id.
+    pub fn receive(
+        &self,
+        message: Message,
+        now: Duration,
+        is_listed: &dyn Fn(u64) -> bool,
+    ) -> Option<Sender> {
         if self.refusal().is_some() {
             return None;
         }
-        self.held.lock().receive(message, now, &self.deliver)
+        self.held.lock().receive(message, now, is_listed, &self.deliver)
     }
 
     /// Opens a closed gate once a majority has confirmed the data. Call it at the start, when the committed entries are applied.
@@ -92,49 +99,101 @@ impl Gate {
             tracing::warn!(peer = format!("{:x}", sender.id), "ignoring a peer that has other data");
         }
         self.held.lock().decide(sender.id, admission, host.now(), &self.deliver);
+        if admission == Admission::WithoutSnapshots {
+            tracing::error!(
+                peer = format!("{:x}", sender.id),
+                "the leader's data differ from the majority's"
+            );
+            // The leader's next full check may be hours away, and this member may need a snapshot. Raft can
+            // forward the alarm only once it has seen the messages that were just released.
+            host.sleep(Round::PAUSE).await;
+            host.raise_alarm(Some(sender.id));
+        }
         Ok(())
     }
 
     async fn admission(&self, host: &dyn Host, sender: Sender) -> Result<Admission, Stop> {
-        if !self.settings.is_enabled || boot::is_fresh(host.applied_term()) {
+        // The transport drops a removed member's messages, but these arrived before the removal was applied.
+        // After a forced start, raft would take them for proof of a forgotten cluster, and halt.
+        if host.is_removed(sender.id) {
+            return Ok(Admission::Rejected);
+        }
+        if !self.settings.is_enabled {
             return Ok(Admission::AsLeader);
         }
-        let leads = sender.role != Role::Voter;
-        let outcome = self.screen(host, sender).await;
-        let is_admitted = match outcome {
-            Some(Outcome::Same) => return Ok(Admission::AsLeader),
-            Some(outcome) if !outcome.differs() => true,
-            _ => match self.check(self.comparison(host, Stage::Admitting)).await? {
-                // If the leader's records are damaged, its own checks will find that. The majority follows its log.
-                Verdict::Confirmed => leads,
-                Verdict::Unconfirmed => outcome.is_none(),
-                _ => false,
-            },
-        };
-        Ok(match (is_admitted, leads) {
-            (false, _) => Admission::Rejected,
-            (true, false) => Admission::AsVoter,
-            (true, true) => Admission::AsLeader,
-        })
+        // Data whose position cannot be read must not pass for new ones.
+        let is_fresh = host.applied().is_some_and(|applied| boot::is_fresh(applied.term));
+        let members = host.members();
+        match members.iter().find(|member| member.id == sender.id) {
+            Some(_) if is_fresh => Ok(Admission::AsLeader),
+            Some(peer) => self.admission_of_member(host, peer, sender.role).await,
+            // Fresh data have nothing to lose, and raft itself guards a sole voter against unlisted peers. Both
+            // states end, so a lasting admission would let this peer in once the cluster has grown.
+            None if is_fresh || host.other_voters().0.is_empty() => Ok(Admission::Once),
+            None => self.admission_of_unlisted(host, sender, &members).await,
+        }
     }
 
-    /// Compares with `sender` alone. Mostly that settles it, so a voter that hangs delays nothing. Returns `None` for a leader that was
-    /// added during the silence, and so has no known URL.
-    async fn screen(&self, host: &dyn Host, sender: Sender) -> Option<Outcome> {
-        let leads = sender.role != Role::Voter;
-        let peer = host.members().into_iter().find(|peer| peer.id == sender.id);
+    async fn admission_of_member(&self, host: &dyn Host, peer: &Peer, role: Role) -> Result<Admission, Stop> {
+        let leads = role != Role::Voter;
         // A learner or a newcomer overwrites nothing.
-        let Some(peer) = peer.filter(|peer| leads || peer.has_served && !peer.is_learner) else {
-            return (!leads).then_some(Outcome::Incomparable);
+        if !leads && (peer.is_learner || !peer.has_served) {
+            return Ok(Admission::AsVoter);
+        }
+        let outcome = self.screen(host, peer, role).await;
+        if outcome == Outcome::Same && host.has_small_store() {
+            self.held.lock().clear_damage(peer.id);
+        }
+        if !outcome.differs() {
+            return Ok(unopposed(outcome, role));
+        }
+        let verdict = self.check(self.comparison(host, Stage::Admitting)).await?;
+        // The majority follows the log of a leader with damaged records, so this member may too. The leader's
+        // snapshot would copy the damage, and could give it a majority.
+        let is_damaged_leader = leads && outcome == Outcome::OtherData && verdict == Verdict::Confirmed;
+        Ok(if is_damaged_leader { Admission::WithoutSnapshots } else { Admission::Rejected })
+    }
+
+    /// Decides on a sender that is not among `members`. Either it was added while this member was away, and
+    /// may need its vote. Or it belongs to the cluster from before a restore, and must get nothing.
+    async fn admission_of_unlisted(
+        &self,
+        host: &dyn Host,
+        sender: Sender,
+        members: &[Peer],
+    ) -> Result<Admission, Stop> {
+        let limit = self.settings.election_timeout * SILENT_TIMEOUTS;
+        let peer =
+            host.advertised_urls(sender.id).map(|urls| Peer { id: sender.id, urls, ..Peer::default() });
+        let outcome = match &peer {
+            None => Outcome::NoAnswer,
+            Some(peer) if history::has_other_members(host, peer, members, limit).await => {
+                Outcome::OtherHistory
+            }
+            Some(peer) => self.screen(host, peer, sender.role).await,
         };
+        let is_silent_leader = outcome == Outcome::NoAnswer && sender.role != Role::Voter;
+        if !outcome.differs() && !is_silent_leader {
+            return Ok(unopposed(outcome, sender.role));
+        }
+        let verdict = self.check(self.comparison(host, Stage::Admitting)).await?;
+        // An unlisted leader's quorum need not include any of these voters. So their agreement with this member
+        // does not show that they follow its log, and a leader that differs stays out.
+        let is_admitted = is_silent_leader && matches!(verdict, Verdict::Confirmed | Verdict::Unconfirmed);
+        Ok(if is_admitted { Admission::AsLeader } else { Admission::Rejected })
+    }
+
+    /// Compares with `peer` alone. Mostly that settles it, so a voter that hangs delays nothing.
+    async fn screen(&self, host: &dyn Host, peer: &Peer, role: Role) -> Outcome {
+        let leads = role != Role::Voter;
         let mut comparison = self.comparison(host, Stage::Admitting);
-        comparison.patience.lagging = match sender.role {
+        comparison.patience.lagging = match role {
             Role::Voter => LAGGING_TIMEOUT,
             // If its quorum needs this member, it cannot read meanwhile, and steps down after an election timeout.
             Role::NewLeader => self.settings.election_timeout / 2,
             Role::Leader => comparison.patience.limit,
         };
-        let is_official = host.rank(&peer).await.is_official();
+        let is_official = host.rank(peer).await.is_official();
         let limit = comparison.patience.limit * if is_official { 2 * REVISION_TIMEOUTS } else { 2 };
         // A leader is admitted whatever it holds if a majority has this member's data. Its scan would stall the whole cluster.
         if leads
@@ -142,9 +201,9 @@ impl Gate {
             && let Some(round) = within(host, limit, comparison.round(Rank::OfficialFollower)).await
             && round.verdict == Verdict::Confirmed
         {
-            return Some(Outcome::Same);
+            return Outcome::Same;
         }
-        Some(within(host, limit, comparison.with(&peer)).await.unwrap_or(Outcome::NoAnswer))
+        within(host, limit, comparison.with(peer)).await.unwrap_or(Outcome::NoAnswer)
     }
 
     /// The usual way to compare at `stage`.
@@ -173,7 +232,10 @@ impl Gate {
             let is_overdue = last == Rank::Silent && host.now() >= deadline;
             match action(comparison.stage, round.verdict, &round.outcomes, is_overdue) {
                 Action::Proceed => {}
-                Action::Alarm => host.raise_alarm(),
+                // A learner's data decide nothing, so they must not stop the voters' writes. It asks again
+                // later, and the leader's checks find a difference among the voters.
+                Action::Alarm if host.is_learner() => {}
+                Action::Alarm => host.raise_alarm(None),
                 Action::Lift if host.lift() => {
                     *self.refusal.lock() = None;
                     tracing::info!("a majority has confirmed this member's data");
@@ -215,4 +277,9 @@ impl Gate {
             (_, Some(refusal)) => Stop::Refused(refusal),
         }
     }
+}
+
+/// The admission of a peer that was not shown to differ.
+fn unopposed(outcome: Outcome, role: Role) -> Admission {
+    if outcome == Outcome::Same || role != Role::Voter { Admission::AsLeader } else { Admission::AsVoter }
 }

@@ -4,10 +4,15 @@
 //! cannot see that: it would apply their entries to this member's data, or replace the data by their snapshot. So the first message
 //! of each peer after a silence starts a comparison.
 //!
-//! A member is *in contact* while it leads or follows. Messages then pass unchecked, so an ordinary election compares nothing.
+//! A member is *in contact* while it leads or follows. Messages then pass unchecked, so an ordinary election
+//! compares nothing. The exceptions are the messages by which a member from before a restore would take over;
+//! see `Contact::covers`.
 
 use oxetcd_consensus::raftpb::{Message, MessageType};
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// A peer whose data must be compared with this member's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +43,37 @@ pub enum Admission {
     AsVoter,
     /// They pass.
     AsLeader,
+    /// They pass, except for snapshots: the peer leads with damaged records.
+    WithoutSnapshots,
+    /// The held messages pass, and the next one is decided anew.
+    Once,
+}
+
+/// The last message that showed this member to lead or to follow.
+#[derive(Clone, Copy, Default)]
+struct Contact {
+    peer: u64,
+    term: u64,
+    until: Duration,
+}
+
+impl Contact {
+    /// Whether `message` may pass without a comparison.
+    ///
+    /// The contact vouches only for the history that this member is following. A member from before a
+    /// restore has the same cluster id, and often a longer log. Raft would elect it, and install its snapshot.
+    fn covers(&self, message: &Message, now: Duration, is_listed: &dyn Fn(u64) -> bool) -> bool {
+        if now >= self.until {
+            return false;
+        }
+        if matches!(message.r#type(), MessageType::MsgPreVote | MessageType::MsgVote) {
+            // In an ordinary election, no log has an entry of a later term than the last leader's.
+            return message.log_term() <= self.term && is_listed(message.from());
+        }
+        let is_new_leader =
+            is_from_leader(message) && (message.from(), message.term()) != (self.peer, self.term);
+        !is_new_leader || is_listed(message.from())
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,8 +86,11 @@ enum Standing {
 pub struct HeldMessages {
     /// The silence that ends the contact, and a peer's standing.
     silence: Duration,
-    in_contact_until: Duration,
+    contact: Contact,
     peers: BTreeMap<u64, Standing>,
+    /// The peers whose records were shown to be damaged. This outlasts their standing, because a later
+    /// comparison finds no evidence once they have compacted.
+    damaged: BTreeSet<u64>,
     /// The messages of all peers, while any comparison runs. A vote request must not overtake the heartbeat that reveals a lost disk.
     held: Vec<Message>,
 }
@@ -59,22 +98,37 @@ pub struct HeldMessages {
 impl HeldMessages {
     /// For a member that has just started.
     pub fn new(silence: Duration) -> Self {
-        HeldMessages { silence, in_contact_until: Duration::ZERO, peers: BTreeMap::new(), held: Vec::new() }
+        HeldMessages {
+            silence,
+            contact: Contact::default(),
+            peers: BTreeMap::new(),
+            damaged: BTreeSet::new(),
+            held: Vec::new(),
+        }
     }
 
     /// Delivers, holds or drops `message`. Returns its sender if a comparison must begin, which [`HeldMessages::decide`] ends.
-    pub fn receive(&mut self, message: Message, now: Duration, deliver: &dyn Fn(Message)) -> Option<Sender> {
-        if now < self.in_contact_until {
+    pub fn receive(
+        &mut self,
+        message: Message,
+        now: Duration,
+        is_listed: &dyn Fn(u64) -> bool,
+        deliver: &dyn Fn(Message),
+    ) -> Option<Sender> {
+        self.peers
+            .retain(|_, standing| !matches!(standing, Standing::Decided { until, .. } if *until <= now));
+        let id = message.from();
+        if matches!(self.peers.get(&id), Some(Standing::Decided { admission: Admission::Rejected, .. })) {
+            return None;
+        }
+        if self.contact.covers(&message, now, is_listed) {
             self.pass(message, now, deliver);
             return None;
         }
-        self.peers
-            .retain(|_, standing| !matches!(standing, Standing::Decided { until, .. } if *until <= now));
-        let (id, leads) = (message.from(), is_from_leader(&message));
+        let leads = is_from_leader(&message);
         let role = match self.peers.get_mut(&id) {
             None => Some(if leads { Role::Leader } else { Role::Voter }),
             Some(Standing::Comparing) => None,
-            Some(Standing::Decided { admission: Admission::Rejected, .. }) => return None,
             Some(Standing::Decided { admission: Admission::AsVoter, .. }) if leads => Some(Role::NewLeader),
             Some(Standing::Decided { until, .. }) => {
                 *until = now + self.silence;
@@ -89,15 +143,24 @@ impl HeldMessages {
 
     /// Ends the comparison with `peer`.
     pub fn decide(&mut self, peer: u64, admission: Admission, now: Duration, deliver: &dyn Fn(Message)) {
-        self.peers.insert(peer, Standing::Decided { admission, until: now + self.silence });
+        let until = if admission == Admission::Once { now } else { now + self.silence };
+        self.peers.insert(peer, Standing::Decided { admission, until });
+        if admission == Admission::WithoutSnapshots {
+            self.damaged.insert(peer);
+        }
         self.held.retain(|message| match admission {
             _ if message.from() != peer => true,
             Admission::Rejected => false,
             // It was elected meanwhile. Its next heartbeat starts another comparison.
             Admission::AsVoter => !is_from_leader(message),
-            Admission::AsLeader => true,
+            Admission::AsLeader | Admission::WithoutSnapshots | Admission::Once => true,
         });
         self.release(now, deliver);
+    }
+
+    /// Takes the snapshots of `peer` again, which has shown the same hash as this member.
+    pub fn clear_damage(&mut self, peer: u64) {
+        self.damaged.remove(&peer);
     }
 
     /// Delivers the held messages, heartbeats first, unless a comparison runs.
@@ -112,8 +175,19 @@ impl HeldMessages {
     }
 
     fn pass(&mut self, message: Message, now: Duration, deliver: &dyn Fn(Message)) {
+        let peer = message.from();
+        if message.r#type() == MessageType::MsgSnap && self.damaged.contains(&peer) {
+            // The leader would send its snapshot again at once, for as long as this member answers it.
+            if self.peers.get(&peer) != Some(&Standing::Comparing) {
+                let rejected =
+                    Standing::Decided { admission: Admission::Rejected, until: now + self.silence };
+                self.peers.insert(peer, rejected);
+            }
+            tracing::warn!(peer = format!("{peer:x}"), "ignored the snapshot of a leader with damaged data");
+            return;
+        }
         if is_from_leader(&message) || message.r#type() == MessageType::MsgHeartbeatResp {
-            self.in_contact_until = now + self.silence;
+            self.contact = Contact { peer, term: message.term(), until: now + self.silence };
         }
         deliver(message);
     }

@@ -64,6 +64,18 @@ pub struct OwnHash {
     pub compact_revision: i64,
     /// The revision that it was taken at.
     pub revision: i64,
+    /// Whether the store was compacted, and has no key at that revision. etcd's hash of such a store also
+    /// covers the records that its running compaction has yet to remove.
+    pub is_emptied: bool,
+}
+
+/// How far a member has got in its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The index of the last applied entry.
+    pub index: u64,
+    /// The term of that entry, or a later one.
+    pub term: u64,
 }
 
 /// Why there is no hash to compare with.
@@ -108,10 +120,20 @@ pub trait Host: Sync {
         peers.retain(|peer| peer.id != self.id());
         (peers, voters)
     }
+    /// Whether this member is listed as a learner.
+    fn is_learner(&self) -> bool {
+        self.members().iter().any(|member| member.id == self.id() && member.is_learner)
+    }
+    /// Whether this member has applied the removal of member `id`.
+    fn is_removed(&self, id: u64) -> bool;
+    /// The peer URLs that an unlisted sender has advertised to the transport.
+    fn advertised_urls(&self, id: u64) -> Option<Vec<String>>;
     /// The store's revision.
     fn revision(&self) -> i64;
-    /// The term of the last applied entry.
-    fn applied_term(&self) -> u64;
+    /// The last applied entry; `None` if it cannot be read.
+    fn applied(&self) -> Option<Position>;
+    /// The commit index. No entry beyond it has changed the store.
+    fn committed(&self) -> u64;
     /// Whether the store is hashed in about a second.
     fn has_small_store(&self) -> bool;
     /// This member's hash at `revision`, unless it fails.
@@ -130,6 +152,10 @@ pub trait Host: Sync {
     ) -> BoxFuture<'a, Result<Sample, NoSample>>;
     /// The member list of `peer`, if it belongs to this cluster and answers within `limit`.
     fn members_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Vec<Peer>>>;
+    /// The applied index and the current term of `peer`, if it answers within `limit`. etcd does not.
+    fn position_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Position>>;
+    /// Whether `peer` has applied the removal of member `id`; `None` if it does not answer within `limit`.
+    fn has_removed<'a>(&'a self, peer: &'a Peer, id: u64, limit: Duration) -> BoxFuture<'a, Option<bool>>;
     /// Whether `peer` completes a linearizable read, and so has applied every entry that was committed before this call.
     fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;
     /// As [`Host::catches_up`], but waits through elections, without a time limit.
@@ -141,8 +167,8 @@ pub trait Host: Sync {
     fn lift(&self) -> bool;
     /// Tells the operator that the member waits for a majority to lift `refusal`.
     fn report_waiting(&self, refusal: Refusal);
-    /// Raises the CORRUPT alarm for the whole cluster.
-    fn raise_alarm(&self);
+    /// Raises the CORRUPT alarm for `member`, or without one for the whole cluster.
+    fn raise_alarm(&self, member: Option<u64>);
 
     /// The time on the clock that [`Gate::receive`](crate::Gate::receive) is given.
     fn now(&self) -> Duration;

@@ -14,7 +14,9 @@ mod verdict;
 
 pub use gate::{Gate, Settings};
 pub use held::{Admission, HeldMessages, Role, Sender};
-pub use host::{CURRENT, Host, NO_RECORDS, NoSample, OwnHash, Peer, REVISION_TIMEOUTS, Rank, Sample, Wait};
+pub use host::{
+    CURRENT, Host, NO_RECORDS, NoSample, OwnHash, Peer, Position, REVISION_TIMEOUTS, Rank, Sample, Wait,
+};
 pub use order::collect;
 pub use refusal::{Refusal, Stored, Subject};
 pub use start::StartCheck;

@@ -8,7 +8,7 @@
 //! serves, and hashes in the background.
 
 use crate::{
-    Gate, Host, Rank, Stop, Verdict, Wait,
+    Gate, Host, Rank, Refusal, Stop, Verdict, Wait,
     comparison::{Comparison, Round},
     verdict::Stage,
 };
@@ -37,7 +37,12 @@ impl Gate {
     /// # Errors
     /// When a voter has other data and no majority has this member's.
     pub async fn check_start(&self, host: &dyn Host) -> Result<StartCheck, Stop> {
-        // A member that was refused gets no leader until a majority has confirmed its data.
+        // A voter that lags can end a dispute, though it lacks the disputed records. That must only let this
+        // member into raft. The hashes are compared again once that voter has caught up.
+        if self.refusal() == Some(Refusal::Disputed) {
+            return Ok(StartCheck::Unconfirmed);
+        }
+        // With any other refusal, the member gets no leader until a majority has confirmed all its data.
         if !self.settings.is_enabled || host.revision() <= 1 || self.refusal().is_some() {
             return Ok(StartCheck::Finished);
         }
@@ -93,6 +98,16 @@ impl Gate {
         }
         tracing::info!("finished the repeated initial corruption check");
         Ok(())
+    }
+
+    /// Compares a serving member's hash with the voters' once. A learner runs this in place of the leader's
+    /// checks, whose alarm would stop the voters' writes.
+    ///
+    /// # Errors
+    /// When a majority has other data.
+    pub async fn check_again(&self, host: &dyn Host) -> Result<(), Stop> {
+        let check = self.check(self.background_comparison(host, true));
+        host.in_background(check.boxed()).await.transpose().map(drop)
     }
 
     /// Whether a majority that runs oxetcd confirms the hash, however long it takes to appear. Any difference is left to

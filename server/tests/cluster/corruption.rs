@@ -2,7 +2,7 @@
 
 use crate::cluster::harness::{
     ask::{self, ANSWER_LIMIT, alarms, compact, connect, within},
-    cluster::{Cluster, LONG_ELECTION_TIMEOUT, require_ours},
+    cluster::{Cluster, LONG_ELECTION_TIMEOUT, program, require_ours},
     member::Member,
     network::Index,
     verdict::ask_until,
@@ -287,4 +287,35 @@ async fn a_refused_member_tells_no_hash_to_a_leaders_check() {
     let answer =
         tokio::task::spawn_blocking(move || http::http(&peer, "GET", "/members/hashkv", "{}")).await.unwrap();
     assert_eq!((answer.status, answer.body.trim()), (400, "corrupt cluster"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_damaged_learner_stops_itself_and_raises_no_alarm() {
+    if !require_ours() {
+        return;
+    }
+    // These intervals also turn the check at startup off.
+    for flag in ["--corrupt-check-time=1s", "--compact-hash-check-time=1s"] {
+        let mut cluster = Cluster::start_steady(1, &[flag]).await;
+        let url = cluster.member(0).url();
+        ask_until(|| ask::put(&url, "first", "value")).await;
+        let learner = cluster.add_learner(&program()).await;
+        cluster.member(learner).terminate().await;
+        damage(&cluster.member(learner).data_dir());
+        // The leader must find the difference first.
+        let flags = std::mem::take(&mut cluster.member(learner).flags);
+        cluster.member(learner).flags.push("--feature-gates=InitialCorruptCheck=false".to_owned());
+        cluster.restart(learner).await;
+        ask_until(|| compact(&url)).await;
+        ask_until(|| put(&url)).await;
+        cluster.member(0).logs("a learner's hash differs", 1).await;
+        cluster.member(learner).terminate().await;
+        cluster.member(learner).flags = flags;
+        cluster.restart(learner).await;
+        ask_until(|| compact(&url)).await;
+        assert!(!cluster.member(learner).end().await.success());
+        assert!(cluster.member(learner).data_dir().join(OUTVOTED).exists());
+        assert_eq!(alarms(&url).await, []);
+    }
 }

@@ -3,9 +3,9 @@
 use crate::scripted::*;
 use oxetcd_consensus::raftpb::{
     Message,
-    MessageType::{self, MsgHeartbeat, MsgVote},
+    MessageType::{self, MsgApp, MsgHeartbeat, MsgSnap, MsgVote},
 };
-use oxetcd_gate::{Gate, Host, NO_RECORDS, Rank, Refusal, Sample, Stop};
+use oxetcd_gate::{Gate, Host, NO_RECORDS, Position, Rank, Refusal, Sample, Stop};
 use std::{pin::pin, time::Duration};
 
 const OTHER_HISTORY: Option<Result<bool, Stop>> = Some(Err(Stop::Refused(Refusal::OtherHistory)));
@@ -18,7 +18,9 @@ fn message(kind: MessageType, from: u64) -> Message {
 
 /// Whether a message is delivered; `None` if the gate still waits.
 fn passes_at(gate: &Gate, host: &Scripted, kind: MessageType, from: u64) -> Option<Result<bool, Stop>> {
-    let admitted = match gate.receive(message(kind, from), host.now()) {
+    let admitted = match gate
+        .receive(message(kind, from), host.now(), &|id| host.members().iter().any(|it| it.id == id))
+    {
         Some(sender) => host.run(gate.admit(host, sender))?,
         None => Ok(()),
     };
@@ -161,14 +163,14 @@ fn a_slow_comparison_admits_and_an_official_peer_gets_longer() {
 fn a_dispute_closes_the_gate_until_the_silent_voter_decides() {
     let outvoted = Err(Stop::Refused(Refusal::Outvoted));
     for (third, result, effects) in
-        [(SAME, Ok(()), "Disputed lift"), (DAMAGED, outvoted, "Disputed Outvoted")]
+        [(SAME, Ok(()), "Disputed lift alarm for 2"), (DAMAGED, outvoted, "Disputed Outvoted")]
     {
         let host = Scripted::beside(&[has(DAMAGED), FROZEN]);
         let gate = host.gate(None);
         let mut admitted =
-            pin!(gate.admit(&host, gate.receive(message(MsgHeartbeat, 2), host.now()).unwrap()));
+            pin!(gate.admit(&host, gate.receive(message(MsgHeartbeat, 2), host.now(), &|_| true).unwrap()));
         assert_eq!(host.run_for(100 * SECOND, &mut admitted), None);
-        assert_eq!(gate.receive(message(MsgVote, 3), host.now()), None);
+        assert_eq!(gate.receive(message(MsgVote, 3), host.now(), &|_| true), None);
         host.members.lock().insert(3, has(third));
         assert_eq!((host.run(admitted), &*host.effects()), (Some(result), effects));
         assert_eq!(
@@ -220,9 +222,107 @@ fn a_refused_member_tells_its_hash_only_to_a_gate_and_an_outvoted_one_to_nobody(
 fn a_later_dispute_does_not_weaken_a_refusal() {
     let host = Scripted::beside(&[has(DAMAGED); 2]);
     let gate = host.gate(None);
-    let [first, second] = [2, 3].map(|from| gate.receive(message(MsgVote, from), host.now()).unwrap());
+    let [first, second] =
+        [2, 3].map(|from| gate.receive(message(MsgVote, from), host.now(), &|_| true).unwrap());
     assert!(host.run(gate.admit(&host, first)).unwrap().is_err());
     host.members.lock().insert(2, FROZEN);
     assert_eq!(host.run(gate.admit(&host, second)), None);
     assert_eq!(gate.refusal(), Some(Refusal::Outvoted));
+}
+
+#[test]
+fn a_damaged_leader_is_reported_and_sends_entries_but_no_snapshot() {
+    let host = Scripted::beside(&[has(DAMAGED), has(SAME)]);
+    let gate = host.gate(None);
+    let sent = [MsgApp, MsgSnap, MsgApp].map(|kind| passes_at(&gate, &host, kind, 2));
+    assert_eq!((sent, &*host.effects()), ([PASSES, IS_DROPPED, IS_DROPPED], "alarm for 2"));
+    // A compaction hides the damage, and only an equal hash clears it.
+    for (data, outcome) in [(COMPACTED, IS_DROPPED), (SAME, PASSES)] {
+        host.members.lock().insert(2, has(data));
+        *host.clock.lock() += 3 * SECOND;
+        assert_eq!(passes_at(&gate, &host, MsgSnap, 2), outcome);
+    }
+}
+
+#[test]
+fn a_leader_that_has_lost_writes_is_dropped_although_a_majority_agrees() {
+    let host = Scripted::beside(&[has(LAGGING), has(SAME)]);
+    assert_eq!((passes(&host, MsgHeartbeat, 2), &*host.effects()), (IS_DROPPED, ""));
+}
+
+#[test]
+fn a_majority_with_a_higher_revision_and_an_earlier_log_is_refused() {
+    for (index, term, outcome) in [(20, 5, PASSES), (19, 5, OTHER_HISTORY), (20, 4, OTHER_HISTORY)] {
+        let restored = Script { position: Position { index, term }, ..has(COMPACTED) };
+        let host = Scripted { applied_term: 5, ..Scripted::beside(&[restored; 2]) };
+        assert_eq!(passes(&host, MsgHeartbeat, 2), outcome);
+    }
+}
+
+#[test]
+fn a_voter_that_lacks_only_entries_confirms_the_records_without_a_leader() {
+    let behind = Script { position: Position { index: 19, term: 2 }, ..leaderless(SAME) };
+    let host = Scripted::beside(&[behind; 2]);
+    assert_eq!(host.run(host.gate(Some(Refusal::Outvoted)).open(&host)), Some(Ok(())));
+}
+
+#[test]
+fn a_candidate_that_lacks_more_revisions_than_entries_gets_no_vote() {
+    // This member has revision 1000 at index 20.
+    let bumped = has(Sample { hash: 7, compact_revision: 999, revision: 1000 });
+    let bumped = Script { position: Position { index: 20, term: 2 }, ..bumped };
+    for (rank, revision, index, outcome) in [
+        (Rank::Ours, 995, 15, PASSES),
+        (Rank::Ours, 994, 15, IS_DROPPED),
+        (Rank::Ours, 999, 80, IS_DROPPED),
+        (Rank::Ours, 1, 0, PASSES),
+        (Rank::OfficialFollower, 980, 80, PASSES),
+        (Rank::OfficialFollower, 979, 80, IS_DROPPED),
+    ] {
+        let position = Position { index, term: 2 };
+        let candidate = Script { rank, position, ..leaderless(Sample { revision, ..SAME }) };
+        let host = Scripted::beside(&[candidate, bumped]);
+        host.members.lock().insert(1, bumped);
+        assert_eq!(passes(&host, MsgVote, 2), outcome, "revision {revision} at index {index}");
+    }
+}
+
+#[test]
+fn an_unlisted_peer_must_have_heard_of_every_member() {
+    for kind in [MsgVote, MsgHeartbeat] {
+        for (missing, outcome) in [(&[][..], PASSES), (&[(2, true)], PASSES), (&[(2, false)], IS_DROPPED)] {
+            let host = Scripted {
+                unlisted: vec![3],
+                missing: missing.iter().copied().collect(),
+                ..Scripted::beside(&[FROZEN, has(COMPACTED)])
+            };
+            assert_eq!(passes(&host, kind, 3), outcome);
+        }
+        let host = Scripted { unlisted: vec![3], ..Scripted::beside(&[has(SAME), has(DAMAGED)]) };
+        assert_eq!(passes(&host, kind, 3), IS_DROPPED);
+    }
+    // A newcomer that does not list itself yet is still replaying the log.
+    let missing = [(2, false), (3, false)].into();
+    let host = Scripted { unlisted: vec![3], missing, ..Scripted::beside(&[has(SAME); 2]) };
+    assert_eq!(passes(&host, MsgVote, 3), PASSES);
+}
+
+#[test]
+fn a_sole_voter_compares_an_unlisted_peer_as_soon_as_it_has_added_a_member() {
+    for applied_term in [1, 2] {
+        let mut host = Scripted { applied_term, unlisted: vec![2], ..Scripted::beside(&[has(DAMAGED)]) };
+        let gate = host.gate(None);
+        assert_eq!(passes_at(&gate, &host, MsgVote, 2), PASSES);
+        host.applied_term = 2;
+        host.members.lock().insert(3, FROZEN);
+        assert_eq!(passes_at(&gate, &host, MsgVote, 2), IS_DROPPED);
+    }
+}
+
+#[test]
+fn held_messages_of_a_removed_member_are_dropped() {
+    let mut host = Scripted::beside(&[]);
+    assert_eq!(passes(&host, MsgHeartbeat, REMOVED), IS_DROPPED);
+    host.settings.is_enabled = false;
+    assert_eq!(passes(&host, MsgHeartbeat, REMOVED), IS_DROPPED);
 }

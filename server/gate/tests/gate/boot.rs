@@ -149,15 +149,18 @@ fn a_repeated_force_flag_overrules_nothing_and_yields_to_a_quorum() {
 #[test]
 fn a_forced_copy_never_joins_the_original() {
     // The start, and the address that it leaves.
-    let start = |earlier: &str, is_as_listed, has_quorum| {
+    let voters = [1, 2].map(|id| Peer { id, ..Peer::default() });
+    let start_among = |members: &[Peer], earlier: &str, is_as_listed, has_quorum| {
         let mut stored = Stored { forced_at: Some(earlier.to_owned()), ..Stored::default() };
         let flag = Some(ForceFlag { address: "here", is_as_listed });
-        let start = boot::decide(&stored, &log(0, &[]), flag, || has_quorum);
+        let start = boot::decide(&stored, &log(0, members), flag, || has_quorum);
         boot::note_start(&mut stored, flag, start);
         (start, stored.forced_at.unwrap())
     };
+    let start = |earlier, is_as_listed, has_quorum| start_among(&voters, earlier, is_as_listed, has_quorum);
     assert_eq!(start("there", true, true), (Start::ForcedCopy, "there".into()));
-    assert_eq!(start("there", true, false), (Start::Forced, "here".into()));
+    assert_eq!(start("there", true, false), (Start::ForcedCopy, "there".into()), "silence changes nothing");
+    assert_eq!(start_among(&voters[..1], "there", true, false), (Start::Forced, "here".into()));
     assert_eq!(start("here", false, true), (Start::IgnoringFlag, "here".into()));
     assert_eq!(start("", false, true), (Start::ForcedCopy, String::new()));
     assert_eq!(start("", true, true), (Start::IgnoringFlag, "here".into()));

@@ -19,7 +19,7 @@ impl Member {
     fn compares(&mut self, kind: MessageType, from: u64, now_ms: u64) -> Option<Role> {
         let message = Message { r#type: Some(kind.into()), from: Some(from), ..Message::default() };
         let deliver = |sent: Message| self.1.borrow_mut().push(sent.r#type());
-        self.0.receive(message, Duration::from_millis(now_ms), &deliver).map(|sender| sender.role)
+        self.0.receive(message, Duration::from_millis(now_ms), &|_| true, &deliver).map(|sender| sender.role)
     }
 
     fn decide(&mut self, peer: u64, admission: Admission) {
@@ -70,4 +70,25 @@ fn a_candidate_is_compared_again_when_it_leads() {
     member.decide(1, Admission::AsVoter);
     assert_eq!(member.compares(MsgHeartbeat, 1, 1), Some(Role::NewLeader));
     assert_eq!(member.1.take(), [MsgPreVote]);
+}
+
+#[test]
+fn contact_covers_neither_unlisted_peers_nor_candidates_with_a_later_log() {
+    const UNLISTED: u64 = 9;
+    let is_compared = |kind: MessageType, from, log_term| {
+        let message = |kind: MessageType, from| Message {
+            r#type: Some(kind.into()),
+            from: Some(from),
+            term: Some(4),
+            log_term: Some(log_term),
+            ..Message::default()
+        };
+        let mut held = HeldMessages::new(Duration::from_secs(3));
+        held.receive(message(MsgHeartbeat, 1), Duration::ZERO, &|_| true, &drop);
+        held.decide(1, Admission::AsLeader, Duration::ZERO, &drop);
+        held.receive(message(kind, from), Duration::ZERO, &|id| id != UNLISTED, &drop).is_some()
+    };
+    assert_eq!([4, 5].map(|log_term| is_compared(MsgPreVote, 2, log_term)), [false, true]);
+    assert!(is_compared(MsgPreVote, UNLISTED, 4));
+    assert_eq!([2, UNLISTED].map(|from| is_compared(MsgHeartbeat, from, 0)), [false, true]);
 }

@@ -16,6 +16,8 @@ use std::{
 };
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
+/// A member that this one has removed.
+pub(crate) const REMOVED: u64 = 8;
 /// This member's.
 pub(crate) const SAME: Sample = Sample { hash: 7, compact_revision: 3, revision: 9 };
 pub(crate) const DAMAGED: Sample = Sample { hash: 8, ..SAME };
@@ -37,11 +39,15 @@ pub(crate) struct Script {
     pub(crate) has_served: bool,
     /// Whether it lists this member as having served.
     pub(crate) remembers: bool,
+    /// Official members tell none.
+    pub(crate) position: Position,
 }
 
 /// One of our voters, with a leader.
 pub(crate) const fn has(data: Sample) -> Script {
     let read_time = Duration::ZERO;
+    // Each revision takes one entry.
+    let position = Position { index: data.revision as u64 + 11, term: 2 };
     Script {
         rank: Rank::Ours,
         data,
@@ -51,6 +57,7 @@ pub(crate) const fn has(data: Sample) -> Script {
         is_learner: false,
         has_served: true,
         remembers: true,
+        position,
     }
 }
 
@@ -66,6 +73,11 @@ pub(crate) struct Scripted {
     pub(crate) settings: Settings,
     pub(crate) is_large: bool,
     pub(crate) applied_term: u64,
+    pub(crate) is_emptied: bool,
+    /// The members that this one does not list, and whose URLs it knows.
+    pub(crate) unlisted: Vec<u64>,
+    /// The members that the unlisted ones do not list, and whether they have removed each.
+    pub(crate) missing: BTreeMap<u64, bool>,
     pub(crate) scan_time: Duration,
     pub(crate) can_lift: bool,
     pub(crate) gives_up: bool,
@@ -91,6 +103,9 @@ impl Scripted {
             },
             is_large: false,
             applied_term: 2,
+            is_emptied: false,
+            unlisted: Vec::new(),
+            missing: BTreeMap::new(),
             scan_time: Duration::ZERO,
             can_lift: true,
             gives_up: false,
@@ -128,6 +143,16 @@ impl Scripted {
         self.effects.lock().join(" ")
     }
 
+    fn members_except(&self, is_left_out: impl Fn(&u64) -> bool) -> Vec<Peer> {
+        let peer = |(id, it): (&u64, &Script)| Peer {
+            id: *id,
+            urls: Vec::new(),
+            is_learner: it.is_learner,
+            has_served: it.has_served,
+        };
+        self.members.lock().iter().filter(|(id, _)| !is_left_out(id)).map(peer).collect()
+    }
+
     fn script(&self, id: u64) -> Script {
         self.members.lock()[&id]
     }
@@ -156,21 +181,27 @@ impl Host for Scripted {
     }
 
     fn members(&self) -> Vec<Peer> {
-        let peer = |(id, it): (&u64, &Script)| Peer {
-            id: *id,
-            urls: Vec::new(),
-            is_learner: it.is_learner,
-            has_served: it.has_served,
-        };
-        self.members.lock().iter().map(peer).collect()
+        self.members_except(|id| self.unlisted.contains(id))
+    }
+
+    fn is_removed(&self, id: u64) -> bool {
+        id == REMOVED
+    }
+
+    fn advertised_urls(&self, id: u64) -> Option<Vec<String>> {
+        self.unlisted.contains(&id).then(Vec::new)
     }
 
     fn revision(&self) -> i64 {
         self.script(1).data.revision
     }
 
-    fn applied_term(&self) -> u64 {
-        self.applied_term
+    fn applied(&self) -> Option<Position> {
+        Some(Position { index: self.committed(), term: self.applied_term })
+    }
+
+    fn committed(&self) -> u64 {
+        self.script(1).position.index
     }
 
     fn has_small_store(&self) -> bool {
@@ -183,6 +214,7 @@ impl Host for Scripted {
             accepted: [hash; 4],
             compact_revision,
             revision: if at == CURRENT { revision } else { at },
+            is_emptied: self.is_emptied,
         });
         self.after(self.scan_time, own)
     }
@@ -206,9 +238,18 @@ impl Host for Scripted {
     }
 
     fn members_of<'a>(&'a self, peer: &'a Peer, _: Duration) -> BoxFuture<'a, Option<Vec<Peer>>> {
-        let mut members = self.members();
+        let mut members = self.members_except(|id| self.missing.contains_key(id));
         members[0].has_served = self.script(peer.id).remembers;
         ready(Some(members)).boxed()
+    }
+
+    fn position_of<'a>(&'a self, peer: &'a Peer, _: Duration) -> BoxFuture<'a, Option<Position>> {
+        let script = self.script(peer.id);
+        ready((script.rank == Rank::Ours).then_some(script.position)).boxed()
+    }
+
+    fn has_removed<'a>(&'a self, _: &'a Peer, id: u64, _: Duration) -> BoxFuture<'a, Option<bool>> {
+        ready(self.missing.get(&id).copied()).boxed()
     }
 
     fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool> {
@@ -231,8 +272,8 @@ impl Host for Scripted {
 
     fn report_waiting(&self, _: Refusal) {}
 
-    fn raise_alarm(&self) {
-        self.effects.lock().push("alarm".into());
+    fn raise_alarm(&self, member: Option<u64>) {
+        self.effects.lock().push(member.map_or("alarm".into(), |id| format!("alarm for {id}")));
     }
 
     fn now(&self) -> Duration {

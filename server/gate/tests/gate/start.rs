@@ -39,7 +39,7 @@ fn a_start_compares_nothing_if_it_is_turned_off_empty_or_refused() {
     let [mut off, empty, refused] = [(); 3].map(|()| Scripted::beside(&[has(DAMAGED); 2]));
     off.settings.is_enabled = false;
     empty.members.lock().insert(1, has(Sample { revision: 1, ..SAME }));
-    for (host, refusal) in [(off, None), (empty, None), (refused, Some(Refusal::Disputed))] {
+    for (host, refusal) in [(off, None), (empty, None), (refused, Some(Refusal::Outvoted))] {
         assert_eq!(host.run(host.gate(refusal).check_start(&host)), Some(Ok(StartCheck::Finished)));
         assert_eq!(joined(&host, StartCheck::Finished), Ok(StartCheck::Finished));
         assert_eq!(*host.requests.lock(), []);
@@ -188,4 +188,37 @@ fn a_comparison_of_revisions_scans_nothing() {
     let host = Scripted::beside(&[official; 2]);
     assert_eq!(joined(&host, StartCheck::Hashed), Ok(StartCheck::Finished));
     assert_eq!(*host.scans.lock(), [NO_RECORDS]);
+}
+
+#[test]
+fn a_dispute_that_a_lagging_voter_has_ended_is_checked_again_after_joining() {
+    let host = Scripted::beside(&[leaderless(LAGGING), FROZEN]);
+    let gate = host.gate(Some(Refusal::Disputed));
+    let check = host.run(gate.check_start(&host)).unwrap().unwrap();
+    assert_eq!(host.run(gate.open(&host)), Some(Ok(())));
+    host.members.lock().extend([(2, has(DAMAGED)), (3, has(DAMAGED))]);
+    assert_eq!(host.run(gate.check_joined(&host, check)), Some(Err(OUTVOTED)));
+}
+
+#[test]
+fn a_learner_that_differs_stops_itself_and_raises_no_alarm() {
+    for (third, result, effects) in
+        [(has(DAMAGED), Err(OUTVOTED), "Outvoted"), (FROZEN, Ok(()), ""), (has(SAME), Ok(()), "")]
+    {
+        let host = Scripted::beside(&[has(DAMAGED), third]);
+        host.members.lock().insert(1, Script { is_learner: true, ..has(SAME) });
+        assert_eq!((host.run(host.gate(None).check_again(&host)), &*host.effects()), (Some(result), effects));
+    }
+}
+
+#[test]
+fn an_official_hash_of_an_emptied_store_proves_no_difference() {
+    for (rank, is_emptied, result) in [
+        (Rank::OfficialFollower, true, Ok(StartCheck::Unconfirmed)),
+        (Rank::OfficialFollower, false, Err(OUTVOTED)),
+        (Rank::Ours, true, Err(OUTVOTED)),
+    ] {
+        let host = Scripted { is_emptied, ..Scripted::beside(&[Script { rank, ..has(DAMAGED) }; 2]) };
+        assert_eq!(start(&host), result);
+    }
 }

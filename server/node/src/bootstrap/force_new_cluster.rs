@@ -1,7 +1,7 @@
 //! `--force-new-cluster`: one member's log is rewritten so that it forms a single-member cluster.
 //!
 //! For recovery from permanent quorum loss. Uncommitted entries are dropped; then entries that remove all other members
-//! are appended and marked committed. That is safe only when the others are gone.
+//! are appended and marked committed. That is safe only when the others are gone. A sole voter drops nothing.
 //!
 //! [`boot::decide`] says when the flag counts, and which stored refusals stop a start with or without it.
 
@@ -13,7 +13,7 @@ use oxetcd_datadir::{Marker, members::Membership};
 use oxetcd_gate::boot::{self, ForceFlag, Start};
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::RangeInclusive};
 
 /// This member's id, and its cluster's.
 #[derive(Clone, Copy)]
@@ -88,30 +88,38 @@ pub(super) fn run(
             Marker::Forced.path(snap_dir).display()
         );
     }
+    let committed = last_committed(log, applied);
+    let max_learners = options.cluster.max_learners;
     // An ordinary start need not read its log for this.
     let membership = membership
         .filter(|_| options.force_new_cluster || !stored.refusals.is_empty())
-        .map(|membership| committed_membership(log, applied, membership, options.cluster.max_learners))
+        .map(|membership| membership_after(log, applied + 1..=committed, membership, max_learners))
         .transpose()?;
     let members = || membership.iter().flat_map(|membership| membership.members.values());
     let is_as_listed =
         members().filter(|member| member.id == id).all(|member| forcing.address.is_listed(member));
     let address = forcing.address.to_line();
     let flag = options.force_new_cluster.then_some(ForceFlag { address: &address, is_as_listed });
+    let peers: Vec<_> = members().map(markers::peer).collect();
     let facts = boot::Log {
         id,
         snapshot_index: log.restored.snapshot_index,
         last_index: log.last_index(),
         term_at: &|index| log.entries.term(index),
-        members: &members().map(markers::peer).collect::<Vec<_>>(),
+        members: &peers,
     };
     markers::update(snap_dir, |stored| boot::forget_replaced(stored, &facts))?;
     let start = boot::decide(&markers::read(snap_dir), &facts, flag, || {
         let voters = members().filter(|member| !member.is_learner).cloned().collect();
         (forcing.has_quorum)(Ids { member: id, cluster: log.cluster_id }, voters)
     });
-    if let (Start::Forced, Some(membership)) = (start, &membership) {
-        rewrite(log, applied, membership)?;
+    if let (Start::Forced, Some(membership)) = (start, membership) {
+        // A sole voter commits an entry by syncing it, and answers the client before it stores the commit index.
+        // So any entry in its log may be acknowledged. The commit of a membership change is synced before the
+        // change takes effect, so no other voter can have had a say in these entries.
+        let kept = if boot::is_sole_voter(id, &peers) { log.last_index() } else { committed };
+        let membership = membership_after(log, committed + 1..=kept, membership, max_learners)?;
+        rewrite(log, kept, &membership)?;
     }
     markers::update(snap_dir, |stored| boot::note_start(stored, flag, start))?;
     match start {
@@ -131,15 +139,15 @@ fn last_committed(log: &Log, applied: u64) -> u64 {
     log.restored.hard_state.commit().max(applied).min(log.last_index())
 }
 
-/// `membership` after the committed entries that are not applied yet.
-fn committed_membership(
+/// `membership` after the entries at `indexes`.
+fn membership_after(
     log: &Log,
-    applied: u64,
+    indexes: RangeInclusive<u64>,
     mut membership: Membership,
     max_learners: usize,
 ) -> Result<Membership, FatalError> {
-    let first_unapplied = applied.max(log.restored.snapshot_index) + 1;
-    for entry in log.entries.read(first_unapplied..=last_committed(log, applied)) {
+    let first = (log.restored.snapshot_index + 1).max(*indexes.start());
+    for entry in log.entries.read(first..=*indexes.end()) {
         let entry = entry?;
         if entry.r#type() == EntryType::EntryConfChange {
             membership.apply(&conf_change::decode(&entry)?.1, max_learners);
@@ -148,10 +156,9 @@ fn committed_membership(
     Ok(membership)
 }
 
-/// Drops the uncommitted entries, and appends those that leave only this member of `membership`.
-fn rewrite(log: &mut Log, applied: u64, membership: &Membership) -> Result<(), FatalError> {
+/// Drops the entries after `kept`, and appends those that leave only this member of `membership`.
+fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), FatalError> {
     let logged = log.last_index();
-    let kept = last_committed(log, applied);
     log.entries.truncate_after(kept);
 
     let changes = changes_to_leave_only(log.member_id, membership);

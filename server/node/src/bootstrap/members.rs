@@ -4,11 +4,15 @@
 //! read-only files, so that a refused directory stays as etcd left it.
 
 use super::BootOptions;
-use crate::{DataError, FatalError};
+use crate::{DataError, FatalError, log::raft::conf_change};
 use oxetcd_config::{ClusterState, Config};
-use oxetcd_consensus::{RestoredLog, raftpb::SnapshotMetadata, wal::WalEntries};
-use oxetcd_datadir::members::{Established, Occasion, RaftFiles, establish};
-use oxetcd_machine::{Members, meta};
+use oxetcd_consensus::{
+    RestoredLog,
+    raftpb::{EntryType, SnapshotMetadata},
+    wal::WalEntries,
+};
+use oxetcd_datadir::members::{Established, Membership, Occasion, RaftFiles, establish};
+use oxetcd_machine::{MemberChange, Members, meta};
 use oxetcd_storage::Buffer;
 use std::path::{Path, PathBuf};
 
@@ -74,6 +78,9 @@ impl MemberStart {
         if applied > 0 && established.membership.raft.voters.is_empty() {
             return Err(DataError::NoVoters.into());
         }
+        if applied > 0 && !follows_from_log(&established.membership, log, entries, applied, id)? {
+            return Err(DataError::OtherCluster { id, wal_dir: self.wal_dir.clone() }.into());
+        }
         Ok(established)
     }
 
@@ -86,6 +93,37 @@ impl MemberStart {
         }
         Ok(())
     }
+}
+
+/// Whether the log of member `id` can have led to the database's `membership` by the `applied` index.
+///
+/// A member keeps `--initial-cluster-state=existing` long after it has joined, so that flag alone must not excuse
+/// a database that does not know it. The member would serve another cluster's data, and its start check would
+/// ask that cluster's members. The log shows whether the member was still joining.
+fn follows_from_log(
+    membership: &Membership,
+    log: &RestoredLog,
+    entries: &WalEntries,
+    applied: u64,
+    id: u64,
+) -> Result<bool, FatalError> {
+    let is_known = |id: &u64| {
+        membership.members.contains_key(id) || membership.removed.contains(id) || membership.raft.has(*id)
+    };
+    if is_known(&id) {
+        return Ok(true);
+    }
+    let mut added = [&log.conf_state.voters[..], &log.conf_state.learners[..]].concat();
+    for entry in entries.read(log.snapshot_index + 1..=applied) {
+        let entry = entry?;
+        if entry.r#type() == EntryType::EntryConfChange
+            && let MemberChange::Add(member) = conf_change::decode(&entry)?.1
+        {
+            added.push(member.id);
+        }
+    }
+    // The log also holds additions that were refused, so one known member suffices.
+    Ok(!added.contains(&id) && (added.is_empty() || added.iter().any(is_known)))
 }
 
 /// Establishes the membership in `buffer`, which holds the database of a leader's snapshot.

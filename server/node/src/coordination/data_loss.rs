@@ -137,13 +137,19 @@ async fn may_lead_here(url: &str, listen: &[oxetcd_config::Url]) -> bool {
     addresses.into_iter().any(is_own)
 }
 
-/// Whether a member with this id listens at `url`. Sends a local-only raft message, which that member
-/// ignores and any other rejects.
+/// Whether a member with this id listens at `url`.
 async fn answers_as(client: &PeerClient, url: &str, id: u64, cluster_id: u64) -> bool {
+    let reply = client.ask(url, &probe(id, id, cluster_id).within(ASK_TIMEOUT)).await;
+    reply.is_ok_and(|reply| reply.status == StatusCode::NO_CONTENT)
+}
+
+/// A request with a local-only raft message, which raft ignores. Member `to` answers 204, or 403 if it has
+/// removed member `from`; so does etcd.
+pub(super) fn probe(from: u64, to: u64, cluster_id: u64) -> PeerRequest {
     let message = Message {
         r#type: Some(MessageType::MsgHup.into()),
-        to: Some(id),
-        from: Some(id),
+        to: Some(to),
+        from: Some(from),
         ..Message::default()
     };
     let version = |name, value| (HeaderName::from_static(name), HeaderValue::from_static(value));
@@ -152,6 +158,5 @@ async fn answers_as(client: &PeerClient, url: &str, id: u64, cluster_id: u64) ->
     let question = PeerRequest::post("/raft", "application/protobuf", message.encode_to_vec());
     let question =
         headers.into_iter().fold(question, |question, (name, value)| question.with_header(name, value));
-    let reply = client.ask(url, &question.within_cluster(cluster_id).within(ASK_TIMEOUT)).await;
-    reply.is_ok_and(|reply| reply.status == StatusCode::NO_CONTENT)
+    question.within_cluster(cluster_id)
 }

@@ -88,8 +88,8 @@ pub enum MembershipError {
     UnlistedPeer { id: u64 },
     #[error(
         "member {id:x} has another name or other URLs than at its last start, which had --force-new-cluster too, and its cluster \
-         still runs. If this is the member itself, remove the flag. Only if it is a copy that is to form a separate cluster, delete {} \
-         in the copy",
+         has other voters. To rejoin that cluster, remove the flag. Only to form a separate cluster, from a copy or because the others \
+         are lost, delete {}",
         marker_path(Marker::Forced)
     )]
     #[doc(hidden)]

@@ -101,6 +101,8 @@ struct Parts {
     install: Install,
     snap_dir: Option<HeldDir>,
     gate: Option<Arc<crate::log::raft::PeerGate>>,
+    /// See [`Shared::alone_at`].
+    alone_at: u64,
     metrics: Arc<Metrics>,
     dialer: Dialer,
 }
@@ -131,6 +133,7 @@ fn share(
             &dialer,
         ),
         gate: parts.gate,
+        alone_at: parts.alone_at,
         member_id,
         cluster_id,
         clock: Clock::start(),

@@ -10,7 +10,11 @@ use crate::cluster::{
         verdict::ask_until,
     },
 };
+use oxetcd_api::etcdserverpb::{InternalRaftRequest, PutRequest};
+use oxetcd_consensus::{OsDisk, Wal, WalOptions, raftpb::Entry};
 use oxetcd_testkit::{free_address, http::http};
+use prost::Message;
+use std::{fs, path::Path, sync::Arc};
 
 const FLAG: &str = "--force-new-cluster";
 
@@ -20,6 +24,20 @@ async fn members_after_restart(cluster: &mut Cluster) -> usize {
     cluster.restart(0).await;
     let url = cluster.member(0).url();
     ask_until(|| ask::members(&url, true)).await.len()
+}
+
+/// Leaves a put in a stopped member's log as a crash does, before the commit index is stored. Returns its index.
+fn log_put_without_commit(data_dir: &Path, key: &'static str, value: &'static str) -> u64 {
+    let wal_dir = data_dir.join("member/wal");
+    let (mut wal, replay, entries) =
+        Wal::open_indexed(Arc::new(OsDisk), &wal_dir, WalOptions::default()).unwrap();
+    let index = entries.last_index().unwrap_or(replay.start.index()) + 1;
+    let put = PutRequest { key: key.into(), value: value.into(), ..Default::default() };
+    let request = InternalRaftRequest { id: 1, put: Some(put), ..Default::default() };
+    let data = Some(request.encode_to_vec().into());
+    let entry = Entry { index: Some(index), term: replay.hard_state.term, data, ..Entry::default() };
+    wal.append(&[entry], None, true).unwrap();
+    index
 }
 
 /// A cluster that has grown to three since its first member was forced.
@@ -87,8 +105,12 @@ async fn a_forced_copy_does_not_join_the_original_cluster() {
     cluster.stop_each(&[0]).await;
     let copy = cluster.copy_of(0).await;
     cluster.member(copy).flags.push(FLAG.to_owned());
-    assert_refused(&mut cluster, copy, "has another name or other URLs than at its last start").await;
-    std::fs::remove_file(cluster.member(copy).data_dir().join("member/forced-new-cluster")).unwrap();
+    let words = "has another name or other URLs than at its last start";
+    assert_refused(&mut cluster, copy, words).await;
+    // A supervisor repeats that start until the others are silent.
+    [1, 2].into_iter().for_each(|index| cluster.kill(index));
+    assert_refused(&mut cluster, copy, words).await;
+    fs::remove_file(cluster.member(copy).data_dir().join("member/forced-new-cluster")).unwrap();
     cluster.restart(copy).await;
     let url = cluster.member(copy).url();
     assert_eq!(ask_until(|| ask::members(&url, true)).await.len(), 1);
@@ -111,4 +133,42 @@ async fn a_voter_whose_disk_hangs_makes_no_quorum_against_the_force_flag() {
     assert!(ask::put(&url, "key", "value").await.is_err());
     cluster.kill(0);
     assert_eq!(members_after_restart(&mut cluster).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_forced_start_keeps_entries_beyond_the_stored_commit_index_only_for_a_sole_voter() {
+    if !require_ours() {
+        return;
+    }
+    for (size, expected) in [(1, "new"), (2, "old")] {
+        let mut cluster = Cluster::start(size).await;
+        let all = cluster.indices();
+        cluster.put_everywhere("key", "old").await;
+        cluster.stop_each(&all).await;
+        let dir = cluster.member(0).data_dir();
+        let index = log_put_without_commit(&dir, "key", "new");
+        let survivor = oxetcd_datadir::Survivor::from_wal(&dir, None).unwrap();
+        assert_eq!(survivor.committed == index, size == 1, "`etcdutl recover` predicts the same");
+        cluster.force_new(0).await;
+        cluster.assert_everywhere("key", Some(expected)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_forced_copy_does_not_connect_to_the_original_cluster() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(3).await;
+    cluster.put_everywhere("key", "value").await;
+    cluster.stop_each(&[0]).await;
+    let copy = cluster.copy_of(0).await;
+    cluster.member(copy).flags.push(FLAG.to_owned());
+    cluster.restart(copy).await;
+    let url = cluster.member(copy).url();
+    ask_until(|| ask::put(&url, "key", "copy")).await;
+    let log = cluster.member(copy).log();
+    assert!(!log.contains("peer added"), "{log}");
 }

@@ -4,6 +4,7 @@
 mod disks;
 mod fading_evidence;
 mod force_flag;
+mod old_members;
 mod ways_out;
 
 use crate::cluster::harness::{

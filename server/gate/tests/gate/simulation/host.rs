@@ -124,8 +124,21 @@ impl Host for SimHost {
         self.world.lock().store(self.id).revision()
     }
 
-    fn applied_term(&self) -> u64 {
-        self.world.lock().store(self.id).applied.1
+    fn is_removed(&self, id: u64) -> bool {
+        self.world.lock().store(self.id).removed.contains(&id)
+    }
+
+    fn advertised_urls(&self, _: u64) -> Option<Vec<String>> {
+        Some(Vec::new())
+    }
+
+    fn applied(&self) -> Option<Position> {
+        let (index, term) = self.world.lock().store(self.id).applied;
+        Some(Position { index, term })
+    }
+
+    fn committed(&self) -> u64 {
+        self.world.lock().store(self.id).applied.0
     }
 
     fn has_small_store(&self) -> bool {
@@ -138,7 +151,7 @@ impl Host for SimHost {
                 return Some(None);
             };
             let revision = if at == CURRENT { revision } else { at };
-            Some(Some(OwnHash { accepted: [hash; 4], compact_revision, revision }))
+            Some(Some(OwnHash { accepted: [hash; 4], compact_revision, revision, is_emptied: false }))
         };
         self.ask(self.id, Duration::MAX, scan).map(Option::flatten).boxed()
     }
@@ -166,6 +179,18 @@ impl Host for SimHost {
 
     fn members_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Vec<Peer>>> {
         self.ask(peer.id, limit, |world| Some(world.store(peer.id).members())).boxed()
+    }
+
+    fn position_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Position>> {
+        let report = |world: &mut World| {
+            let term = world.process(peer.id)?.replica.node().term();
+            Some(Position { index: world.store(peer.id).applied.0, term })
+        };
+        self.ask(peer.id, limit, report).boxed()
+    }
+
+    fn has_removed<'a>(&'a self, peer: &'a Peer, id: u64, limit: Duration) -> BoxFuture<'a, Option<bool>> {
+        self.ask(peer.id, limit, move |world| Some(world.store(peer.id).removed.contains(&id))).boxed()
     }
 
     fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool> {
@@ -201,7 +226,7 @@ impl Host for SimHost {
 
     fn report_waiting(&self, _: Refusal) {}
 
-    fn raise_alarm(&self) {
+    fn raise_alarm(&self, _: Option<u64>) {
         let world = &mut *self.world.lock();
         world.raises_alarm(self.id);
         world.propose(self.id, Command::Alarm);

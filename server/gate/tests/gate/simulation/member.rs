@@ -2,18 +2,18 @@
 
 use super::{
     oracle::Compared,
-    store::{Command, Disk},
+    store::{Command, Disk, Store},
     world::{ELECTION, REQUEST_TIMEOUT, TICK, World},
 };
 use oxetcd_consensus::{
     Node, NodeConfig, Replica, RestoredLog,
     node::bootstrap,
-    raftpb::{ConfChange, Entry, Message, Snapshot, SnapshotMetadata},
+    raftpb::{ConfChange, ConfChangeType, Entry, EntryType, Message, Snapshot, SnapshotMetadata},
     replica::{self, Input, ReplicaConfig, Work},
 };
 use oxetcd_gate::{
     Gate, Refusal, Sample, Settings,
-    boot::{self, Listening, Memory, Start},
+    boot::{self, ForceFlag, Listening, Memory, Start},
 };
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -77,12 +77,33 @@ fn last_index(log: &RestoredLog) -> u64 {
     log.snapshot_index + log.entries.len() as u64
 }
 
+/// Rewrites `log` as `--force-new-cluster` does for member `id`.
+fn leave_only(id: u64, store: &Store, log: &mut RestoredLog) {
+    log.entries.retain(|entry| entry.index() <= store.applied.0);
+    let promotion = store.learners.contains(&id).then(|| change(ConfChangeType::ConfChangeAddNode, id));
+    let others = store.members.keys().filter(|other| **other != id);
+    let removals = others.map(|other| change(ConfChangeType::ConfChangeRemoveNode, *other));
+    for change in promotion.into_iter().chain(removals) {
+        log.entries.push(Entry {
+            r#type: Some(EntryType::EntryConfChange.into()),
+            term: log.hard_state.term,
+            index: Some(last_index(log) + 1),
+            data: Some(change.encode_to_vec().into()),
+        });
+    }
+    log.hard_state.commit = Some(last_index(log));
+}
+
+pub(super) fn change(kind: ConfChangeType, id: u64) -> ConfChange {
+    ConfChange { id: Some(id), node_id: Some(id), r#type: Some(kind.into()), ..ConfChange::default() }
+}
+
 impl World {
     /// What those of `peers` that answer remember of member `id`.
     fn memory(&self, id: u64, peers: &[u64]) -> Memory {
         let peers: Vec<_> = peers.iter().filter(|peer| **peer != id).collect();
         let answers: Vec<_> = peers.iter().filter(|peer| self.answers(id, ***peer)).collect();
-        if answers.iter().any(|peer| self.store(***peer).voters.get(&id) == Some(&true)) {
+        if answers.iter().any(|peer| self.store(***peer).members.get(&id) == Some(&true)) {
             return Memory::HasServed;
         }
         if answers.is_empty() && !peers.is_empty() { Memory::Silence } else { Memory::NeverServed }
@@ -94,7 +115,7 @@ impl World {
             let is_listed = self
                 .ids()
                 .into_iter()
-                .any(|peer| self.answers(id, peer) && self.store(peer).voters.contains_key(&id));
+                .any(|peer| self.answers(id, peer) && self.store(peer).members.contains_key(&id));
             return (is_listed && self.memory(id, &self.ids()) == Memory::NeverServed)
                 .then(RestoredLog::default);
         }
@@ -113,6 +134,8 @@ impl World {
         let has_log = self.disk(id).log.is_some();
         let mut log = self.disk(id).log.clone().or_else(|| self.first_log(id))?;
         let (election_seed, memory) = (Some(self.random.number()), self.memory(id, &self.ids()));
+        let is_forced = std::mem::take(&mut self.machine(id).is_forced);
+        let flag = is_forced.then_some(ForceFlag { address: "here", is_as_listed: true });
         let Disk { log: on_disk, store, stored, .. } = self.disk(id);
         *on_disk = Some(log.clone());
         boot::forget_missing(stored, store.applied.0 > 0, has_log);
@@ -121,7 +144,12 @@ impl World {
         let facts =
             boot::Log { id, snapshot_index, last_index, term_at: &term_at, members: &store.members() };
         boot::forget_replaced(stored, &facts);
-        if boot::decide(stored, &facts, None, || unreachable!()) != Start::Ordinary
+        let start = boot::decide(stored, &facts, flag, || unreachable!());
+        boot::note_start(stored, flag, start);
+        if start == Start::Forced {
+            leave_only(id, store, &mut log);
+            *on_disk = Some(log.clone());
+        } else if start != Start::Ordinary
             || has_log && boot::is_fresh(log.hard_state.term()) && memory == Memory::HasServed
         {
             return None;
@@ -142,6 +170,9 @@ impl World {
 
     pub(super) fn start(&mut self, id: u64) -> Option<Process> {
         let is_founding = self.disk(id).log.is_none() && self.founders.contains(&id);
+        if self.machine(id).is_forced {
+            self.machine(id).replays_until = self.now + 3 * TICK;
+        }
         let node = self.boot(id)?;
         let life = self.next_id();
         let config = ReplicaConfig {
@@ -182,8 +213,9 @@ impl World {
         process.inbox.extend(delivered.into_iter().map(|message| Input::Step(Box::new(message))));
         let strangers = self.ids().into_iter().filter(|peer| {
             self.answers(id, *peer)
-                && self.store(*peer).voters.contains_key(&id)
-                && !self.store(id).voters.contains_key(peer)
+                && self.store(*peer).members.contains_key(&id)
+                && !self.store(id).members.contains_key(peer)
+                && !self.store(id).removed.contains(peer)
         });
         let mut result = strangers.into_iter().try_for_each(|peer| process.replica.dialed_by(peer));
         for input in std::mem::take(&mut process.inbox) {
@@ -233,7 +265,7 @@ impl World {
                 let change = ConfChange::decode(entry.data()).unwrap();
                 process.replica.change_members(&change).unwrap();
                 let store = &mut self.disk(id).store;
-                store.voters.entry(change.node_id()).or_default();
+                store.change_members(&change);
                 store.applied = (entry.index(), entry.term());
             }
             Work::OfferSnapshot => {
@@ -254,6 +286,7 @@ impl World {
     fn apply(&mut self, id: u64, process: &mut Process, entry: &Entry) {
         self.disk(id).store.applied = (entry.index(), entry.term());
         let key = u64::decode(entry.data()).unwrap();
+        self.note_entry(id, entry.index(), (entry.term(), key));
         let Some(&command) = self.commands.get(&key) else { return };
         process.applied.insert(key);
         if matches!(command, Command::Put) {
@@ -267,7 +300,7 @@ impl World {
                 store.compacted = revision;
             }
             Command::Publish(member) => {
-                store.voters.entry(member).and_modify(|has_served| *has_served = true);
+                store.members.entry(member).and_modify(|has_served| *has_served = true);
             }
             Command::Alarm => store.has_alarm = true,
             Command::Compact(_) | Command::Other => {}

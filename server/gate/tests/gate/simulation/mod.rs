@@ -5,6 +5,7 @@
 mod host;
 mod member;
 mod oracle;
+mod recovery;
 mod store;
 mod story;
 mod world;
@@ -13,6 +14,7 @@ use oxetcd_testkit::seeds;
 use std::collections::BTreeSet;
 
 const SEEDS: u64 = 1000;
+const RECOVERY_SEEDS: u64 = 360;
 
 #[test]
 #[ignore = "full tier"]
@@ -28,4 +30,13 @@ fn seeds() {
     for event in refusals.map(|refusal| format!("stores {refusal}")).into_iter().chain(others) {
         assert!((runs.len() as u64) < SEEDS || seen.contains(&*event), "no member {event}");
     }
+}
+
+#[test]
+#[ignore = "full tier"]
+fn recovery_seeds() {
+    let runs = seeds::map(seeds::selected(RECOVERY_SEEDS), |seed| (seed, recovery::run(seed)));
+    let failed =
+        runs.iter().filter_map(|(seed, run)| Some(format!("seed {seed}: {}", run.violation.as_ref()?)));
+    assert_eq!(Vec::from_iter(failed), [""; 0]);
 }

@@ -31,10 +31,16 @@ pub(super) struct Oracle {
     pub(super) returned: BTreeSet<u64>,
     /// The records before each put, where it was first applied.
     parents: BTreeMap<u64, Vec<u64>>,
+    /// The term and command of each entry, where a member without an accident first applied it.
+    entries: BTreeMap<u64, (u64, u64)>,
+    /// Whether two such members have applied different entries at one index, which need not show in their records.
+    has_forked: bool,
     /// Members and the peers that have left one of their requests unanswered, since an admission began.
     unanswered: BTreeSet<(u64, u64)>,
     /// Whether something has happened that the design guide lists as impossible to detect.
     pub(super) is_excused: bool,
+    /// The members that an operator has recovered, each with the records that it must keep.
+    pub(super) recovered: BTreeMap<u64, Vec<u64>>,
     /// The members that were told that they have served, and have had no log since.
     told_of_past: BTreeSet<u64>,
 }
@@ -110,7 +116,7 @@ impl World {
         let own = self.store(id);
         let agrees =
             |peer: &&u64| self.store(**peer).shares_history(own) && self.store(**peer).damage == own.damage;
-        if own.voters.keys().filter(agrees).count() <= own.voters.len() / 2 && !self.oracle.is_excused {
+        if own.members.keys().filter(agrees).count() <= own.members.len() / 2 && !self.oracle.is_excused {
             self.fail(format!("{id} lifts its refusal without a majority"));
         }
         self.disk(id).is_refused = false;
@@ -147,7 +153,7 @@ impl World {
         self.trace(format_args!("{id} has compared {sender:?}"));
         let term = self.process(sender.id).map_or(0, |process| process.replica.node().term());
         let (own, other) = (self.store(id), self.store(sender.id));
-        let has_gap = other.revision() < own.revision() || other.voters.get(&id) < own.voters.get(&id);
+        let has_gap = other.revision() < own.revision() || other.members.get(&id) < own.members.get(&id);
         let hash_differs = !self.is_large && other.compacted == own.compacted && !own.shares_history(other);
         let is_silent = self.oracle.unanswered.contains(&(id, sender.id)) || !self.answers(id, sender.id);
         // A gap shows only after a linearizable read, which takes a leader with a quorum of its own.
@@ -167,6 +173,26 @@ impl World {
         self.see(id, "installs a snapshot".into());
         if !snapshot.records.starts_with(&self.store(id).records) {
             self.follows_other_history(id, process, "is overwritten");
+        }
+    }
+
+    /// No old member undoes a recovery, or a write that was applied since.
+    pub(super) fn check_recovered(&mut self) {
+        let mut recovered = std::mem::take(&mut self.oracle.recovered);
+        for (id, kept) in &mut recovered {
+            let records = &self.store(*id).records;
+            if records.starts_with(kept) {
+                kept.extend_from_slice(&records[kept.len()..]);
+            } else {
+                self.fail(format!("{id} loses its recovered records"));
+            }
+        }
+        self.oracle.recovered = recovered;
+    }
+
+    pub(super) fn note_entry(&mut self, id: u64, index: u64, entry: (u64, u64)) {
+        if !self.oracle.victims.contains(&id) {
+            self.oracle.has_forked |= *self.oracle.entries.entry(index).or_insert(entry) != entry;
         }
     }
 
@@ -199,7 +225,7 @@ impl World {
 impl World {
     /// What must still happen after the faults have ended.
     pub(super) fn unsettled(&self) -> Option<String> {
-        let Oracle { victims, returned, is_excused, .. } = &self.oracle;
+        let Oracle { victims, returned, is_excused, has_forked, .. } = &self.oracle;
         let (ids, majority) = (self.ids(), self.machines.len() / 2 + 1);
         let stores = || ids.iter().map(|id| self.store(*id));
         let is_ready = |id: &u64| {
@@ -232,9 +258,10 @@ impl World {
             self.machines[id].disk.stored.has(Refusal::Disputed)
                 && sound.iter().filter(is_witness).count() < majority
         };
-        // No hash disproves a conflict of logs, even when the others have their real data again.
+        // No hash disproves a conflict of logs, even when the others have the same records, or their real data again.
+        let may_conflict = *has_forked || !returned.is_empty();
         let has_conflict =
-            |id: &&u64| !returned.is_empty() && self.machines[id].disk.stored.has(Refusal::ConflictingLog);
+            |id: &&u64| may_conflict && self.machines[id].disk.stored.has(Refusal::ConflictingLog);
         if sound.iter().any(|id| lacks_witnesses(id) || has_conflict(id)) {
             return None;
         }

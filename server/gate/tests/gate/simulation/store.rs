@@ -1,9 +1,12 @@
 //! A member's files, and a state machine with just what the gate looks at.
 
-use oxetcd_consensus::{RestoredLog, raftpb::ConfState};
+use oxetcd_consensus::{
+    RestoredLog,
+    raftpb::{ConfChange, ConfChangeType, ConfState},
+};
 use oxetcd_gate::{CURRENT, NO_RECORDS, NoSample, Peer, Sample, Stored};
 use oxetcd_sim::mix;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Command {
@@ -20,8 +23,10 @@ pub(super) struct Store {
     /// The id of each put, by revision.
     pub(super) records: Vec<u64>,
     pub(super) compacted: i64,
-    /// Whether each voter has served.
-    pub(super) voters: BTreeMap<u64, bool>,
+    /// Whether each voter and learner has served.
+    pub(super) members: BTreeMap<u64, bool>,
+    pub(super) learners: BTreeSet<u64>,
+    pub(super) removed: BTreeSet<u64>,
     /// The index and term of the last applied entry.
     pub(super) applied: (u64, u64),
     /// What has changed the oldest record; 0 for nothing.
@@ -35,14 +40,34 @@ impl Store {
     }
 
     pub(super) fn members(&self) -> Vec<Peer> {
-        self.voters
+        self.members
             .iter()
-            .map(|(id, has_served)| Peer { id: *id, has_served: *has_served, ..Peer::default() })
+            .map(|(id, has_served)| Peer {
+                id: *id,
+                has_served: *has_served,
+                is_learner: self.learners.contains(id),
+                ..Peer::default()
+            })
             .collect()
     }
 
     pub(super) fn conf_state(&self) -> ConfState {
-        ConfState { voters: self.voters.keys().copied().collect(), ..ConfState::default() }
+        let (learners, voters) = self.members.keys().partition(|id| self.learners.contains(id));
+        ConfState { voters, learners, ..ConfState::default() }
+    }
+
+    pub(super) fn change_members(&mut self, change: &ConfChange) {
+        let id = change.node_id();
+        self.members.entry(id).or_default();
+        self.learners.remove(&id);
+        match change.r#type() {
+            ConfChangeType::ConfChangeAddLearnerNode => drop(self.learners.insert(id)),
+            ConfChangeType::ConfChangeRemoveNode => {
+                self.members.remove(&id);
+                self.removed.insert(id);
+            }
+            _ => {}
+        }
     }
 
     /// Whether one of the two has all records of the other.
@@ -78,8 +103,8 @@ impl Disk {
     /// What `etcdutl snapshot restore` makes of `backup`.
     pub(super) fn restored(backup: &Store, voters: &[u64]) -> Disk {
         let index = voters.len() as u64;
-        let voters = voters.iter().map(|id| (*id, false)).collect();
-        let store = Store { voters, applied: (index, 1), ..backup.clone() };
+        let members = voters.iter().map(|id| (*id, false)).collect();
+        let store = Store { members, learners: BTreeSet::new(), applied: (index, 1), ..backup.clone() };
         let mut log = RestoredLog { snapshot_index: index, snapshot_term: 1, ..RestoredLog::default() };
         (log.hard_state.term, log.hard_state.commit) = (Some(1), Some(index));
         Disk { log: Some(log), store, ..Disk::default() }

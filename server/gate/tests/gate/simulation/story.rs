@@ -1,14 +1,12 @@
 //! One run: a cluster is founded and used, some disks have an accident, the members return in any order, and then the faults end.
 
 use super::{
+    member::change,
     oracle::Oracle,
     store::{Command, Disk, Store},
     world::{Cluster, STEP, World},
 };
-use oxetcd_consensus::{
-    raftpb::{ConfChange, ConfChangeType},
-    replica::Input,
-};
+use oxetcd_consensus::{raftpb::ConfChangeType, replica::Input};
 use oxetcd_sim::Random;
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,17 +20,17 @@ enum Accident {
 
 /// How often things happen, in thousandths of the steps.
 #[derive(Clone, Copy)]
-struct Rates {
-    writes: u64,
-    compactions: u64,
-    faults: u64,
+pub(super) struct Rates {
+    pub(super) writes: u64,
+    pub(super) compactions: u64,
+    pub(super) faults: u64,
 }
 
-const CALM: Rates = Rates { writes: 10, compactions: 0, faults: 0 };
+pub(super) const CALM: Rates = Rates { writes: 10, compactions: 0, faults: 0 };
 
-struct Story {
-    cluster: Cluster,
-    random: Random,
+pub(super) struct Story {
+    pub(super) cluster: Cluster,
+    pub(super) random: Random,
 }
 
 /// Runs `seed`.
@@ -66,16 +64,15 @@ pub(super) fn run(seed: u64) -> Oracle {
 }
 
 impl Story {
-    fn found(&mut self) {
+    pub(super) fn found(&mut self) {
         let ids = self.cluster.world().ids();
         let founders = self.cluster.world().founders.clone();
         founders.iter().for_each(|id| self.cluster.world().kill(*id, 1000));
         for id in ids {
             if !founders.contains(&id) {
-                let change = ConfChange { id: Some(id), node_id: Some(id), ..ConfChange::default() };
-                let change = ConfChange { r#type: Some(ConfChangeType::ConfChangeAddNode.into()), ..change };
+                let change = change(ConfChangeType::ConfChangeAddNode, id);
                 self.cluster.world().process(1).unwrap().inbox.push(Input::ConfChange(change));
-                assert!(self.pass_until(|world| world.store(1).voters.contains_key(&id)));
+                assert!(self.pass_until(|world| world.store(1).members.contains_key(&id)));
                 self.cluster.world().kill(id, 100);
             }
             assert!(self.pass_until(|world| world.serves(id)), "{id} never serves");
@@ -84,7 +81,7 @@ impl Story {
         assert!(self.pass_until(|world| world.ids().iter().all(|id| world.store(*id).revision() > 1)));
     }
 
-    fn pass_until(&mut self, is_done: impl Fn(&World) -> bool) -> bool {
+    pub(super) fn pass_until(&mut self, is_done: impl Fn(&World) -> bool) -> bool {
         (0..6000).any(|_| {
             self.step(CALM);
             is_done(&self.cluster.world())
@@ -92,7 +89,7 @@ impl Story {
     }
 
     /// Lets up to `most_s` pass, under a load and faults that differ from one call to the next.
-    fn pass_some(&mut self, most_s: u64) {
+    pub(super) fn pass_some(&mut self, most_s: u64) {
         let rates = Rates {
             writes: self.random.pick(&[0, 20, 200]).unwrap(),
             compactions: self.random.pick(&[0, 0, 5]).unwrap(),
@@ -102,9 +99,10 @@ impl Story {
         (0..steps).for_each(|_| self.step(rates));
     }
 
-    fn step(&mut self, rates: Rates) {
+    pub(super) fn step(&mut self, rates: Rates) {
         self.cluster.step();
         let (world, random) = (&mut *self.cluster.world(), &mut self.random);
+        world.check_recovered();
         let id = random.pick(&world.ids()).unwrap();
         if world.serves(id) && random.chance(rates.writes) {
             world.propose(id, if random.chance(700) { Command::Put } else { Command::Other });

@@ -36,6 +36,16 @@ pub(super) struct Machine {
     pub(super) start_at: Option<Duration>,
     pub(super) cut_until: Duration,
     pub(super) frozen_until: Duration,
+    /// Until then the member receives messages, but has not applied the entries that it started with.
+    pub(super) replays_until: Duration,
+    /// Whether its next start has `--force-new-cluster`.
+    pub(super) is_forced: bool,
+}
+
+impl Machine {
+    fn runs(&self, now: Duration) -> bool {
+        self.frozen_until.max(self.replays_until) <= now
+    }
 }
 
 pub(super) struct World {
@@ -168,7 +178,7 @@ impl Cluster {
                 let world = &mut *shared.lock();
                 if world.process(*id).is_none_or(|process| process.life != *life) {
                     return false;
-                } else if world.machines[id].frozen_until > world.now {
+                } else if !world.machines[id].runs(world.now) {
                     return true;
                 }
             }
@@ -193,14 +203,15 @@ impl Cluster {
     fn deliver(&mut self, world: &mut World) {
         for message in std::mem::take(&mut world.in_flight) {
             let (from, to, now) = (message.from(), message.to(), world.now);
-            let arrives = world.answers(from, to);
+            let arrives = world.answers(from, to) && !world.store(to).removed.contains(&from);
             if message.r#type() == MessageType::MsgSnap
                 && let Some(sender) = world.process(from)
             {
                 sender.inbox.push(Input::SnapshotSent { id: to, arrived: arrives });
             }
+            let is_listed = world.store(to).members.contains_key(&from);
             if let Some(process) = world.process(to).filter(|_| arrives)
-                && let Some(sender) = process.gate.receive(message, now)
+                && let Some(sender) = process.gate.receive(message, now, &|_| is_listed)
             {
                 self.spawn(to, process, |host| host.admit(sender));
             }
@@ -218,7 +229,7 @@ impl Cluster {
             (machine.process, machine.started_at) = (Some(process), now);
         }
         let machine = world.machine(id);
-        let (uptime, runs) = (now - machine.started_at, machine.frozen_until <= now);
+        let (uptime, runs) = (now - machine.started_at, machine.runs(now));
         let Some(mut process) = machine.process.take_if(|_| runs) else { return };
         if world.work(id, &mut process, uptime) {
             return world.exits(id, "halted");

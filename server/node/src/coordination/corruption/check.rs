@@ -1,6 +1,8 @@
-//! The leader's periodic checks, and the alarm.
+//! The periodic checks of the leader and of learners, and the alarm.
 
 use super::{
+    GateHost,
+    gate::check_again,
     peers::{Asked, ask_all, yielding_to_compaction},
     verdict::{CLUSTER, dissenters, of_all_data},
 };
@@ -8,12 +10,12 @@ use crate::{Error, shared::Shared};
 use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
-use oxetcd_gate::Wait;
-use oxetcd_mvcc::KeyValueHash;
+use oxetcd_gate::{Host, NoSample, Rank, Wait};
+use oxetcd_mvcc::{HashPair, KeyValueHash};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep_until};
 
-/// The leader's checks while the member runs.
+/// The periodic checks while the member runs.
 pub(crate) struct CorruptionCheck {
     pub(crate) member: Arc<Shared>,
     /// Interval of the full check; `None` disables it.
@@ -38,6 +40,8 @@ impl CorruptionCheck {
             let member = &self.member;
             if member.leadership().seen().leader == member.header().member_id {
                 if full { check_all_data(member).await } else { check_compacted(member, &mut agreed).await }
+            } else if member.is_learner() && (full || last_compaction_differs(member, &mut agreed).await) {
+                check_again(member).await;
             }
             if full {
                 next_full = after(self.interval);
@@ -67,7 +71,7 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
     // the current one, forces a scan of the records.
     let own_revision = if revision == member.machine().store().compacted() { 0 } else { revision };
     // Our members scan concurrently: a compaction between two scans would make their hashes incomparable.
-    let (own, mut asked) =
+    let (own, asked) =
         tokio::join!(member.hash_in_background(own_revision), ask_all(member, revision, Wait::WhileAlive));
     let (own, _) = own?;
     let before = own.etcd;
@@ -75,7 +79,7 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
         tracing::info!("skipped a peer corruption check, because a write overtook it");
         return Ok(());
     }
-    asked.iter_mut().for_each(|asked| asked.normalize(own));
+    let asked = answers_of_voters(member, asked, own).await;
     member.read_barrier().await?;
     let (after, current) = state_after(member, before).await?;
     let others: Vec<_> =
@@ -95,6 +99,51 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
     }
     tracing::info!("number-of-peers-checked" = others.len(), "finished peer corruption check");
     Ok(())
+}
+
+/// The answers that can raise an alarm, made comparable with `own` by equality.
+///
+/// A learner cannot lead, so its damage cannot spread. An alarm would stop the writes of healthy voters, so a
+/// learner that differs is only logged here. It finds the difference in its own check, unless it runs etcd.
+async fn answers_of_voters(member: &Arc<Shared>, mut asked: Vec<Asked>, own: HashPair) -> Vec<Asked> {
+    let host = GateHost(member.clone());
+    for other in &mut asked {
+        other.normalize(own);
+        if !other.differs_from(own.etcd) {
+            continue;
+        }
+        if own.is_emptied() && may_run_etcd(&host, other.member).await {
+            let reason = "etcd's hash of a store without keys changes while it compacts";
+            other.answer = Err(NoSample::Failed(reason.to_owned()));
+        } else if other.is_learner {
+            let learner = format!("{:x}", other.member);
+            tracing::error!(
+                learner,
+                "a learner's hash differs from this member's; do not promote that learner"
+            );
+        }
+    }
+    asked.retain(|other| !other.is_learner);
+    asked
+}
+
+async fn may_run_etcd(host: &GateHost, id: u64) -> bool {
+    match host.members().into_iter().find(|peer| peer.id == id) {
+        Some(peer) => host.rank(&peer).await != Rank::Ours,
+        None => true,
+    }
+}
+
+/// Whether a voter has another hash of this learner's last compaction, if that is newer than `checked`.
+async fn last_compaction_differs(member: &Arc<Shared>, checked: &mut i64) -> bool {
+    let last = member.machine().store().compaction_hashes().pop();
+    let Some(last) = last.filter(|last| last.revision > *checked && member.wants_compaction_hashes()) else {
+        return false;
+    };
+    let Ok((own, _)) = member.hash_in_background(last.revision).await else { return false };
+    let asked = ask_all(member, last.revision, Wait::AtMost(member.limits().request_timeout)).await;
+    *checked = last.revision;
+    answers_of_voters(member, asked, own).await.iter().any(|voter| voter.differs_from(own.etcd))
 }
 
 /// The leader's hash and current revision. Rehashes only if the revisions still equal those of `before`.
@@ -127,11 +176,11 @@ async fn check_compacted(shared: &Arc<Shared>, agreed: &mut i64) {
         checked += 1;
         // From the cache, unless newer compactions have evicted it.
         let Ok((own, _)) = shared.hash_in_background(own.revision).await else { continue };
-        let mut asked = ask_all(shared, own.etcd.revision, Wait::AtMost(timeout)).await;
-        asked.iter_mut().for_each(|asked| asked.normalize(own));
+        let asked = ask_all(shared, own.etcd.revision, Wait::AtMost(timeout)).await;
         if asked.is_empty() {
             continue;
         }
+        let asked = answers_of_voters(shared, asked, own).await;
         if compare_compacted(shared, own.etcd, &asked, agreed) {
             break;
         }

@@ -49,6 +49,15 @@ pub(crate) async fn check_joined(member: &Arc<Shared>, check: StartCheck) -> Res
     Ok(())
 }
 
+/// Compares this member's hash with the voters', and stops the member if a majority differs.
+pub(super) async fn check_again(member: &Arc<Shared>) {
+    let Some(gate) = &member.gate else { return };
+    let host = GateHost(member.clone());
+    if let Err(stop) = gate.core.check_again(&host).await {
+        member.shutdown.fail(host.error(stop));
+    }
+}
+
 fn spawn(
     member: &Arc<Shared>,
     name: &'static str,

@@ -9,14 +9,19 @@ use crate::{
     Divergence, FatalError, MembershipError,
     bootstrap::markers,
     coordination::{
+        data_loss::probe,
         lists::{ask_for_lists, of_cluster},
         quorum,
     },
     log::raft::PeerGate,
-    shared::Shared,
+    peer::{PeerRequest, routes::MEMBER_REPORT},
+    shared::{MemberReport, Shared},
 };
 use futures::{FutureExt, future::BoxFuture};
-use oxetcd_gate::{Host, NoSample, OwnHash, Peer, Rank, Refusal, Sample, Stop, Subject, Verdict, Wait};
+use http::StatusCode;
+use oxetcd_gate::{
+    Host, NoSample, OwnHash, Peer, Position, Rank, Refusal, Sample, Stop, Subject, Verdict, Wait,
+};
 use std::{sync::Arc, time::Duration};
 
 pub(crate) struct GateHost(pub(crate) Arc<Shared>);
@@ -45,9 +50,23 @@ impl Host for GateHost {
         self.0.machine().store().revision()
     }
 
-    /// Data whose position cannot be read must not pass for new ones.
-    fn applied_term(&self) -> u64 {
-        self.0.machine().applied().map_or(u64::MAX, |applied| applied.term)
+    fn is_removed(&self, id: u64) -> bool {
+        self.0.machine().members().is_removed(id)
+    }
+
+    fn advertised_urls(&self, id: u64) -> Option<Vec<String>> {
+        self.0.peers.url_of(id).map(|url| vec![url])
+    }
+
+    fn applied(&self) -> Option<Position> {
+        let applied = self.0.machine().applied().ok()?;
+        Some(Position { index: applied.index, term: applied.term })
+    }
+
+    /// The log reports no commit index until it hands over its first entries.
+    fn committed(&self) -> u64 {
+        let progress = self.0.progress();
+        progress.committed.max(progress.applied)
     }
 
     fn has_small_store(&self) -> bool {
@@ -59,7 +78,12 @@ impl Host for GateHost {
         async move {
             let (own, _) = self.0.hash_in_background(revision).await.ok()?;
             let (compact_revision, revision) = (own.etcd.compact_revision, own.etcd.revision);
-            Some(OwnHash { accepted: own.accepted(), compact_revision, revision })
+            Some(OwnHash {
+                accepted: own.accepted(),
+                compact_revision,
+                revision,
+                is_emptied: own.is_emptied(),
+            })
         }
         .boxed()
     }
@@ -90,6 +114,30 @@ impl Host for GateHost {
         .boxed()
     }
 
+    fn position_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Position>> {
+        async move {
+            let request = PeerRequest::post(MEMBER_REPORT, "application/json", "").within(limit);
+            let reply = self.0.peer_client.ask_any(&peer.urls, &request).await.ok()?;
+            let report: MemberReport = serde_json::from_slice(&reply.body).ok()?;
+            // A field that is 0 may be missing from the answer, or not be known yet.
+            let is_complete = report.id == peer.id && report.applied > 0 && report.term > 0;
+            is_complete.then_some(Position { index: report.applied, term: report.term })
+        }
+        .boxed()
+    }
+
+    fn has_removed<'a>(&'a self, peer: &'a Peer, id: u64, limit: Duration) -> BoxFuture<'a, Option<bool>> {
+        async move {
+            let request = probe(id, peer.id, self.0.cluster_id).within(limit);
+            match self.0.peer_client.ask_any(&peer.urls, &request).await.ok()?.status {
+                StatusCode::FORBIDDEN => Some(true),
+                StatusCode::NO_CONTENT => Some(false),
+                _ => None,
+            }
+        }
+        .boxed()
+    }
+
     fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool> {
         quorum::catches_up(&self.0.peer_client, &peer.urls).boxed()
     }
@@ -116,8 +164,8 @@ impl Host for GateHost {
         tracing::warn!(%finding, "waiting for a majority to confirm this member's data");
     }
 
-    fn raise_alarm(&self) {
-        raise(&self.0, CLUSTER);
+    fn raise_alarm(&self, member: Option<u64>) {
+        raise(&self.0, member.unwrap_or(CLUSTER));
     }
 
     fn now(&self) -> Duration {

@@ -8,8 +8,10 @@
 //!   was requested. The leader runs it once a minute;
 //! * **periodically**, by the leader, over all data: each member scans its whole store.
 //!
-//! If a majority of all members agrees, the CORRUPT alarm is raised for the rest. Without a majority it is
+//! If a majority of the voters agrees, the CORRUPT alarm is raised for the rest. Without a majority it is
 //! raised for the whole cluster (member 0). Writes are rejected while the alarm is active.
+//!
+//! Only voters count for the alarm. A learner runs both periodic checks for itself, and stops if it differs.
 
 mod bump;
 mod check;

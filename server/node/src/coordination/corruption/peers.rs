@@ -11,7 +11,7 @@ use crate::{
 use futures::FutureExt;
 use http::{HeaderName, HeaderValue, StatusCode};
 use oxetcd_gate::{Host, NO_RECORDS, NoSample, Peer, REVISION_TIMEOUTS, Rank, Sample, Wait, collect};
-use oxetcd_mvcc::HashPair;
+use oxetcd_mvcc::{HashPair, KeyValueHash};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::{sync::Arc, time::Duration};
@@ -21,6 +21,7 @@ use tokio::time::{sleep, timeout};
 pub(super) struct Asked {
     /// The member.
     pub(super) member: u64,
+    pub(super) is_learner: bool,
     /// Its hash, or why there is none.
     pub(super) answer: Result<Sample, NoSample>,
 }
@@ -70,6 +71,13 @@ fn unreachable(error: AskError) -> NoSample {
 }
 
 impl Asked {
+    /// Whether the peer has another hash than `own`, as of the same compaction.
+    pub(super) fn differs_from(&self, own: KeyValueHash) -> bool {
+        self.answer
+            .as_ref()
+            .is_ok_and(|sample| sample.compact_revision == own.compact_revision && sample.hash != own.hash)
+    }
+
     /// If the peer's hash [matches](HashPair::matches) `own`, replaces it by `own.etcd.hash`, so that hashes
     /// can be compared for equality.
     pub(super) fn normalize(&mut self, own: HashPair) {
@@ -123,7 +131,7 @@ pub(super) async fn rank(client: &PeerClient, peer: &Peer) -> Rank {
     }
 }
 
-/// Asks all other members for their hashes at `revision`, for a leader's check.
+/// Asks all other members for their hashes at `revision`, for a periodic check.
 pub(super) async fn ask_all(shared: &Arc<Shared>, revision: i64, wait: Wait) -> Vec<Asked> {
     let host = GateHost(shared.clone());
     let mut others = host.members();
@@ -131,7 +139,10 @@ pub(super) async fn ask_all(shared: &Arc<Shared>, revision: i64, wait: Wait) -> 
     let query =
         |other| async move { (other, ask(shared, other, revision, wait, Purpose::Alarm).await) }.boxed();
     let answers = collect(&host, &others, Rank::Silent, &query, &|_| false).await;
-    answers.into_iter().map(|(other, answer)| Asked { member: other.id, answer }).collect()
+    answers
+        .into_iter()
+        .map(|(other, answer)| Asked { member: other.id, is_learner: other.is_learner, answer })
+        .collect()
 }
 
 /// Asks one member for its hash at `revision`.

@@ -44,8 +44,8 @@ impl PeerGate {
         ORIGIN.elapsed()
     }
 
-    pub(super) fn receive(&self, message: Message) {
-        if let Some(sender) = self.core.receive(message, Self::now()) {
+    pub(super) fn receive(&self, message: Message, is_listed: &dyn Fn(u64) -> bool) {
+        if let Some(sender) = self.core.receive(message, Self::now(), is_listed) {
             // Nobody compares once the member stops, and the messages stay held.
             let _ = self.senders.send(sender);
         }

@@ -57,7 +57,9 @@ impl PeerHost for MemberHost {
             _ => {}
         }
         if let Some(gate) = &self.gate {
-            gate.receive(message);
+            let is_listed =
+                |id| self.sink.upgrade().is_some_and(|sink| sink.state().members().get(id).is_some());
+            gate.receive(message, &is_listed);
         }
     }
 
