@@ -163,13 +163,13 @@ impl Story {
             world.oracle.victims.insert(4);
             world.disk(4).store.damage = 4;
             world.kill(4, 100);
-            // It passes its first check unseen, and then finds a voter silent.
+            // It finds no voter at its first check, and later only some of them.
             world.machine(4).cut_until = world.now + Duration::from_secs(2);
+            world.machine(4).cut_from = (1..=3).filter(|_| self.random.chance(500)).collect();
+            // Raft's first messages would reveal the damage of a small store before the learner has joined.
+            world.is_large = true;
         }
-        self.pass(1, CALM);
-        let silent = self.random.between(1, 3);
-        self.cluster.world().stop(silent);
-        self.pass(60, CALM);
+        self.pass(120, CALM);
         self.end_faults(&[1, 2, 3]);
         let world = &mut *self.cluster.world();
         if world.store(1).has_alarm {

@@ -35,6 +35,8 @@ pub(super) struct Machine {
     /// When the supervisor starts the member, if it is down then.
     pub(super) start_at: Option<Duration>,
     pub(super) cut_until: Duration,
+    /// The members that it cannot reach, although others can.
+    pub(super) cut_from: Vec<u64>,
     pub(super) frozen_until: Duration,
     /// Until then the member receives messages, but has not applied the entries that it started with.
     pub(super) replays_until: Duration,
@@ -98,7 +100,10 @@ impl World {
     }
 
     fn are_linked(&self, one: u64, other: u64) -> bool {
-        [one, other].iter().all(|id| self.machines[id].cut_until <= self.now)
+        [(one, other), (other, one)].iter().all(|(id, peer)| {
+            let machine = &self.machines[id];
+            machine.cut_until <= self.now && !machine.cut_from.contains(peer)
+        })
     }
 
     /// Whether `peer` answers a request of member `id` now.
