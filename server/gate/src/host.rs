@@ -154,7 +154,7 @@ pub trait Host: Sync {
     fn members_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Vec<Peer>>>;
     /// The applied index and the current term of `peer`, if it answers within `limit`. etcd does not.
     fn position_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Position>>;
-    /// Whether `peer` has applied the removal of member `id`; `None` if it does not answer within `limit`.
+    /// Whether `peer` has applied the removal of member `id`; `None` without a clear answer within `limit`.
     fn has_removed<'a>(&'a self, peer: &'a Peer, id: u64, limit: Duration) -> BoxFuture<'a, Option<bool>>;
     /// Whether `peer` completes a linearizable read, and so has applied every entry that was committed before this call.
     fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;

@@ -144,7 +144,7 @@ async fn answers_as(client: &PeerClient, url: &str, id: u64, cluster_id: u64) ->
 }
 
 /// A request with a local-only raft message, which raft ignores. Member `to` answers 204, or 403 if it has
-/// removed member `from`; so does etcd.
+/// removed member `from`. etcd 3.7 answers 500 in place of 403.
 pub(super) fn probe(from: u64, to: u64, cluster_id: u64) -> PeerRequest {
     let message = Message {
         r#type: Some(MessageType::MsgHup.into()),
