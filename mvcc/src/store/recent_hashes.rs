@@ -37,8 +37,9 @@ impl HashPair {
         self.accepted().contains(&hash)
     }
 
-    /// Whether the store was compacted, and has no key at the hashed revision. etcd's hash then also covers the
-    /// records that its running compaction has yet to remove, so it may not match although the data are the same.
+    /// Whether the store was compacted, and has no key at the hashed revision. etcd's hash then also covers
+    /// the records that its running compaction has yet to remove, so it may not match although the data are
+    /// the same.
     #[doc(hidden)]
     pub fn is_emptied(&self) -> bool {
         self.is_emptied

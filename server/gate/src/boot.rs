@@ -116,8 +116,8 @@ pub fn decide(
     if let Some(refusal) = refusal_of_log(stored, log) {
         return Start::Refused(refusal);
     }
-    // The peers' silence must not decide this. A supervisor repeats a refused start until they are silent, and
-    // the member would then drop them, along with the writes that they have acknowledged since.
+    // The peers' silence must not decide this. A supervisor repeats a refused start until they are silent,
+    // and the member would then drop them, along with the writes that they have acknowledged since.
     if has_moved && !is_sole_voter(log.id, log.members) {
         return Start::ForcedCopy;
     }

@@ -127,8 +127,8 @@ impl Gate {
         match members.iter().find(|member| member.id == sender.id) {
             Some(_) if is_fresh => Ok(Admission::AsLeader),
             Some(peer) => self.admission_of_member(host, peer, sender.role).await,
-            // Fresh data have nothing to lose, and raft itself guards a sole voter against unlisted peers. Both
-            // states end, so a lasting admission would let this peer in once the cluster has grown.
+            // Fresh data have nothing to lose, and raft itself guards a sole voter against unlisted peers.
+            // Both states end, so a lasting admission would let this peer in once the cluster has grown.
             None if is_fresh || host.other_voters().0.is_empty() => Ok(Admission::Once),
             None => self.admission_of_unlisted(host, sender, &members).await,
         }
@@ -177,8 +177,8 @@ impl Gate {
             return Ok(unopposed(outcome, sender.role));
         }
         let verdict = self.check(self.comparison(host, Stage::Admitting)).await?;
-        // An unlisted leader's quorum need not include any of these voters. So their agreement with this member
-        // does not show that they follow its log, and a leader that differs stays out.
+        // An unlisted leader's quorum need not include any of these voters. So their agreement with this
+        // member does not show that they follow its log, and a leader that differs stays out.
         let is_admitted = is_silent_leader && matches!(verdict, Verdict::Confirmed | Verdict::Unconfirmed);
         Ok(if is_admitted { Admission::AsLeader } else { Admission::Rejected })
     }

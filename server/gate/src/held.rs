@@ -61,7 +61,8 @@ impl Contact {
     /// Whether `message` may pass without a comparison.
     ///
     /// The contact vouches only for the history that this member is following. A member from before a
-    /// restore has the same cluster id, and often a longer log. Raft would elect it, and install its snapshot.
+    /// restore has the same cluster id, and often a longer log. Raft would elect it, and install its
+    /// snapshot.
     fn covers(&self, message: &Message, now: Duration, is_listed: &dyn Fn(u64) -> bool) -> bool {
         if now >= self.until {
             return false;

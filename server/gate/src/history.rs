@@ -1,8 +1,9 @@
 //! Finds out without a hash whether a peer's cluster has lost entries that this member has applied.
 //!
-//! Three things never go back within one history: the revision, the position in the log, and the fact that this
-//! member has served. The last two expose a wiped or restored majority even if it has a higher revision. A peer
-//! that lacks any of them may only lag, so that is proof only after the peer has completed a linearizable read.
+//! Three things never go back within one history: the revision, the position in the log, and the fact that
+//! this member has served. The last two expose a wiped or restored majority even if it has a higher revision.
+//! A peer that lacks any of them may only lag, so that is proof only after the peer has completed a
+//! linearizable read.
 //!
 //! A candidate cannot read. But lag explains only so much: see [`Own::exceeds_any_lag_of`] and
 //! [`has_other_members`].
@@ -85,7 +86,8 @@ pub(crate) async fn of(host: &dyn Host, peer: &Peer, revision: Option<i64>, pati
         _ => gap_after_read(host, peer, own, patience.lagging, patience).await,
     };
     let reason = match proven {
-        // Members without a leader usually differ by a few entries. They must still confirm each other's records.
+        // Members without a leader usually differ by a few entries. They must still confirm each other's
+        // records.
         None if first == Gap::Entries => return History::Consistent,
         None => return History::Unknown,
         Some(Gap::Nothing) => return History::Consistent,
@@ -101,9 +103,9 @@ pub(crate) async fn of(host: &dyn Host, peer: &Peer, revision: Option<i64>, pati
 
 /// Whether an unlisted `peer` has never heard of one of this member's `members`.
 ///
-/// In one history, a peer that `members` lack was added after all of them. Once it lists itself, it has applied
-/// their additions too, so each is in its list or was removed. That holds however many were replaced meanwhile.
-/// The caller must have ruled out that this member has removed `peer`.
+/// In one history, a peer that `members` lack was added after all of them. Once it lists itself, it has
+/// applied their additions too, so each is in its list or was removed. That holds however many were replaced
+/// meanwhile. The caller must have ruled out that this member has removed `peer`.
 pub(crate) async fn has_other_members(
     host: &dyn Host,
     peer: &Peer,

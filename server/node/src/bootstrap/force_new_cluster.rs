@@ -114,9 +114,9 @@ pub(super) fn run(
         (forcing.has_quorum)(Ids { member: id, cluster: log.cluster_id }, voters)
     });
     if let (Start::Forced, Some(membership)) = (start, membership) {
-        // A sole voter commits an entry by syncing it, and answers the client before it stores the commit index.
-        // So any entry in its log may be acknowledged. The commit of a membership change is synced before the
-        // change takes effect, so no other voter can have had a say in these entries.
+        // A sole voter commits an entry by syncing it, and answers the client before it stores the commit
+        // index. So any entry in its log may be acknowledged. The commit of a membership change is synced
+        // before the change takes effect, so no other voter can have had a say in these entries.
         let kept = if boot::is_sole_voter(id, &peers) { log.last_index() } else { committed };
         let membership = membership_after(log, committed + 1..=kept, membership, max_learners)?;
         rewrite(log, kept, &membership)?;

@@ -97,9 +97,9 @@ impl MemberStart {
 
 /// Whether the log of member `id` can have led to the database's `membership` by the `applied` index.
 ///
-/// A member keeps `--initial-cluster-state=existing` long after it has joined, so that flag alone must not excuse
-/// a database that does not know it. The member would serve another cluster's data, and its start check would
-/// ask that cluster's members. The log shows whether the member was still joining.
+/// A member keeps `--initial-cluster-state=existing` long after it has joined, so that flag alone must not
+/// excuse a database that does not know it. The member would serve another cluster's data, and its start
+/// check would ask that cluster's members. The log shows whether the member was still joining.
 fn follows_from_log(
     membership: &Membership,
     log: &RestoredLog,

@@ -162,8 +162,8 @@ impl Shared {
             self.mark_removed();
         }
         let mut members = machine.members().list();
-        // The members that a forced start removes may still run. Dialing them would take over the streams of a
-        // copy's original, and their answer that this id was removed would stop the new cluster.
+        // The members that a forced start removes may still run. Dialing them would take over the streams of
+        // a copy's original, and their answer that this id was removed would stop the new cluster.
         if self.progress().applied < self.alone_at {
             members.retain(|member| member.id == self.member_id);
         }

@@ -26,7 +26,8 @@ async fn members_after_restart(cluster: &mut Cluster) -> usize {
     ask_until(|| ask::members(&url, true)).await.len()
 }
 
-/// Leaves a put in a stopped member's log as a crash does, before the commit index is stored. Returns its index.
+/// Leaves a put in a stopped member's log as a crash does, before the commit index is stored. Returns its
+/// index.
 fn log_put_without_commit(data_dir: &Path, key: &'static str, value: &'static str) -> u64 {
     let wal_dir = data_dir.join("member/wal");
     let (mut wal, replay, entries) =

@@ -33,7 +33,8 @@ pub(super) struct Oracle {
     parents: BTreeMap<u64, Vec<u64>>,
     /// The term and command of each entry, where a member without an accident first applied it.
     entries: BTreeMap<u64, (u64, u64)>,
-    /// Whether two such members have applied different entries at one index, which need not show in their records.
+    /// Whether two such members have applied different entries at one index, which need not show in their
+    /// records.
     has_forked: bool,
     /// Members and the peers that have left one of their requests unanswered, since an admission began.
     unanswered: BTreeSet<(u64, u64)>,
@@ -258,7 +259,8 @@ impl World {
             self.machines[id].disk.stored.has(Refusal::Disputed)
                 && sound.iter().filter(is_witness).count() < majority
         };
-        // No hash disproves a conflict of logs, even when the others have the same records, or their real data again.
+        // No hash disproves a conflict of logs, even when the others have the same records, or their real
+        // data again.
         let may_conflict = *has_forked || !returned.is_empty();
         let has_conflict =
             |id: &&u64| may_conflict && self.machines[id].disk.stored.has(Refusal::ConflictingLog);

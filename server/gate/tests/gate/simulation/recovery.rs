@@ -200,7 +200,8 @@ impl Story {
         }
     }
 
-    /// Saves a backup, writes on, stops all members, and restores `members`. Returns the old disk of member 3.
+    /// Saves a backup, writes on, stops all members, and restores `members`. Returns the old disk of member
+    /// 3.
     fn restore(&mut self, members: &[u64]) -> Disk {
         let mut backup = self.cluster.world().store(1).clone();
         for _ in 0..self.random.between(1, 3) {
