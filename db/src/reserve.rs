@@ -84,6 +84,10 @@ impl Engine for WithReserve {
         })
     }
 
+    fn sync(&self) -> Result<()> {
+        self.engine.sync()
+    }
+
     fn name(&self) -> &'static str {
         self.engine.name()
     }

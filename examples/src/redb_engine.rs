@@ -2,15 +2,19 @@
 
 use bytes::Bytes;
 use oxetcd_storage::{
-    Batch, Checkpoint, Durability, Engine, EngineFactory, Error, Result, Size, Table, Visit,
+    Batch, Checkpoint, Durability, Engine, EngineFactory, Error, Result, Size, Table, Visit, fs::LockedDir,
 };
 use parking_lot::RwLock;
-use redb::{Database, ReadTransaction, TableDefinition, TableError};
+use redb::{Database, ReadTransaction, ReadableTableMetadata, TableDefinition, TableError};
 use std::{
+    fs::File,
     io::ErrorKind,
     ops::ControlFlow,
-    path::{Path, PathBuf},
-    sync::Arc,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering},
+    },
 };
 
 /// The engine factory for `Member::launch_with`.
@@ -28,19 +32,43 @@ impl EngineFactory for RedbFactory {
 
 /// One redb file.
 pub struct Redb {
-    path: PathBuf,
+    file: File,
+    /// `None` after a write has failed, until the next call reopens it.
     database: RwLock<Option<Database>>,
+    /// The size of all keys and values. redb would read the whole file to tell it.
+    live_bytes: AtomicI64,
+    /// Keeps other processes out. redb's own lock ends when any instance on `file` is dropped.
+    _lock: LockedDir,
 }
 
 impl Redb {
     /// Opens or creates the file in `dir`.
     pub fn open(dir: &Path) -> Result<Redb> {
+        let lock = LockedDir::lock(dir)?;
         let path = dir.join("data.redb");
-        Ok(Redb { database: RwLock::new(Some(Database::create(&path).map_err(error)?)), path })
+        let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        let engine = Redb { file, database: RwLock::new(None), live_bytes: AtomicI64::new(0), _lock: lock };
+        let txn = engine.with(|database| database.begin_read().map_err(error))?;
+        for table in txn.list_tables().map_err(error)? {
+            let stats = txn.open_untyped_table(table).map_err(error)?.stats().map_err(error)?;
+            engine.live_bytes.fetch_add(stats.stored_bytes() as i64, Ordering::Relaxed);
+        }
+        Ok(engine)
     }
 
+    /// Runs `work` on the database, which it opens if necessary.
     fn with<T>(&self, work: impl FnOnce(&Database) -> Result<T>) -> Result<T> {
-        work(self.database.read().as_ref().ok_or_else(|| other("it could not be reopened"))?)
+        if let Some(database) = &*self.database.read() {
+            return work(database);
+        }
+        let mut closed = self.database.write();
+        let database = match closed.take() {
+            Some(database) => database,
+            // A checkpoint may still hold the failed instance, and with it redb's file lock. A duplicate of the
+            // descriptor shares that lock, whereas opening the path again would conflict with it.
+            None => Database::builder().create_file(self.file.try_clone()?).map_err(error)?,
+        };
+        work(closed.insert(database))
     }
 }
 
@@ -67,18 +95,22 @@ impl Engine for Redb {
     fn commit(&self, batch: &Batch, _: Durability) -> Result<()> {
         let written = self.with(|database| write(database, batch));
         if let Err(Error::Full(_)) = written {
-            // After an I/O error redb refuses every call until it is closed and opened again.
-            let mut database = self.database.write();
-            *database = None;
-            *database = Some(Database::open(&self.path).map_err(error)?);
+            // After an I/O error redb refuses every call until it is opened again.
+            *self.database.write() = None;
         }
-        written
+        self.live_bytes.fetch_add(written?, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn sync(&self) -> Result<()> {
+        // Every commit is synced.
+        Ok(())
     }
 
     fn size(&self) -> Result<Size> {
-        let stats = self.with(|database| database.begin_write().map_err(error)?.stats().map_err(error))?;
-        let in_use_bytes = stats.stored_bytes() + stats.metadata_bytes();
-        Ok(Size { total_bytes: self.path.metadata()?.len(), in_use_bytes })
+        let total_bytes = self.file.metadata()?.len();
+        let live_bytes = self.live_bytes.load(Ordering::Relaxed).max(0) as u64;
+        Ok(Size { total_bytes, in_use_bytes: live_bytes.min(total_bytes) })
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
@@ -104,19 +136,25 @@ impl Checkpoint for View {
     }
 }
 
-fn write(database: &Database, batch: &Batch) -> Result<()> {
+/// Commits `batch`, and returns by how many bytes the keys and values have grown.
+fn write(database: &Database, batch: &Batch) -> Result<i64> {
+    let mut growth_bytes = 0;
     let txn = database.begin_write().map_err(error)?;
     for ops in batch.ops().chunk_by(|a, b| a.table == b.table) {
         let mut table = txn.open_table(definition(ops[0].table)).map_err(error)?;
         for op in ops {
-            match &op.value {
+            let old = match &op.value {
                 _ if op.key.is_empty() => return Err(other("a key must not be empty")),
                 Some(value) => table.insert(&op.key[..], &value[..]).map_err(error)?,
                 None => table.remove(&op.key[..]).map_err(error)?,
             };
+            let record_bytes = |value: &[u8]| (op.key.len() + value.len()) as i64;
+            growth_bytes += op.value.as_deref().map_or(0, record_bytes);
+            growth_bytes -= old.map_or(0, |old| record_bytes(old.value()));
         }
     }
-    txn.commit().map_err(error)
+    txn.commit().map_err(error)?;
+    Ok(growth_bytes)
 }
 
 fn definition(table: Table) -> TableDefinition<'static, &'static [u8], &'static [u8]> {

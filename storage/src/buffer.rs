@@ -101,6 +101,8 @@ pub struct Buffer {
     step: ReentrantMutex<()>,
     /// Held for the whole of a commit: one at a time, in order.
     commit: Mutex<()>,
+    /// Whether the engine got a buffered commit after the last sync. It changes only under the lock `commit`.
+    needs_sync: AtomicBool,
     /// Why a step was aborted, if one was.
     failure: OnceLock<String>,
     observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
@@ -116,6 +118,7 @@ impl Buffer {
             layers: RwLock::default(),
             step: ReentrantMutex::new(()),
             commit: Mutex::new(()),
+            needs_sync: AtomicBool::new(false),
             failure: OnceLock::new(),
             observer: OnceLock::new(),
             commits_in_pieces: AtomicBool::new(false),
@@ -243,6 +246,7 @@ impl Buffer {
     }
 
     /// Commits all pending changes to the engine, without blocking writers or readers. Returns whether there were any.
+    /// With [`Durability::Synced`] it also syncs the changes that earlier calls have committed without a sync.
     ///
     /// # Errors
     /// As [`Engine::commit`] and [`Buffer::check_outside_step`], and after a step has failed. The changes stay readable
@@ -273,7 +277,12 @@ impl Buffer {
         self.seal()?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("afterStartDBTxn");
-        Ok(self.commit_sealed(durability)? || is_left)
+        let has_committed = self.commit_sealed(durability)? || is_left;
+        if durability == Durability::Synced && self.needs_sync.load(Ordering::Relaxed) {
+            self.engine.sync()?;
+            self.needs_sync.store(false, Ordering::Relaxed);
+        }
+        Ok(has_committed)
     }
 
     fn commit_sealed(&self, durability: Durability) -> Result<bool> {
@@ -286,6 +295,7 @@ impl Buffer {
         } else {
             self.engine.commit(&sealed.to_batch(), durability)?;
         }
+        self.needs_sync.store(durability == Durability::Buffered, Ordering::Relaxed);
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("afterCommit");
         if let Some((observer, began)) = timer {

@@ -7,6 +7,9 @@ use std::{
     ops::ControlFlow,
 };
 
+/// A key that table `meta` never keeps. The default of [`Engine::sync`] writes and deletes it.
+const SYNC_KEY: &str = "oxetcdSync";
+
 /// Visitor of a scan: gets each key and value in ascending key order, and returns whether to continue. The slices are
 /// valid only during the call.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
@@ -18,7 +21,7 @@ pub type VisitFound<'a> = dyn FnMut(usize, Option<&[u8]>) -> ControlFlow<()> + '
 /// How durable a commit must be when it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// Synced to disk: it survives a power cut.
+    /// Synced to disk: it survives a power cut, and so do all earlier commits.
     Synced,
     /// At least written to the operating system. A power cut may lose the latest batches, but only whole ones, and the
     /// files stay readable. An engine may sync anyway.
@@ -71,7 +74,8 @@ pub trait Engine: Send + Sync + 'static {
     /// As [`Engine::get`].
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()>;
 
-    /// Writes `batch` atomically, also across a crash. A batch with an empty key must be rejected.
+    /// Writes `batch` atomically, also across a crash. A batch with an empty key must be rejected. An engine
+    /// may skip a batch without changes, even a synced one: call [`Engine::sync`] instead.
     ///
     /// The one exception is a batch that a compaction has marked: an engine may commit its first deletions ahead
     /// of the rest, even if that then fails.
@@ -80,6 +84,22 @@ pub trait Engine: Send + Sync + 'static {
     /// [`Error::Full`](crate::Error::Full) when there is no space: nothing was written, and the engine stays usable for
     /// reads and for commits that free space. After any other error the engine must not be written again.
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()>;
+
+    /// Makes all earlier commits survive a power cut. It changes no record.
+    ///
+    /// The default commits a synced batch that writes a key and deletes it again, because many libraries skip a
+    /// transaction that writes nothing. Override it if there is a cheaper way, and forward it in a wrapper.
+    ///
+    /// # Errors
+    /// As [`Engine::commit`].
+    fn sync(&self) -> Result<()> {
+        if self.is_read_only() {
+            return Ok(());
+        }
+        let mut batch = Batch::new();
+        batch.put(Table::Meta, SYNC_KEY, "").delete(Table::Meta, SYNC_KEY);
+        self.commit(&batch, Durability::Synced)
+    }
 
     /// The current size.
     ///

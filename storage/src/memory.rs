@@ -81,6 +81,10 @@ impl Engine for Memory {
         Ok(())
     }
 
+    fn sync(&self) -> Result<()> {
+        Ok(())
+    }
+
     fn size(&self) -> Result<Size> {
         let bytes = self.state.read().bytes;
         Ok(Size { total_bytes: bytes, in_use_bytes: bytes })

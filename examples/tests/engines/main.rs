@@ -31,3 +31,8 @@ impl Subject for OnRedb {
 }
 
 oxetcd_storage::engine_contract!(OnRedb, durable);
+
+#[test]
+fn the_bytes_in_use_follow_deletions_and_survive_reopening() {
+    oxetcd_storage::contract::deleted_records_are_not_in_use(&OnRedb);
+}

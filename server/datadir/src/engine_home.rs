@@ -19,7 +19,7 @@ use crate::{
     scratch::Scratch,
 };
 use oxetcd_mvcc::IndexBuilder;
-use oxetcd_storage::{Batch, Durability, Engine, EngineFactory};
+use oxetcd_storage::{Engine, EngineFactory};
 use oxetcd_storage_bolt::Bolt;
 use std::{
     fs::{self, File},
@@ -271,7 +271,7 @@ impl EngineHome {
         remove(&temporary).map_err(failed)?;
         let made = self.open_at(&temporary).map_err(E::from).and_then(|opened| {
             fill(&*opened.engine)?;
-            let synced = opened.engine.commit(&Batch::new(), Durability::Synced);
+            let synced = opened.engine.sync();
             Ok(synced.map_err(DatadirError::Storage)?)
         });
         // The engine is closed by now.

@@ -7,7 +7,7 @@
 
 use crate::{Database, DatadirError, EngineHome, FileAccess, dirs::is_mount_point, replace_file, sync_name};
 use oxetcd_machine::meta;
-use oxetcd_storage::{Batch, Durability, Engine};
+use oxetcd_storage::Engine;
 use std::{
     fs::{self, File, Metadata},
     os::unix::fs::MetadataExt,
@@ -43,7 +43,7 @@ impl OldExport {
             tracing::warn!(path = %path.display(), "kept a database that the engine does not update; do not restore from it");
             return Ok(None);
         };
-        engine.commit(&Batch::new(), Durability::Synced)?;
+        engine.sync()?;
         Ok(Some(OldExport { path, metadata, database: Some(database) }))
     }
 

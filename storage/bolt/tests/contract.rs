@@ -20,9 +20,13 @@ impl Subject for OnBolt {
     fn open(&self, dir: &Path) -> Result<Bolt> {
         Bolt::open(dir.join("db"))
     }
+
+    fn disk_multiple(&self) -> u64 {
+        3
+    }
 }
 
-oxetcd_storage::engine_contract!(OnBolt, durable, strict, robust);
+oxetcd_storage::engine_contract!(OnBolt, durable, strict, robust, bounded);
 
 /// A deterministic pseudo-random number generator.
 fn random(seed: u64) -> impl FnMut(u64) -> u64 {

@@ -207,6 +207,10 @@ impl Engine for CachedEngine {
         Ok(())
     }
 
+    fn sync(&self) -> Result<()> {
+        self.commit(&Batch::new(), Durability::Synced)
+    }
+
     fn size(&self) -> Result<Size> {
         self.shared.local.read().size()
     }

@@ -294,6 +294,10 @@ impl Engine for Lmdb {
         Ok(())
     }
 
+    fn sync(&self) -> Result<()> {
+        self.commit(&Batch::new(), Durability::Synced)
+    }
+
     fn size(&self) -> Result<Size> {
         let env = self.env();
         let usage = env.usage()?;

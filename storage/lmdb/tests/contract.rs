@@ -13,6 +13,10 @@ impl Subject for OnLmdb {
         // Small enough that the map has to grow in some tests.
         Lmdb::open(dir, Options { reserve_bytes: 4 << 20, ..Options::default() })
     }
+
+    fn disk_multiple(&self) -> u64 {
+        3
+    }
 }
 
-oxetcd_storage::engine_contract!(OnLmdb, durable, strict, robust);
+oxetcd_storage::engine_contract!(OnLmdb, durable, strict, robust, bounded);

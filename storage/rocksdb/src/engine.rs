@@ -232,6 +232,10 @@ impl Engine for RocksDb {
         Ok(())
     }
 
+    fn sync(&self) -> Result<()> {
+        self.commit(&Batch::new(), Durability::Synced)
+    }
+
     fn size(&self) -> Result<Size> {
         size::measure(&self.shared, self.live_bytes.load(Ordering::Relaxed), &self.pinned)
     }

@@ -29,7 +29,7 @@ impl Subject for OnRocksDb {
     }
 }
 
-oxetcd_storage::engine_contract!(OnRocksDb, durable, strict, robust);
+oxetcd_storage::engine_contract!(OnRocksDb, durable, strict, robust, bounded);
 
 /// An engine with 4 MB of repetitive records in one SST file, and that file.
 fn compacted(dir: &Path) -> (RocksDb, PathBuf) {

@@ -173,6 +173,10 @@ impl Engine for Sled {
         result.inspect(|()| _ = mark())
     }
 
+    fn sync(&self) -> Result<()> {
+        self.commit(&Batch::new(), Durability::Synced)
+    }
+
     fn size(&self) -> Result<Size> {
         let store = self.store();
         let total_bytes = store.size_bytes()?;

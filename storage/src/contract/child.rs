@@ -3,7 +3,7 @@
 //! The test binary runs itself with only the test `child`, which reads its task from the environment. Its reports are
 //! prefixed, to distinguish them from the test harness's output.
 
-use super::{Subject, crashes, full, neighbours, resources};
+use super::{Subject, crashes, full, neighbours, resources, syncs};
 use crate::Error;
 use std::{
     io::{BufRead, BufReader, Write},
@@ -87,6 +87,8 @@ pub fn run_child<S: Subject>(subject: &S) {
         "commit" => crashes::commit_for_ever(subject, &dir),
         "defragment" => crashes::commit_beside_defragmenting(subject, &dir),
         "fill" => full::fill_up(subject, &dir),
+        "backup" => full::fill_up_during_backup(subject, &dir),
+        "sync" => syncs::sync_on_failing_disk(subject, &dir),
         "count" => resources::work_with_few_files(subject, &dir),
         "squeeze" => resources::defragment_without_space(subject, &dir),
         "fork" => neighbours::reopen_beside_forks(subject, &dir),

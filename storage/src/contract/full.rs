@@ -5,7 +5,7 @@
 
 use super::{Child, Model, Subject, child::report};
 use crate::{Batch, Durability, Engine, Error, Table};
-use std::path::Path;
+use std::{fs, ops::ControlFlow, path::Path};
 
 /// Files may have 16 MiB (or 32: shells count in different blocks); writing more is an error, not a signal.
 const LIMITED_FILES: &str = r#"trap '' XFSZ; ulimit -f 32768 || exit 1; exec "$@""#;
@@ -23,6 +23,16 @@ pub fn full_devices_refuse_whole_batches<S: Subject>(subject: &S, child: &Child)
     let dir = tempfile::tempdir().expect("a temporary directory");
     match child.holds("fill", dir.path(), SMALL_DEVICE) {
         None => skip("cannot mount a small tmpfs in a user namespace; tested with a file size limit only"),
+        result => assert_eq!(result, Some(true)),
+    }
+}
+
+/// The disk fills while a checkpoint is open. The engine stays readable, and takes commits again once there is space.
+/// The checkpoint may fail from then on, but must not return wrong records.
+pub fn a_disk_may_fill_during_a_backup<S: Subject>(_: &S, child: &Child) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    match child.holds("backup", dir.path(), SMALL_DEVICE) {
+        None => skip("cannot mount a small tmpfs in a user namespace"),
         result => assert_eq!(result, Some(true)),
     }
 }
@@ -50,23 +60,63 @@ fn batch(n: u64, records: u64) -> Batch {
     batch
 }
 
+/// Commits batches from number `first` on until one is refused, and returns the number of that batch.
+fn commit_until_full(engine: &dyn Engine, model: &mut Model, first: u64) -> u64 {
+    for n in first..1000 {
+        let next = batch(n, 500);
+        let durability = if n % 2 == 0 { Durability::Synced } else { Durability::Buffered };
+        match engine.commit(&next, durability) {
+            Ok(()) => model.apply(&next),
+            Err(Error::Full(_)) => return n,
+            Err(error) => panic!("a full disk must be reported as Error::Full: {error}"),
+        }
+    }
+    panic!("far more was committed than there is space for");
+}
+
+/// The child process of [`a_disk_may_fill_during_a_backup`].
+pub(super) fn fill_up_during_backup<S: Subject>(subject: &S, dir: &Path) {
+    report("started");
+    let data = dir.join("data");
+    let ballast = dir.join("ballast");
+    fs::create_dir(&data).expect("make a directory");
+    fs::write(&ballast, vec![1; 12 << 20]).expect("write");
+    let engine = subject.open(&data).expect("open with space");
+    let mut model = Model::new();
+    let first = batch(0, 500);
+    engine.commit(&first, Durability::Synced).expect("commit");
+    model.apply(&first);
+    let checkpoint = engine.checkpoint().expect("checkpoint");
+    let backed_up = model.table(Table::Key).clone();
+
+    let refused = commit_until_full(&engine, &mut model, 1);
+    Model::read(&engine).assert_is(&model, "after a refused batch beside a checkpoint");
+    fs::remove_file(ballast).expect("remove");
+    let next = batch(refused, 500);
+    engine.commit(&next, Durability::Buffered).expect("there is space again");
+    engine.sync().expect("sync");
+    model.apply(&next);
+
+    let mut expected = backed_up.iter();
+    let scanned = checkpoint.scan(Table::Key, b"", &mut |key, value| {
+        let is_right = expected.next().is_some_and(|record| record.0 == key && record.1 == value);
+        assert!(is_right, "the checkpoint returns a wrong record");
+        ControlFlow::Continue(())
+    });
+    assert!(scanned.is_err() || expected.next().is_none(), "the checkpoint has lost records");
+    drop(checkpoint);
+    Model::read(&engine).assert_is(&model, "after the backup");
+    drop(engine);
+    Model::read(&subject.open(&data).expect("open again")).assert_is(&model, "after reopening");
+    report("held");
+}
+
 /// The child process: commits until the disk is full.
 pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path) {
     report("started");
     let engine = subject.open(dir).expect("open with space");
     let mut model = Model::new();
-    let mut n = 0;
-    let error = loop {
-        let next = batch(n, 500);
-        let durability = if n % 2 == 0 { Durability::Synced } else { Durability::Buffered };
-        match engine.commit(&next, durability) {
-            Ok(()) => model.apply(&next),
-            Err(error) => break error,
-        }
-        n += 1;
-        assert!(n < 1000, "far more than there is space for");
-    };
-    assert!(matches!(error, Error::Full(_)), "{error}");
+    let n = commit_until_full(&engine, &mut model, 0);
     assert!(n > 4, "full after {n} batches of 256 KiB");
     Model::read(&engine).assert_is(&model, "after a refused batch");
     // The engine is still full, and still intact.

@@ -26,7 +26,7 @@ pub(super) fn fill_from(engine: &dyn Engine, start: u64) {
         }
         engine.commit(&batch, Durability::Buffered).expect("commit");
     }
-    engine.commit(&Batch::new(), Durability::Synced).expect("commit");
+    engine.sync().expect("sync");
 }
 
 /// The reported size grows with the written data, and not much beyond it.
@@ -109,7 +109,7 @@ pub fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
         defragmenting.join().expect("defragmenting went through");
     });
     Model::read(&engine).assert_is(&model, "after commits beside defragmenting");
-    engine.commit(&Batch::new(), Durability::Synced).expect("commit");
+    engine.sync().expect("sync");
     drop(engine);
     if let Ok(again) = subject.open(dir.path()) {
         // An engine in memory is empty again.

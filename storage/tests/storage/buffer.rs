@@ -19,6 +19,8 @@ struct Scripted {
     before_commit: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     refusals: Mutex<usize>,
     lookups: Mutex<usize>,
+    /// The durability of each commit that had changes. The others are skipped, as by some libraries.
+    commits: Mutex<Vec<Durability>>,
 }
 
 impl Engine for Scripted {
@@ -51,6 +53,9 @@ impl Engine for Scripted {
         if *refusals > 0 {
             *refusals -= 1;
             return Err(Error::Full("as told".into()));
+        }
+        if !batch.is_empty() {
+            self.commits.lock().unwrap().push(durability);
         }
         self.engine.commit(batch, durability)
     }
@@ -145,7 +150,8 @@ proptest! {
                 Event::RefusedCommit => {
                     *engine.refusals.lock().unwrap() = 1;
                     let before = (buffer.pending(), Model::read(&engine.engine));
-                    prop_assert_eq!(buffer.commit(Durability::Synced).is_err(), before.0.ops > 0);
+                    let needs_sync = engine.commits.lock().unwrap().last() == Some(&Durability::Buffered);
+                    prop_assert_eq!(buffer.commit(Durability::Synced).is_err(), before.0.ops > 0 || needs_sync);
                     prop_assert_eq!((buffer.pending(), Model::read(&engine.engine)), before);
                     *engine.refusals.lock().unwrap() = 0;
                 }
@@ -325,4 +331,26 @@ fn a_layer_is_readable_during_its_commit() {
     }));
     buffer.commit(Durability::Synced).unwrap();
     assert_eq!(text(read(&buffer, b"", None, 9)), "a=1 b=2");
+}
+
+#[test]
+fn a_synced_commit_syncs_what_earlier_calls_have_drained() {
+    let drains: [fn(&Buffer); 2] = [
+        |buffer| assert!(buffer.commit(Durability::Buffered).unwrap()),
+        |buffer| drop(buffer.checkpoint().unwrap()),
+    ];
+    for drain in drains {
+        let engine = Arc::new(Scripted::default());
+        let buffer = Buffer::new(engine.clone());
+        put(&buffer, &[("key", "value")]);
+        drain(&buffer);
+        let before = Model::read(&*engine);
+        *engine.refusals.lock().unwrap() = 1;
+        buffer.commit(Durability::Synced).expect_err("the sync fails");
+        // The first of these repeats the sync, and the second has nothing to do.
+        assert!(!buffer.commit(Durability::Synced).unwrap());
+        assert!(!buffer.commit(Durability::Synced).unwrap());
+        assert_eq!(*engine.commits.lock().unwrap(), [Durability::Buffered, Durability::Synced]);
+        assert_eq!(Model::read(&*engine), before);
+    }
 }

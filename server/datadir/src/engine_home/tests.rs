@@ -1,7 +1,7 @@
 //! The generations of an engine's directory.
 
 use super::*;
-use oxetcd_storage::Table;
+use oxetcd_storage::{Batch, Durability, Table};
 
 const OPTIONS: EngineOptions = EngineOptions { max_bytes: None };
 

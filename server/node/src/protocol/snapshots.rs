@@ -4,7 +4,7 @@
 
 use crate::FatalError;
 use oxetcd_datadir::Export;
-use oxetcd_storage::{Batch, Buffer, Durability};
+use oxetcd_storage::Buffer;
 use std::{ops::Deref, sync::Arc};
 
 /// The member's files and its log.
@@ -52,7 +52,7 @@ impl Snapshots {
         }
         // The view comes before the sync, because applying goes on: a later one could name entries that the sync missed.
         let view = host.view()?;
-        host.buffer().engine().commit(&Batch::new(), Durability::Synced)?;
+        host.buffer().engine().sync()?;
         let index = view.applied().index;
         if index <= self.index {
             return Ok(());

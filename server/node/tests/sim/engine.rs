@@ -78,6 +78,9 @@ impl Engine for Lossy {
     }
 
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        if batch.is_empty() {
+            return Ok(());
+        }
         self.commits.lock().push((batch.clone(), durability));
         self.live.commit(batch, durability)
     }

@@ -320,6 +320,10 @@ impl Engine for Bolt {
         Ok(())
     }
 
+    fn sync(&self) -> Result<()> {
+        self.commit(&Batch::new(), Durability::Synced)
+    }
+
     fn size(&self) -> Result<Size> {
         let writer = self.writer.lock();
         Ok(size(writer.store.meta(), writer.store.unused_pages()))
