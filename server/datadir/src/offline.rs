@@ -156,8 +156,12 @@ fn newest_snapshot(snap_dir: &Path) -> Result<u64, DatadirError> {
 /// Rewrites a database file under an exclusive lock.
 ///
 /// # Errors
-/// When it is locked or damaged, or cannot be written.
+/// When it is locked or damaged, is on an SMB share, or cannot be written.
 fn rewrite(path: &Path, wait: Duration, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
+    // The lock keeps the file open, and SMB cannot rename over an open file.
+    if oxetcd_space::is_on_smb(path) {
+        return Err(crate::ReplaceError::Smb(path.to_owned()).into());
+    }
     let damaged = DatadirError::in_database(path);
     let reader = open_waiting(path, wait, |path| Reader::open_alone(path))?;
     reader.check().map_err(damaged)?;

@@ -3,7 +3,7 @@
 //! * The old file is never written, so its readers and its hard links keep their contents.
 //! * A symbolic link stays, and the file that it names is replaced.
 //! * The new file gets the old one's owner, group, mode, ACL and SELinux label, as far as the process may set them.
-//! * If a failed rename has removed the old file, as on an SMB share, the new one is kept, and the error names it.
+//! * If a failed rename may have removed the old file, as on an SMB share, the new one is kept, and the error names it.
 //! * In a shared directory such as `/tmp`, another user's file or link is replaced without any of that: anybody could have
 //!   put it there.
 
@@ -35,7 +35,7 @@ pub struct Replacement {
     file: File,
     temporary: PathBuf,
     target: PathBuf,
-    /// The new file is complete, and the old one is gone.
+    /// The new file is complete, and the old one is gone, or may go when it is closed.
     is_only_copy: bool,
 }
 
@@ -100,7 +100,8 @@ impl Replacement {
         // NFS may report an error for a rename that it has done.
         if let Some(source) = renamed.err().filter(|_| !is_at(&self.file, &self.target)) {
             let to = self.target.clone();
-            self.is_only_copy = had_old && to.symlink_metadata().is_err();
+            self.is_only_copy =
+                had_old && (to.symlink_metadata().is_err() || folder::may_have_deleted(&to, &source));
             if self.is_only_copy {
                 let kept = folder::keep_pending(&self.temporary, &to);
                 return Err(ReplaceError::Pending { kept, to, source });

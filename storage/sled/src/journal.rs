@@ -11,7 +11,7 @@
 
 use crate::error::from_io;
 use bytes::{Buf, BufMut, Bytes};
-use oxetcd_storage::{Error, Op, Result, SyncedMark, Table, copy_ownership};
+use oxetcd_storage::{Error, Op, Result, SyncedMark, Table, copy_ownership, folder};
 use std::{
     fs::{self, File, OpenOptions},
     io,
@@ -115,7 +115,10 @@ impl Journal {
         }
         self.named(self.file.metadata().and_then(|old| copy_ownership(&old, &new.file)))?;
         let renamed = fs::rename(&new.path, &self.path);
-        if renamed.is_err() && self.path.exists() {
+        if renamed
+            .as_ref()
+            .is_err_and(|error| self.path.exists() && !folder::may_have_deleted(&self.path, error))
+        {
             return self.named(renamed);
         }
         let temporary = new.path;

@@ -9,6 +9,9 @@ pub enum ReplaceError {
     /// The file is a mount point.
     #[error("{} is a mount point and cannot be replaced: mount its directory instead", .0.display())]
     MountPoint(PathBuf),
+    /// The file is open on an SMB share, where a rename over it would delete it.
+    #[error("{} is on an SMB share, where it cannot be replaced safely: copy the data to a local file system", .0.display())]
+    Smb(PathBuf),
     /// Another process is replacing the same file.
     #[error("{} is being written by another process", .0.display())]
     Busy(PathBuf),
@@ -38,9 +41,9 @@ pub enum ReplaceError {
         /// The cause.
         source: io::Error,
     },
-    /// The rename has failed, and removed the old file. An SMB share does that if the old file is open.
+    /// The rename has failed, and may have removed the old file. An SMB share does that if the old file is open.
     #[error(
-        "could not replace {0} ({2}), and the file system removed it, as SMB shares do; rename the complete new file {1} to {0}",
+        "could not replace {0} ({2}), and the file system may have removed it, as SMB shares do; rename the complete new file {1} to {0}",
         .to.display(), .kept.display(), reason(.source)
     )]
     Pending {

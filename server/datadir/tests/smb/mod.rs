@@ -21,6 +21,7 @@ type Outcome = Result<(), Box<dyn Error>>;
 const SHARE_VARIABLE: &str = "SMB_TEST_SHARE";
 
 /// Runs the calling test again with the `rename` of `rename.c`, where `work` gets the path of a database that does not exist yet.
+/// It runs once with a target that vanishes at once, and once with one that stays visible.
 fn on_share(work: impl FnOnce(&Path) -> Outcome) -> Outcome {
     if let Some(share) = env::var_os(SHARE_VARIABLE) {
         return work(&Path::new(&share).join("db"));
@@ -28,18 +29,24 @@ fn on_share(work: impl FnOnce(&Path) -> Outcome) -> Outcome {
     if !oxetcd_testkit::require_program("cc", &["--version"]) {
         return Ok(());
     }
-    let (build, share) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let build = tempfile::tempdir()?;
     let (source, library) = (build.path().join("rename.c"), build.path().join("rename.so"));
     fs::write(&source, include_str!("rename.c"))?;
     assert!(
         Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status()?.success()
     );
-    let mut test = Command::new(env::current_exe()?);
-    test.args(["--exact", thread::current().name().ok_or("a test's thread has its name")?]);
-    let output =
-        test.env("LD_PRELOAD", library).env(SHARE_VARIABLE, share.path().canonicalize()?).output()?;
-    let report = String::from_utf8_lossy(&output.stdout);
-    assert!(report.contains("ok. 1 passed"), "{report}");
+    for is_deletion_deferred in [false, true] {
+        let share = tempfile::tempdir()?;
+        let mut test = Command::new(env::current_exe()?);
+        test.args(["--exact", thread::current().name().ok_or("a test's thread has its name")?]);
+        test.env("LD_PRELOAD", &library).env(SHARE_VARIABLE, share.path().canonicalize()?);
+        if is_deletion_deferred {
+            test.env("SMB_TEST_DEFERRED", "1");
+        }
+        let output = test.output()?;
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(report.contains("ok. 1 passed"), "deferred: {is_deletion_deferred}: {report}");
+    }
     Ok(())
 }
 

@@ -1,8 +1,10 @@
 // `rename` as on an SMB share: if this process has the target open, it removes the target and then fails.
+// With SMB_TEST_DEFERRED the target stays visible instead, as a file does that the server deletes when it is closed.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -23,7 +25,9 @@ int rename(const char *from, const char *to) {
   if (!is_open(to)) {
     return renameat(AT_FDCWD, from, AT_FDCWD, to);
   }
-  unlink(to);
+  if (!getenv("SMB_TEST_DEFERRED")) {
+    unlink(to);
+  }
   errno = EACCES;
   return -1;
 }

@@ -2,9 +2,9 @@
 //!
 //! The new file replaces the target of a symbolic link, and gets the owner and mode of the old one.
 //!
-//! A failed rename may have removed its target: an SMB client does that if the target is open. The new file is then the only one
-//! with a name, so the engine continues on it as `db.pending-rename`. The rename is repeated once the old file is closed, or else
-//! at the next open.
+//! A failed rename may have removed its target: an SMB client does that if the target is open, and the target may even stay
+//! visible until it is closed. The new file is then the only lasting one, so the engine continues on it as
+//! `db.pending-rename`. The rename is repeated once the old file is closed, or else at the next open.
 
 use crate::LockedFile;
 use oxetcd_storage::{copy_ownership, folder, fs::if_exists};
@@ -80,18 +80,25 @@ impl Name {
         }
         self.check_dir()?;
         let target = self.target();
-        let Err(error) = keep_foreign(&target, &old_metadata).and_then(|()| rename(from, &target, new))
-        else {
-            return Ok(true);
+        let (error, may_be_deleted) = match keep_foreign(&target, &old_metadata) {
+            Err(error) => (error, false),
+            Ok(()) => match rename(from, &target, new) {
+                Ok(()) => return Ok(true),
+                Err(error) => (cannot_replace(&target, &error), folder::may_have_deleted(&target, &error)),
+            },
         };
         let has_lost_name = match target.metadata() {
             Ok(named) => id(&named) != id(&old_metadata),
             Err(error) => error.kind() == ErrorKind::NotFound || old.file().metadata()?.nlink() == 0,
         };
-        if !has_lost_name {
+        if !has_lost_name && !may_be_deleted {
             return Err(error);
         }
-        self.postpone(folder::keep_pending(from, &target), &error);
+        let pending = folder::keep_pending(from, &target);
+        if !has_lost_name && !remove_doomed(&target, &pending) {
+            return Err(error);
+        }
+        self.postpone(pending, &error);
         Ok(true)
     }
 
@@ -116,7 +123,7 @@ impl Name {
                 fs::remove_file(&from)?;
             } else {
                 keep_foreign(&target, &file.file().metadata()?)?;
-                rename(&from, &target, file)?;
+                rename(&from, &target, file).map_err(|error| cannot_replace(&target, &error))?;
                 tracing::info!(path = %target.display(), "the database has its name again");
             }
         }
@@ -176,10 +183,15 @@ impl Name {
         }
         let names = NAMES.lock();
         if let Err(error) = rename(from, &target, new) {
-            let has_removed_old = old.is_some() && matches!(target.try_exists(), Ok(false));
+            let is_gone = matches!(target.try_exists(), Ok(false));
+            let has_removed_old = old.is_some() && (is_gone || folder::may_have_deleted(&target, &error));
+            let error = cannot_replace(&target, &error);
             // The caller may remove `from` after a success.
             let pending = has_removed_old.then(|| folder::keep_pending(from, &target));
             let Some(pending) = pending.filter(|pending| pending != from) else { return Err(error) };
+            if !is_gone && !remove_doomed(&target, &pending) {
+                return Err(error);
+            }
             self.postpone(pending, &error);
         }
         for other in names.iter().filter_map(Weak::upgrade).filter(|other| !std::ptr::eq(&**other, self)) {
@@ -258,8 +270,17 @@ fn keep_foreign(target: &Path, own: &Metadata) -> io::Result<()> {
 
 /// Renames `file`. NFS may report an error for a rename that it has done, if it had to repeat the request.
 fn rename(from: &Path, to: &Path, file: &LockedFile) -> io::Result<()> {
-    fs::rename(from, to)
-        .or_else(|error| if is_at(file, to) { Ok(()) } else { Err(cannot_replace(to, &error)) })
+    fs::rename(from, to).or_else(|error| if is_at(file, to) { Ok(()) } else { Err(error) })
+}
+
+/// Removes a `target` that a failed rename may have marked for deletion, and returns whether it is certain to go.
+/// Otherwise the next open would prefer it to `pending`, so the engine must stay on it, and both files are kept.
+fn remove_doomed(target: &Path, pending: &Path) -> bool {
+    let is_removed = if_exists(fs::remove_file(target)).is_ok();
+    if !is_removed {
+        tracing::warn!(path = %pending.display(), "kept a copy of the database, because a failed rename may have deleted the original");
+    }
+    is_removed
 }
 
 fn cannot_replace(path: &Path, error: &io::Error) -> io::Error {
