@@ -1,4 +1,5 @@
-//! The size of sled's blobs: the pages above 128 KiB, each of which has a file.
+//! The size of sled's blobs: the pages above 128 KiB, each of which has a file. Only very long keys, and
+//! values that were stored in format 2, make such pages.
 //!
 //! sled does not track it, and its `size_on_disk` asks every file. Here each batch continues one walk through the directory,
 //! by a few files and in proportion to its own size. The sum of the last whole walk is reported, so a large store's lags

@@ -31,10 +31,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Content of the file `format`. A newer version is rejected.
+/// Content of the file `format` in a new database. The first value in pieces raises it to [`FORMAT_3`].
 const FORMAT: &str = "oxetcd sled 2\n";
-/// The format without a journal, which is upgraded at open.
+/// The format without a journal, which is upgraded at open. It also marks a damaged journal until that is rewritten.
 const FORMAT_1: &str = "oxetcd sled 1\n";
+/// The format with long values in pieces. A newer version is rejected.
+const FORMAT_3: &str = "oxetcd sled 3\n";
+/// Format 3 while a damaged journal is rewritten. Older releases would accept [`FORMAT_1`], and misread the pieces.
+const FORMAT_3_WITHOUT_JOURNAL: &str = "oxetcd sled 3*";
+const FORMATS: [&str; 4] = [FORMAT_1, FORMAT, FORMAT_3, FORMAT_3_WITHOUT_JOURNAL];
 
 /// The file with the format version.
 pub(crate) const FORMAT_FILE: &str = "format";
@@ -168,7 +173,7 @@ impl Dir {
         let path = self.db_path(generation).join(FORMAT_FILE);
         let corrupt = |what: &str| Error::Corrupt(format!("{}: {what}", path.display()));
         match fs::read(&path) {
-            Ok(format) if format == FORMAT.as_bytes() || format == FORMAT_1.as_bytes() => Ok(()),
+            Ok(format) if FORMATS.iter().any(|known| format == known.as_bytes()) => Ok(()),
             Ok(format) if format.starts_with(b"oxetcd sled ") => {
                 Err(corrupt("was written by a newer version"))
             }
@@ -181,14 +186,38 @@ impl Dir {
 
 /// Whether the database at `path` is of a format with a journal.
 pub(crate) fn has_journal(path: &Path) -> io::Result<bool> {
-    Ok(fs::read(path.join(FORMAT_FILE))? != FORMAT_1.as_bytes())
+    is_format(path, [FORMAT, FORMAT_3])
 }
 
-/// Sets the format version of the database at `path`. A program of format 1 would not maintain the journal.
+fn has_pieces(path: &Path) -> io::Result<bool> {
+    is_format(path, [FORMAT_3, FORMAT_3_WITHOUT_JOURNAL])
+}
+
+fn is_format(path: &Path, formats: [&str; 2]) -> io::Result<bool> {
+    let stored = fs::read(path.join(FORMAT_FILE))?;
+    Ok(formats.iter().any(|format| stored == format.as_bytes()))
+}
+
+/// Records whether the database at `path` has a valid journal. A program of format 1 would not maintain the journal.
 pub(crate) fn set_has_journal(path: &Path, has_journal: bool) -> io::Result<()> {
-    // One byte changes, so the write cannot tear.
+    let format = match (has_pieces(path)?, has_journal) {
+        (false, false) => FORMAT_1,
+        (false, true) => FORMAT,
+        (true, false) => FORMAT_3_WITHOUT_JOURNAL,
+        (true, true) => FORMAT_3,
+    };
+    write_format(path, format)
+}
+
+/// Records that the database at `path`, which has a valid journal, may hold values in pieces.
+pub(crate) fn set_has_pieces(path: &Path) -> io::Result<()> {
+    write_format(path, FORMAT_3)
+}
+
+fn write_format(path: &Path, format: &str) -> io::Result<()> {
+    // At most one byte changes, so the write cannot tear.
     let mut file = OpenOptions::new().write(true).open(path.join(FORMAT_FILE))?;
-    file.write_all(if has_journal { FORMAT } else { FORMAT_1 }.as_bytes())?;
+    file.write_all(format.as_bytes())?;
     file.sync_all()
 }
 

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod blobs;
+mod cleaner;
 mod copy;
 mod durable;
 mod engine;
@@ -10,6 +11,7 @@ mod journal;
 mod space;
 mod store;
 mod undo;
+mod values;
 
 pub use engine::Sled;
 

@@ -12,6 +12,9 @@ const AMPLIFICATION: u64 = 5;
 const SPARE_BYTES: u64 = 4 << 20;
 /// Minimum space for a deletion.
 const LEAST_BYTES: u64 = 4 * SEGMENT_BYTES;
+/// Removing pieces rewrites their pages, which takes up to their own size. Beyond this much, sled reuses the space
+/// that the same batch has freed.
+const REMOVAL_BYTES_MAX: u64 = 64 << 20;
 
 /// Checks that there is space for `batch`.
 ///
@@ -38,6 +41,10 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
         Some(limit) => space.min(limit.saturating_sub(size)),
         None => space,
     };
+    // The lookups are only worth their time on a tight disk.
+    let is_tight = (needs..needs + REMOVAL_BYTES_MAX).contains(&space);
+    let removal_bytes = if is_tight { store.removed_piece_bytes(batch.ops())? } else { 0 };
+    let needs = needs + removal_bytes.min(REMOVAL_BYTES_MAX);
     if space < needs {
         return Err(Error::Full(format!(
             "{}: {space} bytes left on the device, and it needs {needs}",

@@ -3,11 +3,13 @@
 use crate::{
     Options,
     blobs::Blobs,
+    cleaner::Cleaner,
     durable::{self, Closing, Found},
     error::{catch, from_io, from_sled},
-    files::{Cleanup, Dir, set_has_journal},
+    files::{Cleanup, Dir, set_has_journal, set_has_pieces},
     journal::{JOURNAL, Journal},
     undo::{Undo, View},
+    values,
 };
 use bytes::Bytes;
 use oxetcd_storage::{Batch, Error, Op, Result, SyncedMark, Table, Visit, folder};
@@ -35,8 +37,8 @@ const LIVE: &[u8] = &[0xff, b'l', b'i', b'v', b'e'];
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const LOCK_POLL: Duration = Duration::from_millis(5);
 
-/// The journal is rewritten when it exceeds twice the data's size by this much.
-const JOURNAL_SLACK_BYTES: u64 = 64 << 20;
+/// The journal is rewritten when it exceeds one and a half times the data's size by this much.
+const JOURNAL_SLACK_BYTES: u64 = 16 << 20;
 
 /// Limits of one chunk of a copy: records, and bytes of keys and values.
 const CHUNK_RECORDS: usize = 1000;
@@ -44,9 +46,11 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 /// An open database.
 pub(crate) struct Store {
+    /// Declared before `db`, because it also keeps sled's files open.
+    cleaner: Cleaner,
     db: Db,
     undo: Arc<Undo>,
-    /// Write-locked while a batch is applied, so that views start before or after it.
+    /// Write-locked while a batch is applied, so that views start, and records are read, before or after it.
     gate: RwLock<()>,
     /// Cached value of the record [`LIVE`].
     live: AtomicU64,
@@ -58,6 +62,8 @@ pub(crate) struct Store {
     rewritten_bytes: AtomicU64,
     /// Whether sled's contents may differ from the durable part of the journal.
     is_dirty: AtomicBool,
+    /// Whether the format version is known to allow values in pieces.
+    allows_pieces: AtomicBool,
     /// Declared after `db`, so that it is dropped later.
     closing: Closing,
     /// Whether to remove the files when the last reader is gone.
@@ -66,13 +72,6 @@ pub(crate) struct Store {
     cleanup: Cleanup,
     /// Keeps the directory locked until the fields above have been dropped.
     _dir: Arc<Dir>,
-}
-
-/// A change with the previous value.
-struct Change<'v> {
-    key: IVec,
-    old: Option<IVec>,
-    new: Option<&'v Bytes>,
 }
 
 /// A key, prefixed with its table's byte.
@@ -100,6 +99,7 @@ impl Store {
             Ok((db, live.map_or(0, u64::from_be_bytes)))
         })?;
         let store = Store {
+            cleaner: catch(path, || Cleaner::open(&db).map_err(failed))?,
             db,
             undo: Arc::default(),
             gate: RwLock::new(()),
@@ -110,6 +110,7 @@ impl Store {
             synced: SyncedMark::open(path)?,
             rewritten_bytes: AtomicU64::new(0),
             is_dirty: AtomicBool::new(true),
+            allows_pieces: AtomicBool::new(false),
             closing: Closing::default(),
             is_replaced: AtomicBool::new(false),
             cleanup: Cleanup::default(),
@@ -131,10 +132,10 @@ impl Store {
         Ok(store)
     }
 
-    /// Rewrites the journal if most of it is obsolete. The caller is the only writer.
+    /// Rewrites the journal if much of it is obsolete. The caller is the only writer.
     pub(crate) fn shorten_journal(&self) -> Result<()> {
         let bytes = self.journal.lock().bytes();
-        let needed = (2 * self.live_bytes()).max(self.rewritten_bytes.load(Ordering::Relaxed));
+        let needed = (self.live_bytes() * 3 / 2).max(self.rewritten_bytes.load(Ordering::Relaxed));
         if bytes <= needed + JOURNAL_SLACK_BYTES {
             return Ok(());
         }
@@ -184,12 +185,19 @@ impl Store {
 
     /// The value of `key`.
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<IVec>> {
-        self.db.get(full_key(table, key)).map_err(|error| self.failed(error))
+        let _gate = self.gate.read();
+        values::get(&self.db, &full_key(table, key)).map_err(|error| self.failed(error))
+    }
+
+    /// The total length of the values in pieces that `ops` would delete or overwrite. The caller is the only writer.
+    pub(crate) fn removed_piece_bytes(&self, ops: &[Op]) -> Result<u64> {
+        let lengths = ops.iter().map(|op| values::bytes_in_pieces(&self.db, &full_key(op.table, &op.key)));
+        lengths.sum::<sled::Result<usize>>().map(|bytes| bytes as u64).map_err(|error| self.failed(error))
     }
 
     /// Opens a view of the current state. Waits while a batch is applied.
     pub(crate) fn view(&self) -> View {
-        let _gate = self.gate.read_recursive();
+        let _gate = self.gate.read();
         self.undo.view()
     }
 
@@ -201,55 +209,44 @@ impl Store {
         self.apply_to_sled(ops)
     }
 
+    /// Applies the changes one by one. A batch of sled's would keep it from reusing any space until its end, and its
+    /// atomicity is not needed: the gate excludes readers, and a recovery uses only the journal.
     fn apply_to_sled(&self, ops: &[Op]) -> Result<()> {
-        let mut changes = BTreeMap::new();
-        for Op { table, key, value } in ops {
-            changes.insert(full_key(*table, key), value.as_ref());
+        let failed = |error| self.failed(error);
+        let changes: BTreeMap<Vec<u8>, Option<&[u8]>> =
+            ops.iter().map(|op| (full_key(op.table, &op.key), op.value.as_deref())).collect();
+        if changes.values().flatten().any(|value| values::is_long(value)) {
+            self.allow_pieces()?;
         }
-        let changes = self.with_old(changes)?;
-        let mut batch = sled::Batch::default();
-        let mut live = self.live_bytes();
-        let bytes = |key: &IVec, value: usize| (key.len() + value) as u64;
-        for Change { key, old, new } in &changes {
-            live = live.saturating_sub(old.as_ref().map_or(0, |old| bytes(key, old.len())));
-            match new {
-                Some(new) => {
-                    live += bytes(key, new.len());
-                    batch.insert(key, &new[..]);
-                }
-                None => batch.remove(key),
+        let gate = self.gate.write();
+        let mut old_values = Vec::new();
+        if self.undo.has_views() {
+            for key in changes.keys() {
+                old_values.push((IVec::from(&key[..]), values::get(&self.db, key).map_err(failed)?));
             }
         }
-        batch.insert(LIVE, &live.to_be_bytes());
-        let gate = self.gate.write();
-        self.undo.begin(changes.into_iter().map(|change| (change.key, change.old)));
-        self.db.apply_batch(batch).map_err(|error| self.failed(error))?;
+        self.undo.begin(old_values.into_iter());
+        let mut live = self.live_bytes();
+        for (key, new) in changes {
+            let old_bytes = values::set(&self.db, &key, new).map_err(failed)?;
+            let record_bytes = |value_bytes: usize| (key.len() + value_bytes) as u64;
+            live = live.saturating_sub(old_bytes.map_or(0, record_bytes));
+            live += new.map_or(0, |new| record_bytes(new.len()));
+        }
+        self.db.insert(LIVE, &live.to_be_bytes()).map_err(failed)?;
         self.live.store(live, Ordering::Relaxed);
         drop(gate);
         self.blobs.follow(ops);
-        Ok(())
+        self.cleaner.follow(ops).map_err(failed)
     }
 
-    /// Looks up the values that the changes overwrite.
-    fn with_old<'v>(&self, changes: BTreeMap<Vec<u8>, Option<&'v Bytes>>) -> Result<Vec<Change<'v>>> {
-        let mut last: Option<(u8, Option<IVec>)> = None;
-        let mut out = Vec::with_capacity(changes.len());
-        for (key, new) in changes {
-            let table = key[0];
-            let last_key = match &mut last {
-                Some((of, key)) if *of == table => key,
-                last => {
-                    let found = self.db.get_lt([table + 1]).map_err(|error| self.failed(error))?;
-                    let key = found.map(|(key, _)| key).filter(|key| key[0] == table);
-                    &mut last.insert((table, key)).1
-                }
-            };
-            // New revisions sort after all existing keys, so they need no lookup.
-            let is_new = last_key.as_ref().is_none_or(|last| last[..] < key[..]);
-            let old = if is_new { None } else { self.db.get(&key).map_err(|error| self.failed(error))? };
-            out.push(Change { key: key.into(), old, new });
+    /// Raises the format version before the first value in pieces, which older releases would read as empty.
+    fn allow_pieces(&self) -> Result<()> {
+        if !self.allows_pieces.load(Ordering::Relaxed) {
+            set_has_pieces(&self.path).map_err(|error| from_io(&error, &self.path))?;
+            self.allows_pieces.store(true, Ordering::Relaxed);
         }
-        Ok(out)
+        Ok(())
     }
 
     /// Makes the applied batches durable.
@@ -274,21 +271,25 @@ impl Store {
         let mut records = self.db.range::<&[u8], _>((Bound::Included(&from[..]), Bound::Excluded(&to[..])));
         let mut last = Bound::Included(IVec::from(from));
         loop {
+            let gate = self.gate.read();
             let record = records.next().transpose().map_err(|error| self.failed(error))?;
             let after = last.as_ref().map(|key| &key[..]);
             let found = record.as_ref().map(|(key, _)| &key[..]);
-            let mut is_changed = false;
-            for (key, old) in view.changed(after, found, table as u8) {
-                if key[..] >= to[..] {
-                    break;
-                }
-                is_changed = Some(&key[..]) == found;
+            let changed = view.changed(after, found, table as u8);
+            // The pieces of a changed record belong to a later value, or are gone.
+            let is_changed = changed.last().is_some_and(|(key, _)| Some(&key[..]) == found);
+            let unchanged = record.as_ref().filter(|_| !is_changed);
+            let value = unchanged.map(|(key, stored)| values::assemble(&self.db, key, stored.clone()));
+            let value = value.transpose().map_err(|error| self.failed(error))?;
+            // The visitor may take long, and may itself read.
+            drop(gate);
+            for (key, old) in changed.into_iter().take_while(|(key, _)| key[..] < to[..]) {
                 if old.is_some_and(|old| visit(&key[1..], &old).is_break()) {
                     return Ok(());
                 }
             }
-            let Some((key, value)) = record else { return Ok(()) };
-            if !is_changed && visit(&key[1..], &value).is_break() {
+            let Some((key, _)) = record else { return Ok(()) };
+            if value.is_some_and(|value| visit(&key[1..], &value).is_break()) {
                 return Ok(());
             }
             last = Bound::Excluded(key);

@@ -59,6 +59,11 @@ impl Undo {
         View { undo: self.clone(), commit }
     }
 
+    /// Whether any view is open.
+    pub(crate) fn has_views(&self) -> bool {
+        !self.state.lock().views.is_empty()
+    }
+
     /// Begins the next commit: saves the old values of its keys if a view needs them. No view may begin until the
     /// commit is done.
     pub(crate) fn begin(&self, changed: impl Iterator<Item = (IVec, Old)>) {

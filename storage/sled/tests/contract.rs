@@ -29,7 +29,7 @@ impl Subject for OnSled {
     }
 }
 
-oxetcd_storage::engine_contract!(OnSled, durable, strict, robust);
+oxetcd_storage::engine_contract!(OnSled, durable, strict, robust, bounded);
 
 /// Commits `count` batches that overwrite four keys, and closes the engine.
 fn commit(dir: &Path, count: u8, value_bytes: usize) -> Model {
@@ -172,4 +172,90 @@ fn the_limit_counts_the_blobs_that_exist_at_a_commit() {
     assert!(matches!(put(), Err(Error::Full(_))));
     fs::remove_file(blob).expect("removed");
     put().expect("below the limit again");
+}
+
+/// sled's backward search panics if a page ends behind a key with many bytes of 0xff, as a negative lease id has.
+#[test]
+fn a_table_may_end_with_negative_lease_ids() {
+    for other_records in 0..9_u8 {
+        let dir = tempfile::tempdir().expect("a folder");
+        let engine = OnSled.open(dir.path()).expect("it opens");
+        let commit = |batch: &mut Batch| engine.commit(batch, Durability::Buffered).expect("committed");
+        for number in 0..other_records {
+            commit(Batch::new().put(Table::AuthRoles, vec![number], ""));
+        }
+        for id in -20..0_i64 {
+            commit(Batch::new().put(Table::Lease, id.to_be_bytes().to_vec(), "lease"));
+            commit(Batch::new().put(Table::Alarm, "alarm", ""));
+            commit(Batch::new().delete(Table::Alarm, "alarm"));
+        }
+        assert_eq!(Model::read(&engine).table(Table::Lease).len(), 20);
+    }
+}
+
+/// Format 2 has stored every value whole.
+#[test]
+fn whole_long_values_of_format_2_are_read_and_replaced() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("db.1");
+    let mut model = commit(dir.path(), 1, 100);
+    let mut batch = Batch::new();
+    batch.put(Table::Key, "kept", vec![1; 200_000]).put(Table::Key, "replaced", vec![2; 200_000]);
+    let db = sled::open(&path).expect("sled opens");
+    for op in batch.ops() {
+        db.insert([&[op.table as u8], &op.key[..]].concat(), &op.value.as_ref().expect("a put")[..])
+            .expect("inserted");
+    }
+    db.flush().expect("flushed");
+    drop(db);
+    model.apply(&batch);
+    // An empty marker makes the engine trust sled's files.
+    fs::write(path.join("closed"), "").expect("written");
+
+    let engine = OnSled.open(dir.path()).expect("it opens");
+    assert!(Model::read(&engine) == model);
+    let mut batch = Batch::new();
+    engine
+        .commit(batch.put(Table::Key, "replaced", vec![3; 100_000]), Durability::Synced)
+        .expect("committed");
+    model.apply(&batch);
+    drop(engine);
+    assert!(Model::read(&OnSled.open(dir.path()).expect("it opens")) == model);
+}
+
+/// Deleting values in pieces writes pages too, and sled cannot recover from a write that fails.
+#[test]
+fn long_values_are_deleted_on_a_tight_disk_without_a_failed_write() {
+    const DISK_VARIABLE: &str = "SLED_TEST_DISK";
+    let Some(disk) = std::env::var_os(DISK_VARIABLE).map(std::path::PathBuf::from) else {
+        let dir = tempfile::tempdir().expect("a folder");
+        let on_small_disk = || {
+            let mut command = std::process::Command::new("unshare");
+            command.args(["-rm", "sh", "-c", r#"mount -t tmpfs -o size=100m none "$0" && exec "$@""#]);
+            command.arg(dir.path()).env(DISK_VARIABLE, dir.path());
+            command
+        };
+        if !on_small_disk().arg("true").status().is_ok_and(|status| status.success()) {
+            return oxetcd_testkit::skip("cannot mount a small tmpfs in a user namespace");
+        }
+        let mut test = on_small_disk();
+        test.arg(std::env::current_exe().expect("the path of this program"));
+        let output = test.args(["--exact", thread::current().name().expect("a name")]).output().expect("run");
+        let report = String::from_utf8_lossy(&output.stdout);
+        return assert!(report.contains("ok. 1 passed"), "{report}");
+    };
+    let engine = OnSled.open(&disk).expect("it opens");
+    let mut deletions = Batch::new();
+    for number in 0..16_u8 {
+        let value = vec![number; 1 << 20];
+        engine.commit(Batch::new().put(Table::Key, vec![number], value), Durability::Buffered).expect("put");
+        deletions.delete(Table::Key, vec![number]);
+    }
+    let free_bytes = oxetcd_space::free_bytes(&disk).expect("the free space is known");
+    let ballast = File::create(disk.join("ballast")).expect("created");
+    oxetcd_space::extend(&ballast, free_bytes - (12 << 20)).expect("extended");
+    let commit = |batch: &Batch| engine.commit(batch, Durability::Buffered);
+    assert!(matches!(commit(&deletions), Err(Error::Full(_))));
+    oxetcd_storage::pieces::commit_in_pieces(&deletions, &commit).expect("smaller batches fit");
+    assert!(Model::read(&engine).table(Table::Key).is_empty());
 }

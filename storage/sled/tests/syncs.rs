@@ -91,9 +91,9 @@ fn a_tiny_commit_visits_few_files_and_the_size_follows_them_all() {
     let trace = Trace::of(|root| {
         let engine = Sled::open(root, Options::default())?;
         for number in 0..VALUES {
-            // Large enough for a file of its own.
-            let value = vec![number; 140_000];
-            engine.commit(Batch::new().put(Table::Key, vec![number], value), Durability::Buffered)?;
+            // Large enough for a file of its own. A value would be stored in pieces.
+            let key = vec![number; 140_000];
+            engine.commit(Batch::new().put(Table::Key, key, ""), Durability::Buffered)?;
         }
         step("tiny");
         for _ in 0..5 {
@@ -119,4 +119,33 @@ fn a_tiny_commit_visits_few_files_and_the_size_follows_them_all() {
     let Some(trace) = trace else { return };
     let visits = trace.count("tiny", "stat db.1/blobs");
     assert!((1..75).contains(&visits), "five commits have visited {visits} files");
+}
+
+#[test]
+fn the_format_rises_durably_with_the_first_long_value_and_never_falls() {
+    let trace = Trace::of(|root| {
+        let format = || fs::read_to_string(root.join("db.1/format"));
+        let engine = Sled::open(root, Options::default())?;
+        engine.commit(Batch::new().put(Table::Key, "short", vec![1; 6000]), Durability::Synced)?;
+        assert_eq!(format()?, "oxetcd sled 2\n");
+        step("long");
+        engine.commit(Batch::new().put(Table::Key, "long", vec![2; 6001]), Durability::Synced)?;
+        step("close");
+        assert_eq!(format()?, "oxetcd sled 3\n");
+        drop(engine);
+
+        // A directory in the way interrupts the rewrite of a damaged journal.
+        fs::write(root.join("db.1/journal"), "damaged")?;
+        fs::remove_file(root.join("db.1/synced"))?;
+        fs::create_dir(root.join("db.1/synced"))?;
+        assert!(Sled::open(root, Options::default()).is_err());
+        assert_eq!(format()?, "oxetcd sled 3*");
+        fs::remove_dir(root.join("db.1/synced"))?;
+        let engine = Sled::open(root, Options::default())?;
+        assert_eq!(engine.get(Table::Key, b"long")?.as_deref(), Some(&[2; 6001][..]));
+        assert_eq!(format()?, "oxetcd sled 3\n");
+        Ok(())
+    });
+    let Some(trace) = trace else { return };
+    trace.assert_ends_with("long", &["write db.1/format", "sync db.1/format"]);
 }
