@@ -53,6 +53,7 @@ pub const NAMES: &[&str] = &[
     "beforeWatchPermissionCheck",
     "afterPasswordCheck",
     "beforeAutopilotAction",
+    "beforeIndexCacheCheck",
     "unwindTask",
 ];
 

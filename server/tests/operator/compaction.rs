@@ -1,6 +1,6 @@
 //! Compaction: automatic, interrupted, and on a full disk.
 
-use crate::support::{Server, http_get, wait_until};
+use crate::support::{Server, failpoints::Failpoints, http_get, start_limited, wait_until};
 use etcd_client::{Client, DeleteOptions, GetOptions, Txn, TxnOp};
 use std::{fs, process::Command};
 
@@ -83,6 +83,47 @@ async fn scattered_deletions_are_compacted_on_a_full_disk() -> Result<(), Box<dy
         let all = Some(GetOptions::new().with_all_keys().with_count_only());
         assert_eq!(client.get("", all).await?.count(), 9001);
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
+async fn a_compaction_on_a_tight_disk_waits_for_the_check_after_a_restart()
+-> Result<(), Box<dyn std::error::Error>> {
+    const LIMITS: &str = "small_store_bytes=100";
+    let (original, disk) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    // A start uses the index cache only with more than 256 MiB free.
+    let mount = format!(r#"mount -t tmpfs -o size=500m none {:?}"#, disk.path());
+    if !Command::new("unshare").args(["-rm", "sh", "-c", &mount]).status()?.success() {
+        oxetcd_testkit::skip("cannot mount a small tmpfs in a user namespace");
+        return Ok(());
+    }
+    let server = start_limited(original.path(), LIMITS, &[]);
+    let mut client = Client::connect([server.url()], None).await?;
+    for _ in 0..10 {
+        client.put("key", vec![1; 1000], None).await?;
+    }
+    assert!(server.terminate().success());
+
+    let control = Failpoints::new();
+    let data = disk.path().join("data");
+    let setup = format!(
+        r#"export OXETCD_LIMITS={LIMITS} GOFAIL_HTTP={} GOFAIL_FAILPOINTS=beforeIndexCacheCheck=pause
+        exec unshare -rm sh -c '{mount} && cp -r --sparse=always {:?} {data:?} && exec "$@"' sh "$0" "$@""#,
+        control.address,
+        original.path()
+    );
+    let server = Server::start_after(&setup, &data, &[]);
+    control.reached("beforeIndexCacheCheck").await;
+    let root = format!("/proc/{}/root{}", server.pid(), disk.path().display());
+    let free_bytes = oxetcd_space::free_bytes(root.as_ref()).ok_or("the free space is unknown")?;
+    oxetcd_space::extend(&fs::File::create(format!("{root}/filler"))?, free_bytes - (32 << 20))?;
+
+    Client::connect([server.url()], None).await?.compact(10, None).await?;
+    server.wait_for_log("the compaction waits");
+    assert!(!server.process().log().contains("finished scheduled compaction"));
+    control.resume("beforeIndexCacheCheck");
+    server.wait_for_log("finished scheduled compaction");
     Ok(())
 }
 

@@ -50,6 +50,7 @@ async fn a_crash_at_any_point_keeps_what_was_acknowledged() -> Result<(), Error>
         "PermissionCheck",
         "PasswordCheck",
         "Autopilot",
+        "IndexCache",
         "unwindTask",
     ];
     let is_elsewhere = |name: &str| of_other_tests.iter().any(|part| name.contains(part));

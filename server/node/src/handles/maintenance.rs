@@ -85,6 +85,7 @@ impl Maintenance<'_> {
         context.require_admin(self.0).await?;
         let began = Instant::now();
         let hash = self.blocking(move |shared| {
+            let _reader = shared.snapshot_readers.clone();
             let hash = shared.machine().store().hash().map_err(|error| shared.read_failed(error))?;
             shared.metrics().mvcc.hash.observe(began.elapsed().as_secs_f64());
             Ok(hash)

@@ -116,7 +116,8 @@ pub struct Shared {
     pub(crate) held_back: super::Stall,
     /// Set by each defragmentation, and cleared when the index cache is rewritten for it.
     pub(crate) has_defragmented: AtomicBool,
-    /// Each snapshot that is being read holds a clone, so the reference count says whether there are any.
+    /// Each long reader of an engine's view holds a clone, so the reference count says whether there are any: a
+    /// snapshot, a hash of all tables, a defragmentation, or the check after a start from the index cache.
     pub(crate) snapshot_readers: Arc<()>,
     /// Held during a defragmentation.
     pub(crate) defragmenting: Mutex<()>,

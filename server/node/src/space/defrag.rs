@@ -5,7 +5,7 @@ use oxetcd_storage::Error;
 use std::{sync::atomic::Ordering, time::Instant};
 
 /// Disk space that an automatic defragmentation leaves to the write-ahead log and to commits.
-const SPARE_BYTES: u64 = 256 << 20;
+pub(super) const SPARE_BYTES: u64 = 256 << 20;
 
 /// Defragments the engine, and blocks until that is done. It logs and updates the metrics itself, because the client may
 /// be gone by then.
@@ -14,6 +14,8 @@ const SPARE_BYTES: u64 = 256 << 20;
 /// When the engine fails; it holds its old files then. If they are damaged, the member stops.
 pub(crate) fn run(shared: &Shared) -> oxetcd_storage::Result<()> {
     let _one = shared.defragmenting.lock();
+    // The copy is made from a view.
+    let _reader = shared.snapshot_readers.clone();
     tracing::info!("starting defragment");
     let (disk, began) = (&shared.metrics().disk, Instant::now());
     disk.defrag_inflight.set(1);

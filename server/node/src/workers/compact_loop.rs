@@ -21,8 +21,10 @@ use std::{
 const SLICE_RECORDS: usize = 100;
 /// A batch with this many deletions is committed at once. The commit loop would write ten such batches together.
 const COMMIT_RECORDS: u64 = 50;
-/// A compaction goes on beside a snapshot only with this much free disk space, which is several batches' worth of copied pages.
+/// A compaction goes on beside a snapshot only with this much free disk space.
 const ROOM_BYTES: u64 = 64 << 20;
+/// Deleting one record may copy a page that holds this many of the largest values.
+const VALUES_PER_PAGE: u64 = 4;
 /// How often an idle loop checks whether the index cache is due.
 const TICK_MS: u64 = 1000;
 
@@ -145,8 +147,10 @@ impl Worker {
         shared: &Shared,
         machine: &Machine,
         job: &mut Compaction,
+        room_records: usize,
     ) -> Result<Progress, FatalError> {
-        let (limit, removed) = (self.batch_limit.max(1), job.removed());
+        let limit = self.batch_limit.min(room_records).max(1);
+        let removed = job.removed();
         let (mut progress, mut worked) = (Progress::More, Duration::ZERO);
         let slice = Limit::CompactionSliceRecords.cap(SLICE_RECORDS);
         for done in (0..limit).step_by(slice) {
@@ -158,9 +162,10 @@ impl Worker {
             }
         }
         shared.metrics.mvcc.compaction_pause_ms.observe(worked.as_secs_f64() * 1e3);
-        if progress == Progress::More
-            && job.removed() - removed >= Limit::CompactionCommitRecords.cap(COMMIT_RECORDS)
-        {
+        // On a tight disk, the free space must show each batch before the next one is sized.
+        let is_tight = room_records < self.batch_limit;
+        let commit_records = if is_tight { 1 } else { Limit::CompactionCommitRecords.cap(COMMIT_RECORDS) };
+        if progress == Progress::More && job.removed() - removed >= commit_records {
             CodePath::CompactionBatchCommitted.taken();
             machine.buffer().commit(Durability::Buffered)?;
         }
@@ -183,13 +188,14 @@ impl Worker {
         }
         let mut has_waited = false;
         loop {
-            if must_wait_for_snapshots(shared) {
+            let room_records = room_in_records(shared);
+            if room_records == 0 {
                 if !std::mem::replace(&mut has_waited, true) {
                     tracing::warn!(
-                        "the disk is nearly full, so the compaction waits until no snapshot is being read"
+                        "the disk is nearly full, so the compaction waits until no snapshot is being read and no check of the database is running"
                     );
                 }
-            } else if self.batch(shared, machine, &mut job)? == Progress::Done {
+            } else if self.batch(shared, machine, &mut job, room_records)? == Progress::Done {
                 break;
             }
             // The compaction resumes at the next start, or is already complete in the snapshot.
@@ -229,11 +235,19 @@ impl Worker {
     }
 }
 
-/// Whether a batch could fill the disk and stop the member. Deletions copy pages, and a snapshot keeps the old ones from being reused.
-fn must_wait_for_snapshots(shared: &Shared) -> bool {
-    let Some(dir) = shared.snap_dir.as_ref().filter(|_| Arc::strong_count(&shared.snapshot_readers) > 1)
-    else {
-        return false;
-    };
-    oxetcd_space::free_bytes(dir.path()).is_some_and(|free| free < ROOM_BYTES)
+/// How many records a batch may delete without the risk of filling the disk, which would stop the member; 0 if the
+/// compaction must wait. Deletions copy pages, and a [long reader](Shared::snapshot_readers) keeps the old pages from
+/// being reused.
+fn room_in_records(shared: &Shared) -> usize {
+    let has_readers = Arc::strong_count(&shared.snapshot_readers) > 1;
+    let Some(free_bytes) = has_readers.then(|| shared.free_disk_bytes()).flatten() else { return usize::MAX };
+    if free_bytes < ROOM_BYTES {
+        return 0;
+    }
+    // No batch copies more than the whole database.
+    if free_bytes - ROOM_BYTES >= shared.size().total_bytes {
+        return usize::MAX;
+    }
+    let page_bytes = VALUES_PER_PAGE.saturating_mul(shared.limits().max_request_bytes as u64);
+    (free_bytes / page_bytes.max(1)).max(1) as usize
 }

@@ -123,7 +123,12 @@ impl IndexCaching {
 fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()> {
     let (tasks, shared) = (&shared.tasks, shared.clone());
     let buffer = shared.machine().buffer().clone();
+    // Until the check ends, the engine keeps every page that the database had at startup.
+    let reader = shared.snapshot_readers.clone();
     let work = move || {
+        let _reader = reader;
+        #[cfg(feature = "failpoints")]
+        oxetcd_failpoints::hit("beforeIndexCacheCheck");
         background::take_low_priority();
         let began = Instant::now();
         let is_replaced = || !Arc::ptr_eq(shared.machine().buffer(), &buffer);
