@@ -266,6 +266,12 @@
 # Defragment at startup if that frees at least this many megabytes; 0 disables it.
 #bootstrap-defrag-threshold-megabytes: 0
 
+# Defragment automatically when at least this percentage of the database is unused; 0 disables it. Not a flag of etcd.
+#auto-defrag-free-percent: 0
+
+# Defragment automatically only if at least this many megabytes are unused too. Not a flag of etcd.
+#auto-defrag-free-megabytes: 100
+
 # Disarm a member's NOSPACE alarm once deletions and compaction have freed enough space. Not a flag of etcd.
 #auto-disarm-nospace: false
 

@@ -59,6 +59,12 @@ compaction:
   mode: periodic
   retention: 1h
 
+# A member defragments itself when this percentage of its database, and this many megabytes, are unused. A percentage
+# of 0 disables that. It has no effect on PostgreSQL.
+defragmentation:
+  freePercent: 50
+  freeMegabytes: 100
+
 # Continuous backups (docs/archive.md), to either an object store or a volume.
 archive:
   # s3://BUCKET/PREFIX, gs://, az:// or https://

@@ -26,6 +26,9 @@ accepts() {
 }
 sed -n '/^```yaml/,/^```$/{/```/!p}' "$CHECKOUT/docs/kubernetes.md" >manual.yaml
 accepts
+grep -x -e --auto-defrag-free-percent=50 flags
+accepts --set defragmentation.freePercent=0
+exits 1 grep auto-defrag flags
 accepts --values manual.yaml
 grep -x -e --client-cert-auth flags
 grep -e --root-password-file flags

@@ -32,6 +32,11 @@
 {{- if eq (int .Values.founders) 1 }}
 --autopilot-founders={{ $name }}-0
 {{- end }}
+{{- /* An upgrade with --reuse-values from an earlier chart lacks these values. */}}
+{{- if (.Values.defragmentation).freePercent }}
+--auto-defrag-free-percent={{ int .Values.defragmentation.freePercent }}
+--auto-defrag-free-megabytes={{ int .Values.defragmentation.freeMegabytes }}
+{{- end }}
 {{- end }}
 
 {{- if .Values.tls.peerSecret }}

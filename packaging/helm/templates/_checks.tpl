@@ -50,7 +50,7 @@
 {{- if regexMatch "^--(force-new-cluster|unsafe-no-fsync|wal-dir|config-file|discovery.*|backend=memory)(=|$)" . }}
 {{- fail (printf "extraArgs: %s could lose data or split the cluster" (splitList "=" . | first)) }}
 {{- end }}
-{{- if regexMatch "^--(name|data-dir|autopilot(-founders)?|(listen|advertise)-(client|peer|metrics)-urls|initial-(advertise|cluster).*|auto-compaction.*|archive-(url|retention|recipients)|datastore-(endpoint|password-file)|root-password-file|(peer-)?(cert-file|key-file|trusted-ca-file|client-cert-auth))(=|$)" . }}
+{{- if regexMatch "^--(name|data-dir|autopilot(-founders)?|(listen|advertise)-(client|peer|metrics)-urls|initial-(advertise|cluster).*|auto-(compaction|defrag).*|archive-(url|retention|recipients)|datastore-(endpoint|password-file)|root-password-file|(peer-)?(cert-file|key-file|trusted-ca-file|client-cert-auth))(=|$)" . }}
 {{- fail (printf "extraArgs: the chart sets %s from its values" (splitList "=" . | first)) }}
 {{- end }}
 {{- end }}

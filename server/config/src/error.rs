@@ -214,6 +214,12 @@ pub enum ConfigError {
     /// `--autopilot-remove-after` is too short or negative.
     #[error("--autopilot-remove-after must be 0 or at least 1s; write it with a unit, as in 10m")]
     AutopilotRemoveAfter,
+    /// `--auto-defrag-free-percent` is a share that no database reaches.
+    #[error("--auto-defrag-free-percent must be from 0 to 99, not {0}")]
+    AutoDefragPercent(u64),
+    /// `--auto-defrag-free-megabytes` is set, and automatic defragmentation is disabled.
+    #[error("--auto-defrag-free-megabytes is set, but has no effect without --auto-defrag-free-percent")]
+    AutoDefragWithoutPercent,
     /// No data directory is set, the default one has no log, and a directory beside it has one.
     #[error(
         "data-dir is not set, and {found} holds a member's data: set data-dir to {found} to serve them, or to {default} \

@@ -1,7 +1,8 @@
 //! The settings of features that etcd lacks.
 
 use crate::{
-    archive::ArchiveConfig, autopilot::AutopilotConfig, datastore::DatastoreConfig, duration::GoDuration,
+    archive::ArchiveConfig, auto_defrag::AutoDefragConfig, autopilot::AutopilotConfig,
+    datastore::DatastoreConfig, duration::GoDuration,
 };
 use std::{
     path::{Path, PathBuf},
@@ -16,6 +17,8 @@ pub struct ExtensionConfig {
     pub(crate) datastore: DatastoreConfig,
     /// Continuous backups; `None` without `--archive-url`.
     pub(crate) archive: Option<Box<ArchiveConfig>>,
+    /// Automatic defragmentation; `None` without `--auto-defrag-free-percent`.
+    pub(crate) auto_defrag: Option<AutoDefragConfig>,
     /// Autopilot; `None` without `--autopilot`.
     pub(crate) autopilot: Option<AutopilotConfig>,
     /// `--memory-budget-bytes`; 0 selects a share of the available memory.
@@ -34,6 +37,12 @@ impl ExtensionConfig {
     /// The settings of continuous backups; `None` without `--archive-url`.
     pub fn archive(&self) -> Option<&ArchiveConfig> {
         self.archive.as_deref()
+    }
+
+    /// The settings of automatic defragmentation; `None` if it is disabled, and on an external database.
+    #[doc(hidden)]
+    pub fn auto_defrag(&self) -> Option<AutoDefragConfig> {
+        self.auto_defrag.filter(|_| self.datastore.endpoint.is_none())
     }
 
     /// The settings of autopilot; `None` without `--autopilot`, and on an external database.

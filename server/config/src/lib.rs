@@ -3,6 +3,7 @@
 mod archive;
 mod archive_flags;
 mod arguments;
+mod auto_defrag;
 mod autopilot;
 mod autopilot_flags;
 mod checks;
@@ -51,6 +52,8 @@ mod value;
 mod yaml;
 
 pub use archive::ArchiveConfig;
+#[doc(hidden)]
+pub use auto_defrag::AutoDefragConfig;
 pub use autopilot::AutopilotConfig;
 pub use cluster::{ClusterConfig, ClusterState, Discovery, founding_members};
 pub use cluster_error::{ClusterError, UrlMismatch};
@@ -318,6 +321,7 @@ impl Config {
         };
         *config.extensions_mut() = ExtensionConfig {
             archive: ArchiveConfig::of(settings)?.map(Box::new),
+            auto_defrag: AutoDefragConfig::of(settings)?,
             autopilot: AutopilotConfig::of(settings)?,
             datastore: DatastoreConfig::of(settings, notices)?,
             memory_budget_bytes: settings.uint("memory-budget-bytes"),

@@ -51,7 +51,7 @@ pub use deprecated::{
 pub use dirs::{make_dir, sync_name};
 pub use engine::EngineOptions;
 #[doc(hidden)]
-pub use engine::reserve_bytes;
+pub use engine::{record_footprint, reserve_bytes};
 pub use engine_home::{EngineHome, Opened, remove};
 pub use engine_name::validate_engine;
 pub use error::{DatadirError, MigrateError, OwnershipError, ReplaceError};

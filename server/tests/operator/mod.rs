@@ -2,6 +2,7 @@
 
 mod admission;
 mod audit;
+mod auto_defrag;
 mod backups;
 mod bad_input;
 #[cfg(target_os = "linux")]

@@ -33,6 +33,18 @@ pub(super) const FEATURES: &[Flag] = &[
         "Defragment at startup if that frees at least this many megabytes; 0 disables it.",
     ),
     flag(
+        "auto-defrag-free-percent",
+        Uint,
+        "0",
+        "Defragment automatically when at least this percentage of the database is unused; 0 disables it. Not a flag of etcd.",
+    ),
+    flag(
+        "auto-defrag-free-megabytes",
+        Uint,
+        "100",
+        "Defragment automatically only if at least this many megabytes are unused too. Not a flag of etcd.",
+    ),
+    flag(
         "auto-disarm-nospace",
         Bool,
         "false",

@@ -33,6 +33,23 @@ fn no_flags_give_the_default_member() {
 }
 
 #[test]
+fn automatic_defragmentation_needs_a_percentage_below_100_and_a_local_engine() {
+    let thresholds = |args: &[&str]| {
+        good(args).extensions().auto_defrag().map(|config| (config.free_percent, config.free_bytes))
+    };
+    assert_eq!(thresholds(&[]), None);
+    assert_eq!(thresholds(&["--auto-defrag-free-percent=99"]), Some((99, 100 << 20)));
+    assert_eq!(thresholds(&["--auto-defrag-free-percent=1", "--auto-defrag-free-megabytes=0"]), Some((1, 0)));
+    assert_eq!(
+        thresholds(&["--auto-defrag-free-percent=50", "--datastore-endpoint=postgres://db/etcd"]),
+        None
+    );
+    let refusal = |flag| load(&[flag], &[]).expect_err(flag).stderr;
+    assert!(refusal("--auto-defrag-free-percent=100").contains("from 0 to 99"));
+    assert!(refusal("--auto-defrag-free-megabytes=5").contains("without --auto-defrag-free-percent"));
+}
+
+#[test]
 fn name_sets_default_data_dir_and_initial_cluster() {
     let config = good(&["--name=abc", "--initial-advertise-peer-urls=http://10.0.0.1:1,http://10.0.0.2:1"]);
     assert_eq!(config.member.data_dir, PathBuf::from("abc.etcd"));

@@ -134,6 +134,8 @@ fn flags_beyond_etcd_match_the_expected_list() {
             "archive-base-interval",
             "archive-recipients",
             "archive-recipients-file",
+            "auto-defrag-free-percent",
+            "auto-defrag-free-megabytes",
             "auto-disarm-nospace",
             "stop-export-timeout",
             "memory-budget-bytes",

@@ -260,6 +260,9 @@ fn spawn_monitors(config: &Config, shared: &Arc<Shared>) {
     shared.monitor("corruption-check", move |member| {
         CorruptionCheck { member, interval, compacted_interval }.run()
     });
+    if let Some(thresholds) = config.extensions().auto_defrag().filter(|_| shared.has_own_records()) {
+        shared.monitor("auto-defrag", move |shared| crate::space::auto_defrag::monitor(shared, thresholds));
+    }
     if let Some(quota_bytes) = config.storage.quota_bytes {
         crate::space::quota::warn_if_beyond_disk(shared, quota_bytes);
         shared.monitor("quota", move |shared| crate::space::quota::monitor(shared, quota_bytes));
