@@ -91,11 +91,20 @@ pub(super) fn fill_up_during_backup<S: Subject>(subject: &S, dir: &Path) {
 
     let refused = commit_until_full(&engine, &mut model, 1);
     Model::read(&engine).assert_is(&model, "after a refused batch beside a checkpoint");
+    // An engine that has refused the batch before the disk was full may have a size limit of its own.
+    let may_have_limit = oxetcd_space::free_bytes(dir).is_some_and(|free_bytes| free_bytes > 1 << 20);
     fs::remove_file(ballast).expect("remove");
     let next = batch(refused, 500);
-    engine.commit(&next, Durability::Buffered).expect("there is space again");
+    match engine.commit(&next, Durability::Buffered) {
+        Ok(()) => model.apply(&next),
+        Err(Error::Full(_)) if may_have_limit => {}
+        Err(error) => panic!("a commit fails although there is space again: {error}"),
+    }
+    let mut deletion = Batch::new();
+    deletion.delete(Table::Key, vec![0; 16]);
+    engine.commit(&deletion, Durability::Buffered).expect("a deletion with space");
     engine.sync().expect("sync");
-    model.apply(&next);
+    model.apply(&deletion);
 
     let mut expected = backed_up.iter();
     let scanned = checkpoint.scan(Table::Key, b"", &mut |key, value| {
