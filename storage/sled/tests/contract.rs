@@ -27,6 +27,10 @@ impl Subject for OnSled {
     fn reuses_room(&self) -> bool {
         false
     }
+
+    fn disk_overhead_bytes(&self) -> u64 {
+        48 << 20
+    }
 }
 
 oxetcd_storage::engine_contract!(OnSled, durable, strict, robust, bounded);
