@@ -4,6 +4,7 @@ mod archive;
 mod archive_flags;
 mod arguments;
 mod auto_defrag;
+mod auto_defrag_flags;
 mod autopilot;
 mod autopilot_flags;
 mod checks;
