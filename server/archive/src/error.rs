@@ -1,6 +1,10 @@
 //! The crate's errors. Their messages include their causes.
 
-use std::{io, path::PathBuf};
+use std::{
+    io,
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::PathBuf,
+};
 
 /// Why archiving, or reading an archive, failed.
 #[derive(Debug, thiserror::Error)]
@@ -15,6 +19,9 @@ pub enum Error {
     Store { url: String, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("archive {url}: the store did not answer in time")]
     Timeout { url: String },
+    #[doc(hidden)]
+    #[error("panicked: {0}")]
+    Panicked(String),
     #[error("interrupted")]
     Cancelled,
     #[error("{}: {source}", path.display())]
@@ -140,6 +147,15 @@ fn reach(revision: Option<i64>) -> String {
         Some(revision) => format!("the last revision that can be reached is {revision}"),
         None => "no earlier revision can be reached".to_owned(),
     }
+}
+
+/// Runs `work`, and turns its panic into [`Error::Panicked`].
+pub(crate) fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, Error> {
+    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
+        let literal = panic.downcast_ref::<&str>().copied();
+        let message = literal.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+        Error::Panicked(message.unwrap_or("no message").to_owned())
+    })
 }
 
 /// Formats `error` with its root cause. HTTP clients report "error sending request", and leave "connection

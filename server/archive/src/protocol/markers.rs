@@ -23,7 +23,30 @@ const MAX_PER_HISTORY: usize = 64;
 pub(super) struct Markers(BTreeMap<HistoryId, Vec<Stored<Segment>>>);
 
 impl Markers {
+    /// Lists the markers of all histories.
     pub(super) async fn list(store: &impl Objects) -> Result<Markers, Error> {
+        Markers::list_folder(store, Folder::Heads).await
+    }
+
+    /// Lists the markers of `history` again: its two newest known ones, and all from the index `from` on.
+    ///
+    /// Each upload deletes a marker. A bucket with versions keeps the deleted names, and a listing from the
+    /// start has to pass them all.
+    pub(super) async fn list_newest(
+        &mut self,
+        store: &impl Objects,
+        history: HistoryId,
+        from: u64,
+    ) -> Result<(), Error> {
+        let newest = self.stored(history).iter().rev().take(2);
+        let from = newest.map(|marker| marker.object.last.index).fold(from, u64::min);
+        let listed = Markers::list_folder(store, Folder::HeadsOf(history, from)).await?;
+        self.0.remove(&history);
+        self.0.extend(listed.0);
+        Ok(())
+    }
+
+    async fn list_folder(store: &impl Objects, folder: Folder) -> Result<Markers, Error> {
         let mut markers = Markers::default();
         let mut visit = |Stored { object, bytes, modified_us }| {
             if let Object::Head(head) = object {
@@ -31,7 +54,7 @@ impl Markers {
             }
             Flow::Continue
         };
-        store.list(Folder::Heads, &mut visit).await?;
+        store.list(folder, &mut visit).await?;
         Ok(markers)
     }
 

@@ -40,6 +40,8 @@ impl Object {
 pub(crate) enum Folder {
     /// The head markers of all histories.
     Heads,
+    /// The head markers of one history, from an index on.
+    HeadsOf(HistoryId, u64),
     /// The parts of a history's bases, from an index on.
     Bases(HistoryId, u64),
     /// A history's segments that end at an index or later.

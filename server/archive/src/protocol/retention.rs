@@ -123,7 +123,7 @@ impl Retention {
             }
             Flow::Continue
         };
-        store.list(Folder::Heads, &mut visit).await?;
+        store.list(Folder::HeadsOf(head.history, head.last.index), &mut visit).await?;
         Ok(store_us)
     }
 

@@ -66,9 +66,12 @@ impl Entry {
     }
 
     /// The record to archive. If the store's clock contradicts the timestamp, either clock may be the wrong one, so the
-    /// bounds of the commit time are widened to cover both.
-    fn record(&self, clock: StoreClock) -> Record {
+    /// bounds of the commit time are widened to cover both. Without the store's clock, the bounds are unknown.
+    fn record(&self, clock: Option<StoreClock>) -> Record {
         let mut record = self.record.clone();
+        let Some(clock) = clock else {
+            return Record { early_us: UNKNOWN_US, late_us: UNKNOWN_US, ..record };
+        };
         if !Rule::RecordSkew.holds() {
             return record;
         }
@@ -169,10 +172,7 @@ impl Tail {
     pub(crate) fn save(&self, now: Now) -> Option<SavedTail> {
         let Mark { index, anchor, revision, time_us } = self.start?;
         // The monotonic clock ends with the process, so this is the last chance to compare the stamps with the store's clock.
-        let record = |entry: &Entry| match self.store_clock {
-            Some(clock) => entry.record(clock),
-            None => Record { early_us: UNKNOWN_US, late_us: UNKNOWN_US, ..entry.record.clone() },
-        };
+        let record = |entry: &Entry| entry.record(self.store_clock);
         Some(SavedTail {
             start: Record { index, id: anchor, revision, time_us, ..Record::default() },
             records: self.entries.iter().map(record).collect(),
@@ -279,11 +279,10 @@ impl Tail {
     }
 
     /// The records after `mark` up to the index `end`, stopping once they reach `limit_bytes`. Empty unless the tail
-    /// holds `mark` and knows the store's clock.
+    /// holds `mark`.
     pub(super) fn records_after(&self, mark: Mark, end: u64, limit_bytes: usize) -> Vec<Record> {
         let mut records = Vec::new();
         if let Some(start) = self.start
-            && let Some(clock) = self.store_clock
             && self.holds(mark)
         {
             let mut bytes = 0;
@@ -292,7 +291,7 @@ impl Tail {
                     break;
                 }
                 bytes += entry.bytes();
-                records.push(entry.record(clock));
+                records.push(entry.record(self.store_clock));
             }
         }
         records

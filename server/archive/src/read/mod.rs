@@ -118,6 +118,7 @@ impl Archive {
         history: &str,
         scope: Option<Scope>,
     ) -> Result<Archive, Error> {
+        let store = store.for_reader();
         let url = store.url().to_owned();
         let versions = store.folders("")?.into_iter().filter_map(|name| name.strip_prefix('v')?.parse().ok());
         for version in versions.filter(|version: &u32| *version > 1 && history.is_empty()) {

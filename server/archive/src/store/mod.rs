@@ -1,15 +1,22 @@
 //! A blocking, cancellable client of a folder or an object store. It needs only put, get, list and delete.
+//!
+//! All use of `object_store` goes through [`Store`], which checks the provider's settings, turns the library's
+//! panics into errors, and tells a failing store from a damaged object.
 
+mod abandoned;
 mod objects;
 #[cfg(feature = "object-stores")]
 mod remote;
+mod retry;
+#[cfg(feature = "object-stores")]
+mod settings;
 #[cfg(feature = "object-stores")]
 mod shared_keys;
 #[cfg(test)]
 mod tests;
 
 use crate::{
-    error::{Damage, Error, with_root_cause},
+    error::{Damage, Error, catch_panic, with_root_cause},
     format::{HEADS, ROOT},
     protocol::Flow,
 };
@@ -17,12 +24,14 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, local::LocalFileSystem, path::Path};
 use parking_lot::Mutex;
+use retry::Cause;
 use std::{
+    collections::HashSet,
     io,
     path::PathBuf,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -55,6 +64,10 @@ pub struct Store {
     handle: Handle,
     /// Limits every call.
     timeout: Duration,
+    /// How long a listing or a download is repeated after transient errors.
+    retry_timeout: Duration,
+    /// Whether any listing or download has succeeded.
+    has_answered: Arc<AtomicBool>,
     cancelled: CancellationToken,
     _runtime: Arc<OwnRuntime>,
 }
@@ -150,6 +163,8 @@ impl Store {
             handle: runtime.handle().clone(),
             timeout: if folder.is_some() { FOLDER_TIMEOUT } else { Duration::MAX },
             folder,
+            retry_timeout: Duration::ZERO,
+            has_answered: Arc::default(),
             cancelled: CancellationToken::new(),
             _runtime: Arc::new(OwnRuntime(Some(runtime))),
         })
@@ -197,15 +212,25 @@ impl Store {
         &self.url
     }
 
-    /// Waits for `work` until `timeout` or the cancellation.
+    pub(crate) fn is_folder(&self) -> bool {
+        self.folder.is_some()
+    }
+
+    /// Waits for `work` until `timeout` or the cancellation. A panic of `work` becomes an error.
     pub(crate) fn wait<T>(&self, timeout: Duration, work: impl Future<Output = T>) -> Result<T, Error> {
-        self.handle.block_on(async {
+        let limited = async {
             tokio::select! {
                 biased;
                 () = self.cancelled.cancelled() => Err(Error::Cancelled),
                 done = tokio::time::timeout(timeout, work) => done.map_err(|_| Error::Timeout { url: self.url.clone() }),
             }
-        })
+        };
+        self.contain_panic(|| self.handle.block_on(limited))
+    }
+
+    /// Reports a panic of `work` as a failure of the store. `object_store` panics at some odd responses.
+    fn contain_panic<T>(&self, work: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+        catch_panic(work).map_err(|panic| failed(&self.url, panic))?
     }
 
     fn call<T>(&self, work: impl Future<Output = object_store::Result<T>>) -> Result<T, Error> {
@@ -230,7 +255,7 @@ impl Store {
         let clients = match known.take() {
             Some(clients) => clients,
             #[cfg(feature = "object-stores")]
-            None if self.folder.is_none() => remote::clients(&parse(&self.url)?)?,
+            None if self.folder.is_none() => self.contain_panic(|| remote::clients(&parse(&self.url)?))?,
             None => Clients::of(Arc::new(LocalFileSystem::new().with_fsync(true)), false),
         };
         Ok(known.insert(clients).clone())
@@ -284,21 +309,38 @@ impl Store {
         put?.map(drop).map_err(|error| failed(&self.url, error))
     }
 
-    /// Downloads objects concurrently. One that is missing or unreadable is damage, unless the whole store fails.
+    /// Downloads objects concurrently. An object is damaged if it is missing, or if it fails for a lasting reason
+    /// while the store can be listed. Any other failure is the store's.
     pub(crate) fn get(&self, names: &[&str]) -> Result<Vec<Result<Bytes, Damage>>, Error> {
-        let reader = self.clients()?.reader;
-        let get = async |name: &&str| {
-            let content = async { reader.get(&self.path(name)).await?.bytes().await };
-            content.await.map_err(|error| match error {
-                object_store::Error::NotFound { .. } => Damage::Missing((*name).to_owned()),
-                error => Damage::Unreadable { name: (*name).to_owned(), cause: with_root_cause(&error) },
-            })
-        };
-        let objects = self.wait(self.timeout, futures::future::join_all(names.iter().map(get)))?;
+        let mut objects = vec![None; names.len()];
+        self.with_retries(|| {
+            let reader = &self.clients()?.reader;
+            let pending = names.iter().zip(&mut objects).filter(|(_, object)| object.is_none());
+            let downloads = pending.map(|(name, object)| async move {
+                *object = Some(self.download(&**reader, name).await?);
+                Ok::<(), Error>(())
+            });
+            self.wait(self.timeout, futures::future::join_all(downloads))?
+                .into_iter()
+                .collect::<Result<(), _>>()
+        })?;
+        let objects: Vec<_> = objects.into_iter().flatten().collect();
         if objects.iter().any(|object| matches!(object, Err(Damage::Unreadable { .. }))) {
             self.folders("")?;
         }
         Ok(objects)
+    }
+
+    async fn download(&self, reader: &dyn ObjectStore, name: &str) -> Result<Result<Bytes, Damage>, Error> {
+        let content = async { reader.get(&self.path(name)).await?.bytes().await };
+        match content.await {
+            Ok(content) => Ok(Ok(content)),
+            Err(object_store::Error::NotFound { .. }) => Ok(Err(Damage::Missing(name.to_owned()))),
+            Err(error) if Cause::of(&error) == Cause::Lasting => {
+                Ok(Err(Damage::Unreadable { name: name.to_owned(), cause: with_root_cause(&error) }))
+            }
+            Err(error) => Err(failed(&self.url, error)),
+        }
     }
 
     /// Visits the objects below a folder, after the name `offset`, with their sizes and times.
@@ -308,15 +350,35 @@ impl Store {
         offset: Option<&str>,
         visit: &mut dyn FnMut(&str, u64, i64) -> Flow,
     ) -> Result<(), Error> {
-        let (Clients { reader, is_sorted, .. }, folder) = (self.clients()?, self.path(folder));
-        // A folder's listing that is made outside a runtime blocks the thread that polls it, so no timeout could end it.
-        let context = self.handle.enter();
-        let listing = match offset {
-            Some(offset) => reader.list_with_offset(Some(&folder), &self.path(offset)),
-            None => reader.list(Some(&folder)),
-        };
-        drop(context);
-        self.visit_listing(listing, is_sorted, visit)
+        let folder = self.path(folder);
+        // A repeated listing must not visit an object twice. A sorted one continues after the last name, and
+        // any other starts again and skips the names that it has seen.
+        let mut last_name: Option<String> = None;
+        let mut seen = HashSet::new();
+        let may_repeat = !self.retry_timeout.is_zero() && self.folder.is_none();
+        self.with_retries(|| {
+            let Clients { reader, is_sorted, .. } = self.clients()?;
+            let resumed_after = last_name.clone();
+            // A folder's listing that is made outside a runtime blocks the thread that polls it, so no timeout could end it.
+            let context = self.handle.enter();
+            let listing = match resumed_after.as_deref().or(offset) {
+                Some(offset) => reader.list_with_offset(Some(&folder), &self.path(offset)),
+                None => reader.list(Some(&folder)),
+            };
+            drop(context);
+            self.visit_listing(listing, is_sorted, &mut |name, bytes, modified_us| {
+                if is_sorted {
+                    // Some S3-compatible servers ignore the offset.
+                    if resumed_after.as_deref().is_some_and(|after| name <= after) {
+                        return Flow::Continue;
+                    }
+                    last_name = Some(name.to_owned());
+                } else if may_repeat && !seen.insert(name.to_owned()) {
+                    return Flow::Continue;
+                }
+                visit(name, bytes, modified_us)
+            })
+        })
     }
 
     /// Passes `listing` to `visit` one object at a time: a poll beyond the end of a page requests the next,
@@ -339,7 +401,9 @@ impl Store {
 
     /// The names of the folders in a folder.
     pub(crate) fn folders(&self, folder: &str) -> Result<Vec<String>, Error> {
-        let listed = self.call(self.clients()?.reader.list_with_delimiter(Some(&self.path(folder))))?;
+        let folder = self.path(folder);
+        let listed =
+            self.with_retries(|| self.call(self.clients()?.reader.list_with_delimiter(Some(&folder))))?;
         Ok(listed.common_prefixes.iter().filter_map(|path| Some(path.filename()?.to_owned())).collect())
     }
 

@@ -16,6 +16,7 @@ impl Objects for Store {
     async fn list(&self, folder: Folder, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
         let (folder, index) = match folder {
             Folder::Heads => (HEADS.to_owned(), 0),
+            Folder::HeadsOf(history, index) => (format!("{HEADS}/{history}"), index),
             Folder::Bases(history, index) => (history.bases(), index),
             Folder::Log(history, index) => (history.log(), index),
         };

@@ -1,6 +1,6 @@
 //! Clients of object stores, configured by their providers' environment variables.
 
-use super::{Clients, STALL_TIMEOUT, failed, shared_keys::SharedKeys};
+use super::{Clients, STALL_TIMEOUT, failed, settings, shared_keys::SharedKeys};
 use crate::error::Error;
 use object_store::{
     ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig,
@@ -54,23 +54,32 @@ fn client(
     checksum: Option<Checksum>,
     connector: Connector,
 ) -> Result<Arc<dyn ObjectStore>, Error> {
-    // The archiver retries by itself, and reports failures meanwhile.
+    // These retries are few, because the uploader must report an outage soon. Readers add their own.
     let retry =
         RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(60), ..RetryConfig::default() };
+    let invalid = |error: settings::InvalidSetting| failed(url.as_str(), error);
     let client = match scheme {
-        ObjectStoreScheme::AmazonS3 => s3(keys, checksum)
+        ObjectStoreScheme::AmazonS3 => s3(settings::from_env("AWS_").map_err(invalid)?, keys, checksum)
             .with_url(url.as_str())
             .with_retry(retry)
             .with_http_connector(connector)
             .build()
             .map(shared),
-        ObjectStoreScheme::GoogleCloudStorage => GoogleCloudStorageBuilder::from_env()
+        ObjectStoreScheme::GoogleCloudStorage => settings::from_env("GOOGLE_")
+            .map_err(invalid)?
+            .into_iter()
+            .fold(GoogleCloudStorageBuilder::from_env(), |builder, (key, value)| {
+                builder.with_config(key, value)
+            })
             .with_url(url.as_str())
             .with_retry(retry)
             .with_http_connector(connector)
             .build()
             .map(shared),
-        ObjectStoreScheme::MicrosoftAzure => MicrosoftAzureBuilder::from_env()
+        ObjectStoreScheme::MicrosoftAzure => settings::from_env("AZURE_")
+            .map_err(invalid)?
+            .into_iter()
+            .fold(MicrosoftAzureBuilder::from_env(), |builder, (key, value)| builder.with_config(key, value))
             .with_url(url.as_str())
             .with_retry(retry)
             .with_http_connector(connector)
@@ -130,14 +139,23 @@ fn shared(client: impl ObjectStore) -> Arc<dyn ObjectStore> {
 }
 
 /// Adds what the AWS tools do and object_store does not: `http://` endpoints, and the shared credentials file.
-fn s3(keys: Option<&SharedKeys>, checksum: Option<Checksum>) -> AmazonS3Builder {
+fn s3(
+    settings: Vec<(AmazonS3ConfigKey, String)>,
+    keys: Option<&SharedKeys>,
+    checksum: Option<Checksum>,
+) -> AmazonS3Builder {
     let mut builder = AmazonS3Builder::from_env();
+    for (key, value) in settings {
+        builder = builder.with_config(key, value);
+    }
     if let Some(checksum) = checksum {
         builder = builder.with_checksum_algorithm(checksum);
     }
     let mut endpoints =
         ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter().flat_map(env::var);
-    if env::var_os("AWS_ALLOW_HTTP").is_none() && endpoints.any(|endpoint| endpoint.starts_with("http://")) {
+    if env::var_os("AWS_ALLOW_HTTP").is_none()
+        && endpoints.any(|endpoint| endpoint.trim().starts_with("http://"))
+    {
         builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp), "true");
     }
     let keys = keys.iter().flat_map(|keys| &keys.values);

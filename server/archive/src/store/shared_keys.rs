@@ -30,7 +30,8 @@ impl SharedKeys {
         }
         let file = env::var_os("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
         let file = file.or_else(|| Some(env::home_dir()?.join(".aws/credentials")))?;
-        Some(SharedKeys::read(file, env::var("AWS_PROFILE").unwrap_or_else(|_| "default".to_owned())))
+        let profile = env::var("AWS_PROFILE").unwrap_or_else(|_| "default".to_owned());
+        Some(SharedKeys::read(file, profile.trim().to_owned()))
     }
 
     fn read(file: PathBuf, profile: String) -> SharedKeys {

@@ -95,6 +95,27 @@ fn an_object_in_a_new_folder_is_synced_with_all_its_directories() {
 }
 
 #[test]
+fn transient_errors_are_retried_until_the_timeout_and_others_never() {
+    let count_calls = |status: u16, retry_timeout| {
+        let store = Store { retry_timeout, ..Store::open(".").unwrap() };
+        let mut calls = 0;
+        let _ = store.with_retries(|| {
+            calls += 1;
+            let refusal = io::Error::other(format!("Server returned non-2xx status code: {status} Text"));
+            if calls < 3 { Err(failed("url", refusal)) } else { Ok(()) }
+        });
+        calls
+    };
+    for status in [408, 429, 500, 503] {
+        assert_eq!(count_calls(status, Duration::MAX), 3, "{status}");
+        assert_eq!(count_calls(status, Duration::ZERO), 1, "{status}");
+    }
+    for status in [400, 403, 501] {
+        assert_eq!(count_calls(status, Duration::MAX), 1, "{status}");
+    }
+}
+
+#[test]
 fn an_unreadable_object_is_damage_and_spares_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path().to_str().unwrap()).unwrap();

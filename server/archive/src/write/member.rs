@@ -2,9 +2,9 @@
 
 use super::{Context, Source, View, base, witness::witness};
 use crate::{
-    error::Error,
+    error::{Error, catch_panic},
     format::{self, Mark, Record, Segment},
-    protocol::{Done, Host, Job, Now, Tail, complete},
+    protocol::{Done, Flow, Folder, Host, Job, Now, Object, Objects, Stored, Tail, complete},
     store::Store,
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -45,10 +45,30 @@ impl Member {
     pub(super) fn confirm(&self, stopping: &mpsc::Receiver<()>) {
         while stopping.recv_timeout(CONFIRM_EVERY) == Err(mpsc::RecvTimeoutError::Timeout) {
             let asked = self.now();
-            if let Ok(Some(_)) = complete(self.catch_up()) {
-                self.tail().confirm(asked);
+            match catch_panic(|| complete(self.catch_up())) {
+                Ok(Ok(Some(_))) => self.tail().confirm(asked),
+                Ok(Ok(None) | Err(Error::Cancelled)) => {}
+                Ok(Err(error)) | Err(error) => {
+                    self.tail().health.failures += 1;
+                    tracing::error!(%error, "the archive's read barrier failed; please report this bug");
+                }
             }
         }
+    }
+
+    /// Whether an object store lists `segment` with its full size. A file in a folder does not count, because
+    /// its sync may have failed.
+    async fn is_stored(&self, segment: Segment, bytes: u64) -> bool {
+        if self.store().is_folder() {
+            return false;
+        }
+        let mut is_listed = false;
+        let mut visit = |listed: Stored<Object>| {
+            is_listed |= listed.object == Object::Segment(segment) && listed.bytes == bytes;
+            Flow::Continue
+        };
+        let listing = self.store().list(Folder::Log(segment.history, segment.last.index), &mut visit).await;
+        listing.is_ok() && is_listed
     }
 }
 
@@ -116,7 +136,11 @@ impl Host for Member {
         }
         let (sum, stored) = format::encode(&segment.stem(), &plain, &self.context.options.recipients)?;
         let (segment, bytes) = (Segment { sum, ..segment }, stored.len() as u64);
-        self.store().put(&segment.name(), stored)?;
+        match self.store().put(&segment.name(), stored) {
+            // An earlier attempt took effect although it failed, and a write-once store refuses to repeat it.
+            Err(Error::Store { .. }) if self.is_stored(segment, bytes).await => {}
+            put => put?,
+        }
         Ok((segment, bytes))
     }
 
@@ -125,10 +149,14 @@ impl Host for Member {
         let ((sender, result), own) = (mpsc::channel(), store.clone());
         let run = move || match job {
             Job::Base { head, mark, view } => {
+                own.remove_abandoned_uploads();
                 base::upload(&own, &context.options.recipients, head, mark, &view.lock()).map(|()| Done::Base)
             }
             Job::Check(check) => complete(check.run(&own)).map(Done::Check),
-            Job::Retention(retention) => complete(retention.run(&own)).map(|()| Done::Retention),
+            Job::Retention(retention) => {
+                own.remove_abandoned_uploads();
+                complete(retention.run(&own)).map(|()| Done::Retention)
+            }
         };
         self.source.spawn_background(Box::new(move || drop(sender.send(run()))))?;
         Ok(Task { store, result })
@@ -137,7 +165,11 @@ impl Host for Member {
     fn poll(&self, task: &Task) -> Option<Result<Done, Error>> {
         match task.result.try_recv() {
             Err(mpsc::TryRecvError::Empty) => None,
-            result => Some(result.unwrap_or(Err(Error::Cancelled))),
+            // Only a panic ends a job without a result. A cancelled job sends an error.
+            Err(mpsc::TryRecvError::Disconnected) => {
+                Some(Err(Error::Panicked("a background job".to_owned())))
+            }
+            Ok(result) => Some(result),
         }
     }
 }

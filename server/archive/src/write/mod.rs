@@ -4,12 +4,14 @@ mod base;
 mod batch;
 mod member;
 mod saved;
+#[cfg(test)]
+mod tests;
 mod witness;
 
 pub use batch::Batch;
 
 use crate::{
-    error::Error,
+    error::{Error, catch_panic},
     format::{Recipients, SavedTail},
     protocol::{Keys, Now, Settings, Tail, Uploader, complete},
     store::Store,
@@ -32,6 +34,8 @@ use std::{
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a stopping member waits for retention's deletions, if everything is archived.
 const RETENTION_STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause before the uploader goes on after a panic.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// A consistent view of the applied state.
 pub type View = Box<dyn Deref<Target = Export> + Send>;
@@ -244,14 +248,24 @@ impl Archiver {
         thread::Builder::new().name("archive-clock".into()).spawn(move || member.confirm(&confirmed))?;
         thread::Builder::new().name("archive".into()).spawn(move || {
             let (_running, tick) = (running, Duration::from_micros(uploader.tick_us().unsigned_abs()));
-            complete(uploader.step());
-            while stopping.recv_timeout(tick) == Err(mpsc::RecvTimeoutError::Timeout) {
-                complete(uploader.step());
+            // A panic must not stop the member: all members use the same store, and would stop together.
+            loop {
+                let stepped =
+                    catch_panic(|| complete(uploader.step())).inspect_err(|panic| uploader.restart(panic));
+                let pause = if stepped.is_ok() { tick } else { RESTART_DELAY };
+                if stopping.recv_timeout(pause) != Err(mpsc::RecvTimeoutError::Timeout) {
+                    break;
+                }
                 context.expire_loaded();
             }
             drop(confirming);
-            while !complete(uploader.finish()) {
-                thread::sleep(Duration::from_millis(1));
+            let finished = catch_panic(|| {
+                while !complete(uploader.finish()) {
+                    thread::sleep(Duration::from_millis(1));
+                }
+            });
+            if let Err(error) = finished {
+                tracing::error!(%error, "the last upload to the archive failed; please report this bug");
             }
             drop(uploader);
         })?;

@@ -12,6 +12,7 @@ mod random;
 mod s3;
 mod secrets;
 mod state;
+mod store_faults;
 mod stores;
 
 use crate::cluster::harness::member::LIMIT;

@@ -12,9 +12,15 @@ use std::{
 
 const PAGE: usize = 2;
 
+/// The status and the body of a response.
+pub(super) type Response = (u16, Vec<u8>);
+/// Sees the bucket and a request's method, target and body, and may respond in place of the bucket.
+pub(super) type Fault = Box<dyn FnMut(&mut Bucket, &str, &str, &[u8]) -> Option<Response> + Send>;
+
 #[derive(Default)]
-struct Bucket {
-    objects: BTreeMap<String, Vec<u8>>,
+pub(super) struct Bucket {
+    pub(super) fault: Option<Fault>,
+    pub(super) objects: BTreeMap<String, Vec<u8>>,
     /// The names that listings have returned.
     listed: Vec<String>,
     /// If set, requests get no answer, and their connections are kept here.
@@ -92,7 +98,12 @@ fn serve_request(bucket: &Mutex<Bucket>, mut stream: &TcpStream) -> io::Result<(
     let has_checksum = head.iter().any(|line| line.starts_with("x-amz-checksum-"));
     let (status, body) = {
         let mut bucket = bucket.lock().expect("no panic");
-        if method == "PUT" && bucket.wants_checksum == Some(!has_checksum) {
+        let mut fault = bucket.fault.take();
+        let injected = fault.as_mut().and_then(|fault| fault(&mut bucket, method, target, &body));
+        bucket.fault = fault;
+        if let Some(response) = injected {
+            response
+        } else if method == "PUT" && bucket.wants_checksum == Some(!has_checksum) {
             bucket.refused_uploads += 1;
             (400, b"<Error><Code>InvalidRequest</Code></Error>".to_vec())
         } else {
@@ -105,7 +116,7 @@ fn serve_request(bucket: &Mutex<Bucket>, mut stream: &TcpStream) -> io::Result<(
 }
 
 /// An archive in a mock, on a host without CA certificates. Credentials and endpoint are explicit.
-fn mocked(scheme: &str) -> (Archive, Arc<Mutex<Bucket>>) {
+pub(super) fn mocked(scheme: &str) -> (Archive, Arc<Mutex<Bucket>>) {
     let (mut archive, bucket) = (Archive::new(), Arc::<Mutex<Bucket>>::default());
     let (listener, served) = (TcpListener::bind("127.0.0.1:0").expect("a port"), bucket.clone());
     let endpoint = format!("http://{}", listener.local_addr().expect("an address"));

@@ -218,10 +218,13 @@ impl Objects for Client {
             (Folder::Log(id, index), Object::Segment(segment)) => {
                 segment.history == id && segment.last.index >= index
             }
+            (Folder::HeadsOf(id, index), Object::Head(head)) => {
+                head.history == id && head.last.index >= index
+            }
             (folder, _) => folder == Folder::Heads,
         };
         let kind: u64 = match folder {
-            Folder::Heads => 0,
+            Folder::Heads | Folder::HeadsOf(..) => 0,
             Folder::Log(..) => 1,
             Folder::Bases(..) => 2,
         };

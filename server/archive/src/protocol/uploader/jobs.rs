@@ -5,7 +5,7 @@
 //! uploaded base makes a check due. Only a passed check marks the chain as verified, and so lets the age reach zero; a
 //! successful upload never does.
 
-use super::Uploader;
+use super::{Uploader, listing::FullListings};
 use crate::{
     error::Error,
     format::Segment,
@@ -162,6 +162,7 @@ impl<H: Host> Uploader<H> {
         self.jobs.started_base = None;
         self.jobs.unchecked_base = None;
         self.jobs.parts_seen = 0;
+        self.full_listings = FullListings::new(self.now());
         self.jobs.base_progress_at = self.now();
     }
 

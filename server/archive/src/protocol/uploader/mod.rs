@@ -17,6 +17,7 @@
 
 mod chain;
 mod jobs;
+mod listing;
 
 use super::{
     SECOND,
@@ -32,6 +33,7 @@ use crate::{
 };
 use chain::HeldView;
 use jobs::Jobs;
+use listing::FullListings;
 
 /// The size at which a segment is full, and is uploaded without waiting for the interval.
 const SEGMENT_BYTES: usize = 8 << 20;
@@ -70,6 +72,7 @@ pub(crate) struct Uploader<H: Host> {
     head: Option<Segment>,
     /// The latest listing of the markers.
     markers: Markers,
+    full_listings: FullListings,
     /// When another member's upload was last seen.
     log_progress_at: i64,
     /// Whether this member uploads, as the leader or in its place.
@@ -99,6 +102,7 @@ impl<H: Host> Uploader<H> {
             history: None,
             head: None,
             markers: Markers::default(),
+            full_listings: FullListings::new(now.monotonic_us),
             log_progress_at: now.monotonic_us,
             is_active: false,
             has_led: false,
@@ -123,6 +127,10 @@ impl<H: Host> Uploader<H> {
     pub(crate) async fn step(&mut self) {
         let is_leader = self.host.is_leader();
         if is_leader {
+            if !self.is_active {
+                // The previous leader may have uploaded to another history.
+                self.full_listings.request();
+            }
             self.is_active = true;
         } else {
             self.has_led = false;
@@ -142,6 +150,16 @@ impl<H: Host> Uploader<H> {
         if let Err(error) = self.start_retention() {
             self.report(&error);
         }
+    }
+
+    /// Counts a panic that has interrupted a step, and forgets what that step may have left half updated. The
+    /// next round finds the head in the store again, and the tail still has the entries after it.
+    pub(crate) fn restart(&mut self, panic: &Error) {
+        self.host.tail().health.failures += 1;
+        tracing::error!(error = %panic, "restarting the archive's uploader; please report this bug");
+        self.head = None;
+        self.jobs = Jobs::new(self.now());
+        self.require_check();
     }
 
     /// The pause after a failed round. It is longer if the store accepts objects without listing them, because each
@@ -312,20 +330,6 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Lists the markers. A failure restarts the takeover timers: an outage does not show that the other members
-    /// neglect the archive.
-    async fn refresh_markers(&mut self) -> Result<(), Error> {
-        let listed = Markers::list(self.host.store()).await;
-        if listed.is_err() {
-            self.log_progress_at = self.now();
-            self.jobs.base_progress_at = self.now();
-        }
-        self.markers = listed?;
-        self.host.tail().health.highest_revision =
-            self.markers.all().map(|head| head.last.revision).max().unwrap_or(0);
-        Ok(())
-    }
-
     /// Waits for the entries committed so far. Returns whether the tail has reached them, which needs a quorum.
     async fn catch_up(&self) -> Result<bool, Error> {
         let Some(applied) = self.host.catch_up().await? else { return Ok(false) };
@@ -354,7 +358,11 @@ impl<H: Host> Uploader<H> {
     async fn upload_segment(&mut self, head: Segment, end: u64) -> Result<Option<Segment>, Error> {
         // Records are compared with the store's clock, which the member learns by writing a marker.
         if self.host.tail().store_clock.is_none() && head.last.index < end {
-            self.put_marker(head).await?;
+            match self.put_marker(head).await {
+                // A write-once store refuses to replace the marker. The next new marker gives the clock.
+                Err(error @ Error::Store { .. }) => tracing::debug!(%error, "cannot read the store's clock"),
+                other => other?,
+            }
         }
         let records = self.host.tail().records_after(head.last, end, SEGMENT_BYTES);
         if records.is_empty() {
@@ -374,7 +382,7 @@ impl<H: Host> Uploader<H> {
     async fn put_marker(&mut self, head: Segment) -> Result<(), Error> {
         let before = self.host.now();
         self.host.store().put_head(head).await?;
-        self.markers = Markers::list(self.host.store()).await?;
+        self.markers.list_newest(self.host.store(), head.history, head.last.index).await?;
         if let Some(marker) = self.markers.stored(head.history).iter().find(|marker| marker.object == head) {
             let clock = StoreClock::new(marker.modified_us, before, self.host.now());
             self.host.tail().store_clock = Some(clock);
