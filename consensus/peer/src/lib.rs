@@ -10,6 +10,7 @@ mod handler;
 mod headers;
 mod host;
 mod outbox;
+mod panics;
 mod peer;
 mod peers;
 mod pipeline;

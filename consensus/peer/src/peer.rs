@@ -72,9 +72,14 @@ impl Peer {
         }
     }
 
-    /// Runs a task that ends when the peer is stopped.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    /// Runs the future from `start` until the peer is stopped. After a panic, runs another one.
+    pub(crate) fn spawn<F: Future<Output = ()> + Send + 'static>(
+        &self,
+        name: &'static str,
+        start: impl FnMut() -> F + Send + 'static,
+    ) {
         let stopped = self.stopped.clone();
+        let task = crate::panics::restart_after_panic(name, self.id, start);
         self.runtime.spawn(async move {
             tokio::select! {
                 () = stopped.cancelled() => {}

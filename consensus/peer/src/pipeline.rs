@@ -51,14 +51,16 @@ pub(crate) fn start(peer: &Arc<Peer>, queue: mpsc::Receiver<Message>) {
     let waiting = Arc::new(Mutex::new(Waiting { peer: peer.clone(), queue }));
     for _ in 0..WORKERS {
         let (worker, waiting) = (peer.clone(), waiting.clone());
-        peer.spawn(async move {
-            let mut connection = None;
-            loop {
-                let next = waiting.lock().await.queue.recv().await;
-                let Some(message) = next else { return };
-                work(&worker, &mut connection, message).await;
-            }
-        });
+        peer.spawn("peer-pipeline", move || run_worker(worker.clone(), waiting.clone()));
+    }
+}
+
+async fn run_worker(peer: Arc<Peer>, waiting: Arc<Mutex<Waiting>>) {
+    let mut connection = None;
+    loop {
+        let next = waiting.lock().await.queue.recv().await;
+        let Some(message) = next else { return };
+        work(&peer, &mut connection, message).await;
     }
 }
 

@@ -83,7 +83,10 @@ impl Peer {
         }
         let peer = self.clone();
         self.runtime.spawn(async move {
-            let arrived = snapshot::send(&peer, message).await;
+            // Raft sends this peer nothing more until it learns the result, so a panic counts as a failure.
+            let sending = snapshot::send(&peer, message);
+            let arrived =
+                crate::panics::catch_panic("peer-snapshot", peer.id, sending).await.unwrap_or(false);
             peer.sending_snapshot.store(false, Ordering::Release);
             peer.common.host.snapshot_sent(peer.id, arrived);
         });

@@ -28,10 +28,16 @@ impl Peer {
         if extent == Extent::Full {
             for kind in [Kind::MsgApp, Kind::Message] {
                 let reader = peer.clone();
-                peer.spawn(async move { stream::read(&reader, kind).await });
+                peer.spawn("peer-stream", move || {
+                    let reader = reader.clone();
+                    async move { stream::read(&reader, kind).await }
+                });
             }
             let prober = peer.clone();
-            peer.spawn(async move { probe::run(&prober).await });
+            peer.spawn("peer-probe", move || {
+                let prober = prober.clone();
+                async move { probe::run(&prober).await }
+            });
         }
         peer
     }

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use prometheus::IntCounter;
 use queue::{Queue, Records};
 use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -117,18 +118,35 @@ fn wait_for_reader(path: &Path) -> std::io::Result<LogFile> {
     }
 }
 
+/// Appends one line with `push`. If that panics, drops and counts only this line: one odd request must not end
+/// the audit log, nor hide the calls around it.
+fn push_or_drop(lines: &mut Lines, dropped: &IntCounter, push: impl FnOnce(&mut Lines)) {
+    let complete_len = lines.text.len();
+    if catch_unwind(AssertUnwindSafe(|| push(lines))).is_err() {
+        lines.text.truncate(complete_len);
+        dropped.inc();
+        tracing::error!("formatting an audit record panicked, so it is dropped; please report this bug");
+    }
+}
+
 /// Writes until the queue is closed and empty. Without a `file`, the first lines wait for a reader of the pipe at `path`.
 fn write(queue: &Queue, path: &Path, mut file: Option<LogFile>, dropped: &IntCounter) {
     let (mut lines, mut records, mut fails) = (Lines::default(), Records::default(), false);
     while queue.take(&mut records) {
         lines.text.clear();
-        records.iter().for_each(|(record, request)| lines.push(record, request));
+        for (record, request) in records.iter() {
+            push_or_drop(&mut lines, dropped, |lines| lines.push(record, request));
+        }
         let mut unwritten = &lines.text[..];
         if unwritten.is_empty() {
             continue;
         }
-        let opened = file.take().map_or_else(|| wait_for_reader(path), Ok);
-        let written = opened.and_then(|opened| file.insert(opened).append(&mut unwritten));
+        let append = || {
+            let opened = file.take().map_or_else(|| wait_for_reader(path), Ok)?;
+            file.insert(opened).append(&mut unwritten)
+        };
+        let written = catch_unwind(AssertUnwindSafe(append))
+            .unwrap_or_else(|_| Err(std::io::Error::other("the writer panicked")));
         dropped.inc_by(unwritten.iter().filter(|byte| **byte == b'\n').count() as u64);
         match (&written, fails) {
             (Err(error), false) => {
@@ -207,6 +225,20 @@ mod tests {
             Audit::append_to(dir.path(), dropped)
                 .is_err_and(|error| error.to_string().contains("--audit-log"))
         );
+    }
+
+    #[test]
+    fn panic_while_formatting_drops_and_counts_only_that_line() {
+        let dropped = IntCounter::new("dropped", "lines").expect("a counter");
+        let mut lines = Lines::default();
+        for text in ["first\n", "half", "last\n"] {
+            push_or_drop(&mut lines, &dropped, |lines| {
+                lines.text.extend_from_slice(text.as_bytes());
+                assert!(text.ends_with('\n'), "a bug");
+            });
+        }
+        assert_eq!(lines.text, b"first\nlast\n");
+        assert_eq!(dropped.get(), 1);
     }
 
     #[test]
