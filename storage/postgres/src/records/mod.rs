@@ -1,6 +1,7 @@
 //! [`RecordStore`]: blocking calls over a small pool, in which reads and writes do not wait for each other.
 
 mod blocking;
+mod checksum;
 mod probe;
 mod read;
 mod readers;

@@ -1,6 +1,10 @@
 //! The calls that only read.
 
-use super::{Records, revision};
+use super::{
+    Records,
+    checksum::{Checksum, ROW_HASH, is_checksum_row},
+    revision,
+};
 use crate::{
     connection::{Parameters, SILENCE_TIMEOUT},
     error::{Error, Result},
@@ -72,8 +76,10 @@ impl Records {
         connection.execute(begin, SILENCE_TIMEOUT).await?;
         let progress = connection.query(&schema.sql(PROGRESS), &[]).await?;
         let progress = self.verify(&progress, known)?;
-        let declare = "DECLARE state NO SCROLL CURSOR FOR SELECT bucket, key, value FROM {s}.state";
-        connection.execute(&schema.sql(declare), SILENCE_TIMEOUT).await?;
+        let declare = format!(
+            "DECLARE state NO SCROLL CURSOR FOR SELECT bucket, key, value, {ROW_HASH} FROM {{s}}.state r"
+        );
+        connection.execute(&schema.sql(&declare), SILENCE_TIMEOUT).await?;
         let (fetch, mut state) = (format!("FETCH {limit} FROM state"), Vec::new());
         loop {
             let page = connection.query(&fetch, &[]).await?;
@@ -85,19 +91,39 @@ impl Records {
         }
         connection.execute("COMMIT", SILENCE_TIMEOUT).await?;
         connection.release();
-        let entry = |row: &Row| {
+        let last_deleted = revision::split(schema.get(progress, 6)?);
+        let progress = self.progress(progress, 2)?;
+        Ok(Stored {
+            progress,
+            state: self.verified_state(&state, progress.index)?,
+            last_deleted: last_deleted.into_iter().map(|key| self.revision(key)).collect::<Result<_>>()?,
+        })
+    }
+
+    /// Decodes all rows of `state`, and compares them with the checksum of the flushed `index`, if it has one.
+    fn verified_state(&self, rows: &[Row], index: u64) -> Result<Vec<(Table, Bytes, Bytes)>> {
+        let schema = &self.schema;
+        let mut state = Vec::with_capacity(rows.len());
+        let mut stored = None;
+        let mut found = Checksum::default();
+        for row in rows {
             let bucket: &str = schema.get(row, 0)?;
             let table = Table::ALL.into_iter().find(|table| table.name() == bucket);
             let table =
                 table.ok_or_else(|| schema.damaged(format!("state has the unknown bucket {bucket:?}")))?;
-            Ok((table, self.bytes(row, 1)?, self.bytes(row, 2)?))
-        };
-        let last_deleted = revision::split(schema.get(progress, 6)?);
-        Ok(Stored {
-            progress: self.progress(progress, 2)?,
-            state: state.iter().map(entry).collect::<Result<_>>()?,
-            last_deleted: last_deleted.into_iter().map(|key| self.revision(key)).collect::<Result<_>>()?,
-        })
+            let key = self.bytes(row, 1)?;
+            let value = self.bytes(row, 2)?;
+            if is_checksum_row(table, &key) {
+                stored = Checksum::decode(&value, schema, index);
+            } else {
+                found.add(1, schema.get(row, 3)?);
+                state.push((table, key, value));
+            }
+        }
+        if let Some(stored) = stored {
+            stored.verify(found, schema)?;
+        }
+        Ok(state)
     }
 
     pub(super) async fn read_pages(

@@ -1,6 +1,11 @@
 //! The writes to records, state and progress. Each statement takes all its rows as arrays.
 
-use super::{Records, revision, transaction::Transaction};
+use super::{
+    Records,
+    checksum::{Checksum, ROW_HASH, is_checksum_row},
+    revision,
+    transaction::Transaction,
+};
 use crate::{connection::Parameters, error::Result};
 use oxetcd_api::Revision;
 use oxetcd_storage::Op;
@@ -20,13 +25,18 @@ const DELETE: &str = "\
     WITH deleted AS (DELETE FROM {s}.records WHERE revision = ANY($1) RETURNING octet_length(data) AS len) \
     SELECT sum(len)::bigint FROM deleted";
 
-/// A null value deletes its key.
+/// A null value deletes its key. Returns the differences in the number of rows and in the sum of their hashes.
+/// Its subquery finds the old rows, because a statement does not see its own writes.
 const CHANGE_STATE: &str = "\
     WITH changes AS (SELECT bucket, sha256(key) AS key_sha256, key, value FROM unnest($1, $2, $3) c (bucket, key, value)), \
     deleted AS (DELETE FROM {s}.state s USING changes c \
-        WHERE c.value IS NULL AND s.bucket = c.bucket AND s.key_sha256 = c.key_sha256) \
-    INSERT INTO {s}.state (bucket, key_sha256, key, value) SELECT * FROM changes WHERE value IS NOT NULL \
-    ON CONFLICT (bucket, key_sha256) DO UPDATE SET value = excluded.value";
+        WHERE c.value IS NULL AND s.bucket = c.bucket AND s.key_sha256 = c.key_sha256), \
+    written AS (INSERT INTO {s}.state (bucket, key_sha256, key, value) SELECT * FROM changes WHERE value IS NOT NULL \
+    ON CONFLICT (bucket, key_sha256) DO UPDATE SET value = excluded.value), \
+    hashes AS MATERIALIZED (SELECT (SELECT {hash} FROM (SELECT c.bucket, c.key, c.value) r) AS added, \
+        (SELECT {hash} FROM {s}.state r WHERE r.bucket = c.bucket AND r.key_sha256 = c.key_sha256) AS removed \
+        FROM changes c) \
+    SELECT count(added) - count(removed), (coalesce(sum(added), 0) - coalesce(sum(removed), 0))::bigint FROM hashes";
 
 const SET_FLUSHED: &str = "UPDATE {s}.progress SET flushed_index = $1, flushed_revision = greatest(flushed_revision, $2), restore = 0";
 
@@ -98,21 +108,30 @@ impl Records {
         if flushed.index > flush.index {
             return transaction.commit(true).await;
         }
+        let mut checksum = Checksum::read(&mut transaction, &self.schema, flushed.index).await?;
+        let statement = CHANGE_STATE.replace("{hash}", ROW_HASH);
         let mut rest = &flush.changes[..];
         while !rest.is_empty() {
             let changes;
             (changes, rest) = rest.split_at(fitting(rest).min(limit));
+            // A snapshot from a member of an earlier release holds the checksum of its cluster.
+            let changes: Vec<&Op> =
+                changes.iter().filter(|change| !is_checksum_row(change.table, &change.key)).collect();
             let buckets: Vec<&str> = changes.iter().map(|change| change.table.name()).collect();
             let (keys, values): (Vec<&[u8]>, Vec<Option<&[u8]>>) =
                 changes.iter().map(|change| (&change.key[..], change.value.as_deref())).unzip();
             let columns: Parameters<'_> =
                 &[(&buckets, Type::TEXT_ARRAY), (&keys, Type::BYTEA_ARRAY), (&values, Type::BYTEA_ARRAY)];
-            let sent_bytes = changes.iter().map(change_bytes).sum();
-            self.pool
+            let sent_bytes = changes.iter().copied().map(change_bytes).sum();
+            let rows = self
+                .pool
                 .hosts
-                .upload(sent_bytes, |limit| transaction.query_within(limit, CHANGE_STATE, columns))
+                .upload(sent_bytes, |limit| transaction.query_within(limit, &statement, columns))
                 .await?;
+            let difference = self.schema.only(&rows)?;
+            checksum.add(self.schema.get(difference, 0)?, self.schema.get(difference, 1)?);
         }
+        checksum.write(&mut transaction, &self.schema, flush.index).await?;
         let index = flush.index.cast_signed();
         transaction.query(SET_FLUSHED, &[(&index, Type::INT8), (&flush.revision, Type::INT8)]).await?;
         self.committed(transaction.commit(flush.index).await?);

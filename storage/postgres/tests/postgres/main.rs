@@ -8,6 +8,7 @@ mod opening;
 mod records;
 mod security;
 mod settings;
+mod state_checksum;
 
 use oxetcd_api::Revision;
 use oxetcd_datastore::{Batch, Claim, Leader, LogStore, Position, Severity, StoreError};
