@@ -205,6 +205,15 @@ impl Hub {
             }
         }
         members.iter_mut().for_each(|member| member.advance(from));
+        if let Err(error) = &outcome
+            && error.is_lost()
+        {
+            // A member that starts later may be past the loss. It gets a read of its own in a later pass.
+            for member in members.iter_mut().filter(|member| member.next <= from) {
+                self.locked(|state| state.end(member, error.to_string()));
+            }
+            return Ok(true);
+        }
         outcome
     }
 }

@@ -107,6 +107,17 @@ impl State {
         }
     }
 
+    /// Cancels a member's watcher, and tells its client the reason.
+    pub(crate) fn end(&mut self, member: &mut Member, reason: String) {
+        if self.is_reading(member) {
+            let watcher = &self.watchers[member.key];
+            let body = crate::ReplyBody::Ended(reason.into());
+            watcher.sink.send_control(crate::WatchReply::new(watcher.id, self.current, body));
+            self.remove(member.key);
+        }
+        member.stage = Stage::Gone;
+    }
+
     /// Ends the round for a member. One that was not served keeps its position in the queue.
     pub(crate) fn release(&mut self, member: &mut Member) {
         self.close_gap(member);

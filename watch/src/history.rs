@@ -24,6 +24,22 @@ pub enum HistoryError {
     Unavailable(String),
 }
 
+impl HistoryError {
+    /// Marks an error as permanent. The enum is exhaustive, so it cannot get a variant for that.
+    const LOST_PREFIX: &str = "events were lost: ";
+
+    /// The error for a part of the history that is lost for good. The hub cancels the watchers that need it.
+    #[doc(hidden)]
+    pub fn lost(cause: impl std::fmt::Display) -> Self {
+        HistoryError::Unavailable(format!("{}{cause}", Self::LOST_PREFIX))
+    }
+
+    /// Whether the error was made by [`HistoryError::lost`].
+    pub(crate) fn is_lost(&self) -> bool {
+        matches!(self, HistoryError::Unavailable(message) if message.starts_with(Self::LOST_PREFIX))
+    }
+}
+
 /// The store's committed history: [`MemoryHistory`](crate::MemoryHistory), or your own.
 ///
 /// The two revision getters are called with the hub's lock held: they must be quick (an atomic load) and must not call

@@ -47,6 +47,8 @@ mod postgres_chaos;
 #[cfg(feature = "postgres")]
 mod postgres_failover;
 #[cfg(feature = "postgres")]
+mod postgres_lost_rows;
+#[cfg(feature = "postgres")]
 mod postgres_partial;
 mod replaced_dir;
 mod restarts;

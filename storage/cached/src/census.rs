@@ -2,8 +2,13 @@
 //!
 //! A listing simply omits a lost row. A backup would then succeed with a key missing, at an older value, or back from deletion.
 
+use crate::local::NAME;
 use oxetcd_api::Revision;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use oxetcd_storage::Error;
+use std::{
+    fmt::Arguments,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+};
 
 /// The size and a checksum of a set of revisions.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -24,19 +29,26 @@ impl Census {
         self.checksum ^= hash(revision);
     }
 
-    /// Logs and describes the difference, if a scan has not `found` the same records.
-    pub(crate) fn mismatch(self, found: Census) -> Option<String> {
+    /// Logs the difference and returns it as an error, if a scan has not `found` the same records.
+    pub(crate) fn mismatch(self, found: Census) -> Option<Error> {
         if found == self {
             return None;
         }
-        let message = format!(
-            "the database's records are not those that were written ({} found, {} expected): rows were changed by hand, or a \
-             shard has lost commits",
-            found.count, self.count
-        );
-        tracing::error!("{message}");
-        Some(message)
+        Some(report_loss(format_args!("{} found, {} expected", found.count, self.count)))
     }
+}
+
+/// Logs that a scan has found the wrong records, and returns the error for its caller.
+///
+/// The error is not `Corrupt`, which would stop the member. The member could not start again, and its cache
+/// may hold the last copy of lost rows.
+pub(crate) fn report_loss(detail: Arguments<'_>) -> Error {
+    let message = format!(
+        "the database's records are not those that were written ({detail}): rows were changed by hand, or a \
+         shard has lost commits"
+    );
+    tracing::error!("{message}");
+    Error::Engine { engine: NAME, message }
 }
 
 fn hash(revision: Revision) -> u64 {

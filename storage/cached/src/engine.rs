@@ -5,6 +5,7 @@ use crate::{
     audit::Audit,
     census::Census,
     format::Data,
+    history::History,
     local::NAME,
     open,
     read::{GROUP_BYTES, Purpose},
@@ -236,10 +237,15 @@ impl Remote for CachedEngine {
             let mut audit = self.audit.lock().take().filter(|audit| audit.revision == newest_main);
             let (mut found_bytes, mut usage) = (0, self.shared.local.read().usage.part());
             let mut census = Census::default();
+            let mut history = History::default();
+            let compacted = self.shared.local.read().compacted;
             self.view().scan_metadata(&mut |key, record, len| {
                 found_bytes += len as u64;
                 if let Some((revision, is_tombstone)) = Revision::from_bytes(key) {
                     census.add(revision);
+                    if revision.main >= compacted {
+                        history.push(revision);
+                    }
                     if !is_tombstone {
                         usage.add(revision.main, len);
                     }
@@ -252,6 +258,7 @@ impl Remote for CachedEngine {
             let mut local = self.shared.local.write();
             local.usage.merge(&usage);
             local.census = Some(census);
+            local.history = history;
             drop(local);
             Ok(audit.check(&self.shared, found_bytes)?)
         })

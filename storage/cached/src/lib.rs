@@ -9,6 +9,7 @@ mod database;
 mod engine;
 mod error;
 mod format;
+mod history;
 mod leader;
 mod local;
 #[cfg(feature = "contract")]

@@ -5,6 +5,7 @@ use crate::{
     cache::Cache,
     census::Census,
     format::{self, APPLIED_INDEX, Data, FINISHED_COMPACTION},
+    history::History,
     removed::Removed,
     usage::Usage,
 };
@@ -51,6 +52,8 @@ pub(crate) struct Local {
     pub(crate) usage: Usage,
     /// The records as of the last commit. Known once the start has scanned them.
     pub(crate) census: Option<Census>,
+    /// The records above all that a compaction has removed. Empty until the start has scanned them.
+    pub(crate) history: History,
     /// The number of commits.
     pub(crate) commits: u64,
     /// The applied index of the last commit.
@@ -79,6 +82,7 @@ impl Local {
             removed: Removed::default(),
             usage: Usage::default(),
             census: None,
+            history: History::default(),
             commits: 0,
             index: flushed.index,
             newest_main: flushed.revision,
@@ -148,6 +152,7 @@ impl Local {
     }
 
     fn remove(&mut self, revision: Revision) {
+        self.history.compact(revision.main);
         if self.removed.add(revision, self.commits)
             && let Some(census) = &mut self.census
         {
@@ -159,6 +164,7 @@ impl Local {
         if let Some(census) = &mut self.census {
             census.add(revision);
         }
+        self.history.push(revision);
         if !data.tombstone {
             self.usage.add(revision.main, data.bytes.len());
         }

@@ -2,16 +2,20 @@
 
 use crate::{
     Listed,
-    census::Census,
+    census::{Census, report_loss},
     format::{self, Data},
-    local::{Local, NAME},
+    history::History,
+    local::Local,
     read::{Purpose, Slot},
     shared::Shared,
 };
 use oxetcd_api::Revision;
 use oxetcd_limits::{CodePath, Limit};
-use oxetcd_storage::{Checkpoint, Error, Result, Table, Visit, VisitMetadata};
-use std::{ops::ControlFlow, sync::Arc};
+use oxetcd_storage::{Checkpoint, Result, Table, Visit, VisitMetadata};
+use std::{
+    ops::{ControlFlow, Range},
+    sync::Arc,
+};
 
 /// Records per page of a scan with values, and of one without.
 const PAGE_RECORDS: usize = 1024;
@@ -66,7 +70,8 @@ impl View {
         self.run(Revision::default(), i64::MAX, false, visit)
     }
 
-    /// Visits the records from `next` to `last_main`. A scan of all records fails at its end if any were lost.
+    /// Visits the records from `next` to `last_main`. Fails on reaching a lost record of the [`History`]. A
+    /// scan of all records also fails at its end if an older record was lost.
     fn run(
         &self,
         next: Revision,
@@ -89,9 +94,7 @@ impl View {
             flow
         };
         while cursor.next.main <= last_main && self.page(&mut cursor, &mut visit)?.is_continue() {}
-        // `Corrupt` would stop the member. It could not start again, and its cache may hold the last copy of the lost rows.
-        let mismatch = expected.and_then(|expected| expected.mismatch(found));
-        mismatch.map_or(Ok(()), |message| Err(Error::Engine { engine: NAME, message }))
+        expected.and_then(|expected| expected.mismatch(found)).map_or(Ok(()), Err)
     }
 
     fn page(&self, cursor: &mut Cursor, visit: &mut VisitRecord<'_>) -> Result<ControlFlow<()>> {
@@ -138,6 +141,9 @@ impl View {
             return Ok(ControlFlow::Continue(()));
         }
         cursor.advance(&listed, last_main, limit);
+        let mut lost = first_lost(&local.history, &listed, from..cursor.next);
+        // The records before a lost one are still visited, because the visitor may need no more.
+        listed.retain(|record| lost.is_none_or(|lost| record.revision < lost));
         listed.retain(|record| !local.removed.hides(record.revision, self.commit));
         let slot = |record: &Listed| match local.get(record.revision, false) {
             Some(data) => Slot::Found(data.clone()),
@@ -148,20 +154,35 @@ impl View {
         };
         let slots = listed.iter().map(slot).collect();
         drop(local);
-        let mut missing = None;
-        let flow = shared.read(slots, (Purpose::Scan, READ_AHEAD_BYTES), &mut |at, data| match data {
-            Some(data) => visit(listed[at].revision, &data, listed[at].len),
-            None => {
-                missing = Some(listed[at].revision);
-                ControlFlow::Break(())
-            }
+        let mut is_finished = false;
+        let _ = shared.read(slots, (Purpose::Scan, READ_AHEAD_BYTES), &mut |at, data| {
+            let Some(data) = data else {
+                lost = Some(listed[at].revision);
+                return ControlFlow::Break(());
+            };
+            let flow = visit(listed[at].revision, &data, listed[at].len);
+            is_finished = flow.is_break();
+            flow
         })?;
-        missing.map_or(Ok(flow), |Revision { main, sub }| {
-            Err(Error::Corrupt(format!(
-                "the record of revision {main}.{sub} was deleted while it was needed"
-            )))
-        })
+        match lost {
+            _ if is_finished => Ok(ControlFlow::Break(())),
+            Some(Revision { main, sub }) => {
+                Err(report_loss(format_args!("revision {main}.{sub} is missing")))
+            }
+            None => Ok(ControlFlow::Continue(())),
+        }
     }
+}
+
+/// The first revision of `history` within `range` that is not `listed`. The list must be in order.
+fn first_lost(history: &History, listed: &[Listed], range: Range<Revision>) -> Option<Revision> {
+    let mut expected = history.first_from(range.start)?;
+    for record in listed {
+        if record.revision == expected {
+            expected = history.first_from(format::successor(expected))?;
+        }
+    }
+    range.contains(&expected).then_some(expected)
 }
 
 impl Cursor {

@@ -4,6 +4,9 @@
 //! members need.
 //!
 //! The next start finds a damaged page again. Records that are well-formed but wrong it would serve, so proof of those is stored as a [`Finding`].
+//!
+//! A member whose records are in a shared database keeps running, and only the request fails. All members lack
+//! the same rows, none could start again, and this member's cache may hold the last copy of other lost rows.
 
 use super::{Shared, Shutdown};
 use crate::{DataError, Error, FatalError, advice::overrule};
@@ -21,8 +24,11 @@ impl Shared {
         error.into()
     }
 
-    /// Stops the member if a read of the store failed because the database is damaged.
+    /// Stops the member if a read of the store failed because its own database is damaged.
     pub(crate) fn check_read(&self, error: &StoreError) {
+        if !self.has_own_records() {
+            return;
+        }
         if self.contradicts_index_cache(error) {
             self.stop_mismatched(error);
         } else if is_store_damage(error) {

@@ -37,6 +37,10 @@ impl StoreHistory {
                 Ok(next.min(to_rev + 1))
             }
             Err(oxetcd_mvcc::Error::Compacted) => Err(HistoryError::Compacted(machine.store().compacted())),
+            // The member keeps running after it finds rows lost, so its watchers must not wait for them.
+            Err(error) if machine.buffer().engine().remote().is_some() && !is_unavailable(&error) => {
+                Err(HistoryError::lost(error))
+            }
             Err(error) => {
                 let unavailable = HistoryError::Unavailable(error.to_string());
                 if is_store_damage(&error) {

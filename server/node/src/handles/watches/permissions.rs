@@ -207,7 +207,7 @@ impl Permissions {
         let Watchers { allowed, ending, .. } = &mut *watchers;
         // Replies are in order, so this one belongs to the id's present watcher only if no earlier one is ending.
         let Entry::Occupied(mut ending) = ending.entry(reply.watch_id) else {
-            if matches!(reply.body, ReplyBody::Compacted(_)) {
+            if matches!(reply.body, ReplyBody::Compacted(_) | ReplyBody::Ended(_)) {
                 allowed.remove(&reply.watch_id);
             }
             return true;
