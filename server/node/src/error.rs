@@ -192,6 +192,11 @@ pub enum Error {
     /// This member's storage failed. Another member may serve the request.
     #[error("etcdserver: {0}")]
     Storage(#[source] StoreError),
+    /// The shared database has lost a record. Unlike after [`Error::Storage`], clients must not retry: a watch
+    /// that needs the record as a previous value would reconnect forever.
+    #[doc(hidden)]
+    #[error("etcdserver: {0}")]
+    RecordLost(#[source] StoreError),
     /// A snapshot could not be sent completely.
     #[error("etcdserver: {0}")]
     Snapshot(#[source] Box<oxetcd_datadir::ExportFailure>),
@@ -250,7 +255,7 @@ impl Error {
             DowngradeBadVersion | DowngradeBadTarget => ErrorKind::InvalidArgument,
             Compacted | FutureRevision | LeaseTtlTooLarge => ErrorKind::OutOfRange,
             NoSpace | V2StoreFull | SortTooLarge { .. } => ErrorKind::ResourceExhausted,
-            Corrupt => ErrorKind::DataLoss,
+            Corrupt | RecordLost(_) => ErrorKind::DataLoss,
             LeaseNotFound | MemberNotFound => ErrorKind::NotFound,
             LeaseExists | NotLeader | NotSupportedForLearner | BadLeaderTransferee => {
                 ErrorKind::FailedPrecondition

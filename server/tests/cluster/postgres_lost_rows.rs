@@ -60,7 +60,7 @@ async fn lost_rows_fail_reads_and_watches_but_not_the_member() {
 
     // The manual's recipe lists the keys, and reads each.
     let error = ask::get(&url, "/cold").await.expect_err("the row is lost");
-    assert!(error.message().contains("is missing"), "{error}");
+    assert!(error.code() == tonic::Code::DataLoss && error.message().contains("is missing"), "{error}");
     let keys = client.get("/", Some(GetOptions::new().with_prefix().with_keys_only())).await.unwrap();
     assert_eq!(keys.kvs().len(), 5002);
     assert_eq!(value(&url, "/warm").await.as_deref(), Some("lost-but-cached"));

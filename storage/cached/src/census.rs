@@ -2,7 +2,7 @@
 //!
 //! A listing simply omits a lost row. A backup would then succeed with a key missing, at an older value, or back from deletion.
 
-use crate::local::NAME;
+use crate::error::NAME;
 use oxetcd_api::Revision;
 use oxetcd_storage::Error;
 use std::{

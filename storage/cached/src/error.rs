@@ -2,6 +2,9 @@
 
 use oxetcd_datastore::StoreError;
 
+/// The engine's name, which its errors carry.
+pub(crate) const NAME: &str = "datastore";
+
 /// A failure of a [`CachedEngine`](crate::CachedEngine) or a [`Restore`](crate::Restore).
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

@@ -4,6 +4,7 @@ use crate::{
     Flush, Progress,
     cache::Cache,
     census::Census,
+    error::NAME,
     format::{self, APPLIED_INDEX, Data, FINISHED_COMPACTION},
     history::History,
     removed::Removed,
@@ -15,8 +16,6 @@ use oxetcd_api::Revision;
 use oxetcd_storage::{Batch, Durability, Engine, Error, Memory, Op, Result, Size, Table};
 use std::collections::VecDeque;
 
-/// The engine's name.
-pub(crate) const NAME: &str = "datastore";
 /// The memory overhead of an unflushed change of a small table, beyond its key and value.
 const CHANGE_OVERHEAD_BYTES: usize = 128;
 

@@ -20,6 +20,10 @@ use std::fmt::Display;
 impl Shared {
     /// Converts the error of a failed read. Stops the member if its database is damaged.
     pub(crate) fn read_failed(&self, error: StoreError) -> Error {
+        if matches!(error, StoreError::Corrupt(_)) && !self.has_own_records() {
+            tracing::error!(%error, "the database has lost a record; do not stop this member before its keys are copied");
+            return Error::RecordLost(error);
+        }
         self.check_read(&error);
         error.into()
     }
