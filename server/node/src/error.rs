@@ -192,8 +192,8 @@ pub enum Error {
     /// This member's storage failed. Another member may serve the request.
     #[error("etcdserver: {0}")]
     Storage(#[source] StoreError),
-    /// The shared database has lost a record. Unlike after [`Error::Storage`], clients must not retry: a watch
-    /// that needs the record as a previous value would reconnect forever.
+    /// The shared database has lost a record. Unlike after [`Error::Storage`], clients must not retry: a
+    /// watch that needs the record as a previous value would reconnect forever.
     #[doc(hidden)]
     #[error("etcdserver: {0}")]
     RecordLost(#[source] StoreError),

@@ -66,7 +66,8 @@ impl Entry {
     }
 
     /// The record to archive. If the store's clock contradicts the timestamp, either clock may be the wrong one, so the
-    /// bounds of the commit time are widened to cover both. Without the store's clock, the bounds are unknown.
+    /// bounds of the commit time are widened to cover both. Without the store's clock, the bounds are
+    /// unknown.
     fn record(&self, clock: Option<StoreClock>) -> Record {
         let mut record = self.record.clone();
         let Some(clock) = clock else {

@@ -1,7 +1,7 @@
 //! Removes the files of uploads to a folder that a crash has interrupted.
 //!
-//! `object_store` writes an object as `NAME#1`, and then renames it. Its listings hide such names, so retention
-//! never sees them.
+//! `object_store` writes an object as `NAME#1`, and then renames it. Its listings hide such names, so
+//! retention never sees them.
 
 use super::Store;
 use crate::{error::Error, format::ROOT, protocol::Object};

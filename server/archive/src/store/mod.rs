@@ -1,7 +1,7 @@
 //! A blocking, cancellable client of a folder or an object store. It needs only put, get, list and delete.
 //!
-//! All use of `object_store` goes through [`Store`], which checks the provider's settings, turns the library's
-//! panics into errors, and tells a failing store from a damaged object.
+//! All use of `object_store` goes through [`Store`], which checks the provider's settings, turns the
+//! library's panics into errors, and tells a failing store from a damaged object.
 
 mod abandoned;
 mod objects;
@@ -309,8 +309,8 @@ impl Store {
         put?.map(drop).map_err(|error| failed(&self.url, error))
     }
 
-    /// Downloads objects concurrently. An object is damaged if it is missing, or if it fails for a lasting reason
-    /// while the store can be listed. Any other failure is the store's.
+    /// Downloads objects concurrently. An object is damaged if it is missing, or if it fails for a lasting
+    /// reason while the store can be listed. Any other failure is the store's.
     pub(crate) fn get(&self, names: &[&str]) -> Result<Vec<Result<Bytes, Damage>>, Error> {
         let mut objects = vec![None; names.len()];
         self.with_retries(|| {
@@ -359,7 +359,8 @@ impl Store {
         self.with_retries(|| {
             let Clients { reader, is_sorted, .. } = self.clients()?;
             let resumed_after = last_name.clone();
-            // A folder's listing that is made outside a runtime blocks the thread that polls it, so no timeout could end it.
+            // A folder's listing that is made outside a runtime blocks the thread that polls it, so no
+            // timeout could end it.
             let context = self.handle.enter();
             let listing = match resumed_after.as_deref().or(offset) {
                 Some(offset) => reader.list_with_offset(Some(&folder), &self.path(offset)),

@@ -82,7 +82,8 @@ impl Store {
         let Error::Store { source, .. } = error else { return false };
         match Cause::of(source.as_ref()) {
             Cause::Transient => true,
-            // A store that has never answered probably has a wrong address, which the user should learn at once.
+            // A store that has never answered probably has a wrong address, which the user should learn at
+            // once.
             Cause::Unreachable => self.has_answered.load(Ordering::Relaxed),
             Cause::Lasting => false,
         }

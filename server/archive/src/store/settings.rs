@@ -1,8 +1,8 @@
 //! Checks the providers' environment variables before `object_store` uses them.
 //!
-//! `object_store` panics at a value that is not valid in a header or a URL. A value from a file or a Kubernetes
-//! Secret often ends in a line break, so values are trimmed. A value that is still invalid is refused by its
-//! name. Messages never quote a value, which may be a secret.
+//! `object_store` panics at a value that is not valid in a header or a URL. A value from a file or a
+//! Kubernetes Secret often ends in a line break, so values are trimmed. A value that is still invalid is
+//! refused by its name. Messages never quote a value, which may be a secret.
 
 use std::{env, str::FromStr};
 

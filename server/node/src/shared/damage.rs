@@ -5,8 +5,9 @@
 //!
 //! The next start finds a damaged page again. Records that are well-formed but wrong it would serve, so proof of those is stored as a [`Finding`].
 //!
-//! A member whose records are in a shared database keeps running, and only the request fails. All members lack
-//! the same rows, none could start again, and this member's cache may hold the last copy of other lost rows.
+//! A member whose records are in a shared database keeps running, and only the request fails. All members
+//! lack the same rows, none could start again, and this member's cache may hold the last copy of other lost
+//! rows.
 
 use super::{Shared, Shutdown};
 use crate::{DataError, Error, FatalError, advice::overrule};

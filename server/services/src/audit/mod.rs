@@ -118,8 +118,8 @@ fn wait_for_reader(path: &Path) -> std::io::Result<LogFile> {
     }
 }
 
-/// Appends one line with `push`. If that panics, drops and counts only this line: one odd request must not end
-/// the audit log, nor hide the calls around it.
+/// Appends one line with `push`. If that panics, drops and counts only this line: one odd request must not
+/// end the audit log, nor hide the calls around it.
 fn push_or_drop(lines: &mut Lines, dropped: &IntCounter, push: impl FnOnce(&mut Lines)) {
     let complete_len = lines.text.len();
     if catch_unwind(AssertUnwindSafe(|| push(lines))).is_err() {

@@ -100,7 +100,8 @@ impl Records {
         })
     }
 
-    /// Decodes all rows of `state`, and compares them with the checksum of the flushed `index`, if it has one.
+    /// Decodes all rows of `state`, and compares them with the checksum of the flushed `index`, if it has
+    /// one.
     fn verified_state(&self, rows: &[Row], index: u64) -> Result<Vec<(Table, Bytes, Bytes)>> {
         let schema = &self.schema;
         let mut state = Vec::with_capacity(rows.len());

@@ -25,8 +25,8 @@ const DELETE: &str = "\
     WITH deleted AS (DELETE FROM {s}.records WHERE revision = ANY($1) RETURNING octet_length(data) AS len) \
     SELECT sum(len)::bigint FROM deleted";
 
-/// A null value deletes its key. Returns the differences in the number of rows and in the sum of their hashes.
-/// Its subquery finds the old rows, because a statement does not see its own writes.
+/// A null value deletes its key. Returns the differences in the number of rows and in the sum of their
+/// hashes. Its subquery finds the old rows, because a statement does not see its own writes.
 const CHANGE_STATE: &str = "\
     WITH changes AS (SELECT bucket, sha256(key) AS key_sha256, key, value FROM unnest($1, $2, $3) c (bucket, key, value)), \
     deleted AS (DELETE FROM {s}.state s USING changes c \

@@ -35,8 +35,8 @@ impl FullListings {
 }
 
 impl<H: Host> Uploader<H> {
-    /// Lists the markers. A failure restarts the takeover timers: an outage does not show that the other members
-    /// neglect the archive.
+    /// Lists the markers. A failure restarts the takeover timers: an outage does not show that the other
+    /// members neglect the archive.
     pub(super) async fn refresh_markers(&mut self) -> Result<(), Error> {
         if let Err(error) = self.list_markers().await {
             self.log_progress_at = self.now();
@@ -53,8 +53,8 @@ impl<H: Host> Uploader<H> {
             && !self.is_full_listing_due()
         {
             self.markers.list_newest(self.host.store(), head.history, head.last.index).await?;
-            // Without such a marker, objects are lost. An active member that cannot continue the newest marker
-            // is about to begin a chain, and chooses its history among all.
+            // Without such a marker, objects are lost. An active member that cannot continue the newest
+            // marker is about to begin a chain, and chooses its history among all.
             let newest =
                 self.markers.of(head.history).last().filter(|newest| newest.last.index >= head.last.index);
             if newest.is_some_and(|newest| !self.is_active || self.host.tail().holds(newest.last)) {
