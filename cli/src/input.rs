@@ -1,6 +1,6 @@
 //! Reads what a script gives to a command, and warns of any part that is left unused.
 //!
-//! etcd's tools ignore such input in silence. Refusing it would break scripts that work today, so the commands use the
+//! etcd's tools silently ignore such input. Refusing it would break scripts that work today, so the commands use the
 //! same part as etcd's, and only add a warning on standard error. No warning repeats the ignored text, which may be secret.
 
 use crate::{

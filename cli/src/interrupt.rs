@@ -1,9 +1,9 @@
 //! Termination signals: for commands that run until interrupted, for those that must clean up, and for a container's first process.
 
 use crate::{args::Failure, exit};
-use rustix::process::{Signal, getpgrp};
+use futures::FutureExt as _;
+use rustix::process::Signal;
 use std::{
-    fs::File,
     future::poll_fn,
     io, process,
     sync::atomic::{AtomicU32, Ordering},
@@ -90,12 +90,6 @@ pub(crate) fn released_by(signal: Signal) -> Result<(), Failure> {
     if signal == Signal::INT || signal == Signal::TERM { Ok(()) } else { Err(ended_by(signal)) }
 }
 
-/// Whether `signal` presumably comes from Ctrl+C or Ctrl+\, which the terminal sends to the whole process group.
-pub(crate) fn is_from_keyboard(signal: Signal) -> bool {
-    let is_in_foreground = |terminal| rustix::termios::tcgetpgrp(terminal) == Ok(getpgrp());
-    (signal == Signal::INT || signal == Signal::QUIT) && File::open("/dev/tty").is_ok_and(is_in_foreground)
-}
-
 /// Whether the process ignores `signal`, as it does SIGHUP under `nohup`. If that cannot be read, it is assumed.
 #[cfg(target_os = "linux")]
 fn is_ignored(signal: Signal) -> bool {
@@ -140,6 +134,13 @@ impl Interrupt {
         self.streams.push((signal, stream.map_err(|error| Failure::new(exit::ERROR, error))?));
         HANDLED_BY_COMMAND.fetch_or(bit(signal), Ordering::SeqCst);
         Ok(())
+    }
+
+    /// Forgets a `signal` that has arrived, but was not [received](Interrupt::received) yet.
+    pub(crate) fn discard(&mut self, signal: Signal) {
+        for (_, stream) in self.streams.iter_mut().filter(|(kind, _)| *kind == signal) {
+            stream.recv().now_or_never();
+        }
     }
 
     /// Waits for the next signal. Cancel-safe.

@@ -70,6 +70,47 @@ fn lock_does_not_repeat_ctrl_c() {
 }
 
 #[test]
+fn lock_does_not_repeat_a_signal_that_its_group_has_received() {
+    if !can_supervise() {
+        return;
+    }
+    let server = Server::start();
+    let done = server.dir.path().join("done");
+    // In a session of its own, the command can get a signal only from etcdctl.
+    let args = ["lock", "m", "--", "setsid", "sh", "-c", JOB, done.to_str().unwrap()];
+    let holder = supervised(server.endpoint(), "--default-signal", &args);
+    holder.wait_for_log("started");
+    let group = rustix::process::Pid::from_raw(holder.pid().cast_signed()).unwrap();
+    rustix::process::kill_process_group(group, Signal::TERM).unwrap();
+    // Of two pending signals, etcdctl handles SIGTERM first.
+    holder.signal(Signal::QUIT);
+    holder.wait_for_log("got QUIT");
+    fs::write(done, "").unwrap();
+    assert_eq!(holder.wait().code(), Some(7));
+    assert!(!holder.log().contains("got TERM"), "{}", holder.log());
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn lock_outlasts_the_step_that_a_terminated_script_leaves_running() {
+    if !can_supervise() {
+        return;
+    }
+    let server = Server::start();
+    let done = server.dir.path().join("done");
+    let args =
+        ["lock", "m", "--ttl=600", "--", "sh", "-c", r#"sh -c "$1" "$0"; true"#, done.to_str().unwrap(), JOB];
+    let holder = supervised(server.endpoint(), "--default-signal", &args);
+    holder.wait_for_log("started");
+    holder.signal(Signal::TERM);
+    holder.wait_for_log("got TERM");
+    server.wait_for_keys("m/", 1);
+    fs::write(done, "").unwrap();
+    assert_eq!(holder.wait().code(), Some(255));
+    server.wait_for_keys("m/", 0);
+}
+
+#[test]
 fn hangup_releases_a_lock_or_leadership_unless_it_is_ignored() {
     if !can_supervise() {
         return;

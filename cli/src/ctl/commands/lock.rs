@@ -3,26 +3,29 @@
 //! However the command ends, the session's lease is revoked, so that the next waiter gets the lock at once; only a
 //! killed process leaves its lock to expire with the lease's TTL.
 
-use super::{bad_args, close_session, exec, failed, held_key::HeldKey, open_session};
+use super::{
+    bad_args, close_session, exec, failed,
+    held_key::HeldKey,
+    locked_command::{self, Witness},
+    open_session,
+};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     ctl::{CONCURRENCY, Session},
     exit,
-    interrupt::{Interrupt, is_from_keyboard, released_by},
+    interrupt::{Interrupt, released_by},
     waiting,
 };
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_client::Client;
 use oxetcd_concurrency as concurrency;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::{
     ffi::{OsStr, OsString},
-    io,
     os::unix::ffi::{OsStrExt as _, OsStringExt as _},
-    process::{ExitStatus, Stdio},
+    process::Stdio,
     time::Duration,
 };
-use tokio::process::Child;
 
 /// How long the read of the lock's key may take after the command has finished.
 const LAST_READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -134,6 +137,7 @@ async fn run_command(mutex: &Mutex, command: &[Vec<u8>], interrupt: &mut Interru
     let words: Vec<_> = command.iter().map(|word| OsString::from_vec(word.clone())).collect();
     let key = mutex.key().cloned().unwrap_or_default();
     let revision = mutex.header().map_or(0, |header| header.revision);
+    let witness = Witness::start();
     let child = tokio::process::Command::new(&words[0])
         .args(&words[1..])
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(&key))
@@ -141,29 +145,11 @@ async fn run_command(mutex: &Mutex, command: &[Vec<u8>], interrupt: &mut Interru
         .stdin(Stdio::null())
         .spawn()
         .map_err(|error| failed(exec::describe_spawn_error(&command[0], &error)))?;
-    let status = wait_forwarding_signals(child, interrupt).await.map_err(failed)?;
+    let status = locked_command::wait(child, witness, interrupt).await.map_err(failed)?;
     if status.success() {
         return Ok(());
     }
     // A process killed by a signal has no exit code. Go reports -1, which becomes 255.
     let code = status.code().map_or(u8::MAX, |code| u8::try_from(code).unwrap_or(exit::ERROR));
     Err(Failure::new(code, exec::describe(status)))
-}
-
-/// Waits for `child` to exit, and meanwhile passes termination signals on to it. Those from the keyboard have reached it
-/// already, and many programs take a second Ctrl+C as a request to skip their cleanup.
-async fn wait_forwarding_signals(mut child: Child, interrupt: &mut Interrupt) -> io::Result<ExitStatus> {
-    loop {
-        let signal = tokio::select! {
-            status = child.wait() => return status,
-            signal = interrupt.received() => signal,
-        };
-        // The child has not been reaped, so no other process can have its id.
-        if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed()))
-            && !is_from_keyboard(signal)
-            && let Err(error) = kill_process(pid, signal)
-        {
-            errln!("Warning: cannot pass signal {} on to the command: {error}", signal.as_raw());
-        }
-    }
 }

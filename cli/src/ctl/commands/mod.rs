@@ -20,6 +20,7 @@ mod help;
 mod import;
 mod lease;
 mod lock;
+mod locked_command;
 mod ls;
 mod make_mirror;
 mod member;

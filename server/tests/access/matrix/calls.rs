@@ -96,8 +96,6 @@ fn leases(user: &str, leases: &Leases) -> Vec<Case> {
     let (mine, other) = (vec![own(user)], vec![one("x")]);
     let reads = |keys: &Vec<Range>| vec![Need::User, Need::ReadOfLease(keys.clone())];
     let writes = |keys: &Vec<Range>| vec![Need::User, Need::WriteOfLease(keys.clone())];
-    let renews = |keys: &Vec<Range>| vec![Need::User, Need::Renewal(keys.clone())];
-    let revokes_no_keys = || vec![Need::User, Need::CurrentIfAdmin];
     // There are leases with keys of every user.
     let all = vec![from("own/"), one("x")];
     let mut cases = vec![
@@ -107,16 +105,16 @@ fn leases(user: &str, leases: &Leases) -> Vec<Case> {
         case(path("LeaseTimeToLive"), &ttl(leases.own, true), reads(&mine)),
         case(path("LeaseTimeToLive"), &ttl(leases.other, true), reads(&other)),
         case(path("LeaseLeases"), &pb::LeaseLeasesRequest {}, reads(&all)),
-        case(path("LeaseKeepAlive"), &pb::LeaseKeepAliveRequest { id: leases.own }, renews(&mine)),
-        case(path("LeaseKeepAlive"), &pb::LeaseKeepAliveRequest { id: leases.other }, renews(&other)),
+        case(path("LeaseKeepAlive"), &pb::LeaseKeepAliveRequest { id: leases.own }, writes(&mine)),
+        case(path("LeaseKeepAlive"), &pb::LeaseKeepAliveRequest { id: leases.other }, writes(&other)),
         case(path("LeaseKeepAlive"), &pb::LeaseKeepAliveRequest { id: leases.empty }, vec![Need::User]),
-        case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: leases.to_revoke_empty }, revokes_no_keys()),
+        case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: leases.to_revoke_empty }, vec![Need::User]),
         case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: leases.to_revoke_own }, writes(&mine)),
         // A dedicated lease, because an administrator's revocation succeeds and would affect other cases.
         case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: leases.to_revoke_other }, writes(&other)),
     ];
     // No such lease: it has no keys.
-    cases.push(case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: 1 }, revokes_no_keys()));
+    cases.push(case(path("LeaseRevoke"), &pb::LeaseRevokeRequest { id: 1 }, vec![Need::User]));
     cases
 }
 

@@ -91,10 +91,6 @@ pub enum Need {
     /// Read permission on all keys of the leases. Administrators always have it.
     ReadOfLease(Vec<Range>),
     WriteOfLease(Vec<Range>),
-    /// As [`Need::WriteOfLease`], but an administrator's token may be stale.
-    Renewal(Vec<Range>),
-    /// An administrator's token must be current; that of another user may be stale.
-    CurrentIfAdmin,
 }
 
 /// Whether the user's grants cover `range`. Coverage changes only at the bounds of grants, so only those and
@@ -132,7 +128,6 @@ fn met(standing: &Standing, need: &Need) -> Result<(), &'static str> {
     let everybody = users();
     let user = everybody.iter().find(|user| user.name == name);
     let admin = match user {
-        _ if !is_current => Err(OLD),
         None if name.is_empty() => Err(NOBODY),
         None => Err(UNKNOWN),
         Some(user) if user.name == ROOT => Ok(()),
@@ -146,16 +141,11 @@ fn met(standing: &Standing, need: &Need) -> Result<(), &'static str> {
     match need {
         Need::Valid | Need::User => Ok(()),
         Need::Admin => admin,
-        Need::AdminOr(other) if other == name && is_current => Ok(()),
+        Need::AdminOr(other) if other == name => Ok(()),
         Need::AdminOr(_) => admin,
         Need::Read(range) => key(READ, range),
         Need::Write(range) => key(WRITE, range),
         Need::ReadOfLease(keys) => admin.or_else(|_| keys.iter().try_for_each(|range| key(READ, range))),
-        Need::Renewal(_) if name == ROOT => Ok(()),
-        Need::WriteOfLease(keys) | Need::Renewal(keys) => {
-            admin.or_else(|_| keys.iter().try_for_each(|range| key(WRITE, range)))
-        }
-        Need::CurrentIfAdmin if name == ROOT => admin,
-        Need::CurrentIfAdmin => Ok(()),
+        Need::WriteOfLease(keys) => admin.or_else(|_| keys.iter().try_for_each(|range| key(WRITE, range))),
     }
 }
