@@ -275,3 +275,83 @@ async fn deleted_user_cannot_write() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_jwt_administers_until_its_password_changes_and_renews_leases_even_then() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let secret = dir.path().join("secret");
+    std::fs::write(&secret, "a secret").expect("written");
+    let world = World::new(&["--auth-token", &hmac(&secret)]).await;
+    let root = world.log_in("root").await;
+    let id = world.lease().lease_grant(by(Some(&root), pb::LeaseGrantRequest { ttl: 600, id: 0 })).await;
+    let id = id.expect("granted").into_inner().id;
+    let put = pb::PutRequest { key: "leased".into(), lease: id, ..Default::default() };
+    world.kv().put(by(Some(&root), put)).await.expect("allowed");
+    let set_password = async |name: &str| {
+        let change = pb::AuthUserChangePasswordRequest {
+            name: name.into(),
+            password: "new".into(),
+            ..Default::default()
+        };
+        world.auth().user_change_password(by(Some(&root), change)).await.map(drop)
+    };
+    let list_keys = || by(Some(&root), pb::LeaseTimeToLiveRequest { id, keys: true });
+
+    // A script logs in once, and then makes many changes.
+    world.add_user(Some(&root), "new").await.expect("added");
+    set_password("part").await.expect("changed");
+    world.lease().lease_time_to_live(list_keys()).await.expect("listed");
+    set_password("root").await.expect("changed");
+
+    for outcome in [
+        set_password("root").await,
+        world.lease().lease_time_to_live(list_keys()).await.map(drop),
+        world.lease().lease_leases(by(Some(&root), pb::LeaseLeasesRequest {})).await.map(drop),
+        world.lease().lease_revoke(by(Some(&root), pb::LeaseRevokeRequest { id })).await.map(drop),
+    ] {
+        assert_eq!(outcome.expect_err("refused").message(), OLD);
+    }
+    let renewal = by(Some(&root), tokio_stream::once(pb::LeaseKeepAliveRequest { id }));
+    let mut renewed = world.lease().lease_keep_alive(renewal).await.expect("a stream").into_inner();
+    assert_eq!(renewed.message().await.expect("renewed").expect("a response").ttl, 600);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_jwt_stays_revoked_after_a_restart_and_when_its_user_is_added_again() {
+    use crate::support::{Server, http_with};
+    let dir = tempfile::tempdir().expect("a directory");
+    let secret = dir.path().join("secret");
+    std::fs::write(&secret, "a secret").expect("written");
+    let start =
+        || Server::start(&dir.path().join("data"), &["--bcrypt-cost=4", "--auth-token", &hmac(&secret)]);
+    let call = |server: &Server, token: &str, path: &str, body: &str| {
+        http_with(server.endpoint(), "POST", &format!("/v3/auth/{path}"), &[("Authorization", token)], body)
+            .body
+    };
+    let add_admin = |server: &Server, token: &str, name: &str| {
+        call(server, token, "user/add", &format!(r#"{{"name":"{name}","password":"p"}}"#));
+        call(server, token, "user/grant", &format!(r#"{{"user":"{name}","role":"root"}}"#));
+    };
+    let log_in = |server: &Server, name: &str| {
+        let response = call(server, "", "authenticate", &format!(r#"{{"name":"{name}","password":"p"}}"#));
+        let response: serde_json::Value = serde_json::from_str(&response).expect("JSON");
+        response["token"].as_str().expect("a token").to_owned()
+    };
+    let mut server = start();
+    add_admin(&server, "", "root");
+    add_admin(&server, "", "ann");
+    call(&server, "", "enable", "{}");
+    let old = log_in(&server, "ann");
+    let root = log_in(&server, "root");
+    call(&server, &root, "user/delete", r#"{"name":"ann"}"#);
+    add_admin(&server, &root, "ann");
+    let new = log_in(&server, "ann");
+    for is_restarted in [false, true] {
+        if is_restarted {
+            assert!(server.terminate().success());
+            server = start();
+        }
+        assert!(call(&server, &old, "user/list", "{}").contains(OLD), "{is_restarted}");
+        assert!(call(&server, &new, "user/list", "{}").contains("ann"), "{is_restarted}");
+    }
+}

@@ -2,6 +2,7 @@
 
 mod options;
 pub(crate) mod passwords;
+mod revocations;
 mod tokens;
 
 use crate::FatalError;
@@ -10,8 +11,10 @@ use oxetcd_auth::{Caller, JwtError};
 use oxetcd_config::Config;
 use oxetcd_machine::AuthChange;
 use oxetcd_metrics::QueueMetrics;
+use parking_lot::Mutex;
 use passwords::Passwords;
 use rand::Rng;
+use revocations::Revocations;
 use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
@@ -29,6 +32,8 @@ const DEFAULT_COST: u32 = 10;
 /// Tokens, password verification, and notification of permission changes.
 pub struct Logins {
     tokens: Tokens,
+    /// Used with JWTs only. A simple token that is revoked is forgotten instead.
+    revocations: Mutex<Revocations>,
     passwords: Passwords,
     certificates: bool,
     /// The auth revision up to which tokens have been invalidated.
@@ -46,6 +51,7 @@ impl Logins {
         let ttl = Some(config.auth.token_ttl).filter(|ttl| !ttl.is_zero());
         Ok(Logins {
             tokens: Tokens::new(&options, ttl.unwrap_or(Duration::from_secs(300)))?,
+            revocations: Mutex::default(),
             passwords: Passwords::new(cost),
             certificates: config.security.client.options.client_cert_auth,
             revision: AtomicU64::new(0),
@@ -76,6 +82,11 @@ impl Logins {
         self.tokens.caller(token, revision, now_ms)
     }
 
+    /// Whether the JWT that has identified `caller` may be older than that user's password.
+    pub(crate) fn is_revoked(&self, caller: &Caller) -> bool {
+        !self.are_simple() && self.revocations.lock().is_revoked(&caller.name, caller.revision)
+    }
+
     /// Generates the random part of a simple token; empty for other token types.
     pub fn letters(&self) -> String {
         if !self.are_simple() {
@@ -103,7 +114,9 @@ impl Logins {
             (AuthChange::Login { user, token }, Some(tokens)) => return tokens.assign(token, &user, now_ms),
             (AuthChange::Login { .. }, None) => return,
             (AuthChange::User(user), Some(tokens)) => tokens.forget(&user),
+            (AuthChange::User(user), None) => self.revocations.lock().revoke_user(user, revision),
             (AuthChange::Disabled, Some(tokens)) => tokens.clear(),
+            (AuthChange::Disabled, None) => self.revocations.lock().revoke_all(revision),
             _ => {}
         }
         self.announce(revision);
@@ -112,10 +125,11 @@ impl Logins {
     /// Publishes the revision of the auth store, after it was changed or replaced.
     pub(crate) fn replaced(&self, revision: u64) {
         // A snapshot does not say whose tokens the changes within it have revoked, so all users must log in again.
-        if let Tokens::Simple(tokens) = &self.tokens
-            && revision != self.revision.load(Ordering::Acquire)
-        {
-            tokens.clear();
+        if revision != self.revision.load(Ordering::Acquire) {
+            match &self.tokens {
+                Tokens::Simple(tokens) => tokens.clear(),
+                _ => self.revocations.lock().revoke_all(revision),
+            }
         }
         self.announce(revision);
     }

@@ -127,7 +127,7 @@ impl Context {
         }
     }
 
-    /// Rejects callers without the root role, and stale tokens, while auth is enabled.
+    /// Rejects callers without the root role, and revoked tokens, while auth is enabled.
     ///
     /// It trusts this member's state, so that a member without a quorum can still be backed up. A member that has
     /// not applied a password change accepts the old token, but holds no data from after that change.
@@ -136,41 +136,39 @@ impl Context {
             return Ok(());
         }
         let caller = self.caller(shared).await?;
-        self.reject_stale_token(shared, caller.as_ref())?;
+        self.reject_revoked_token(shared, caller.as_ref())?;
         Ok(shared.machine().auth().may_administer(&caller.unwrap_or_default())?)
     }
 
     /// As [`Context::require_admin`], for a request that changes the cluster.
     pub(crate) async fn require_admin_to_propose(&self, shared: &Shared) -> Result<(), Error> {
         self.require_admin(shared).await?;
-        self.confirm_token(shared).await
+        self.confirm_token_with_quorum(shared).await
     }
 
-    /// Rejects a token that is stale or revoked in the cluster, even if this member lags behind.
+    /// Rejects a token that is revoked in the cluster, even if this member lags behind.
     ///
     /// It must precede each proposal that relies on the root role. The state machine checks that role, but not the
     /// age of the token. It must stay so, because official members apply the same entries.
-    pub(crate) async fn confirm_token(&self, shared: &Shared) -> Result<(), Error> {
+    pub(crate) async fn confirm_token_with_quorum(&self, shared: &Shared) -> Result<(), Error> {
         if self.token().is_none() || !shared.machine().auth().is_enabled() {
             return Ok(());
         }
         self.read_barrier(shared).await?;
         let caller = self.caller(shared).await?;
-        Ok(self.reject_stale_token(shared, caller.as_ref())?)
+        Ok(self.reject_revoked_token(shared, caller.as_ref())?)
     }
 
-    /// Rejects a JWT from before the last change of users or roles, which may have been a new password. The
-    /// error is the one after which etcd's clients log in again.
-    ///
-    /// Other credentials cannot be stale. A simple token is revoked with its password, and a certificate has none.
-    pub(crate) fn reject_stale_token(
+    /// Rejects a JWT that may be older than its user's password. The error is the one after which etcd's clients log
+    /// in again. A revoked simple token identifies no caller in the first place.
+    pub(crate) fn reject_revoked_token(
         &self,
         shared: &Shared,
         caller: Option<&Caller>,
     ) -> Result<(), AuthError> {
-        let is_jwt = self.token().is_some() && self.identified.is_none() && !shared.logins.are_simple();
+        let is_identified_by_token = self.token().is_some() && self.identified.is_none();
         match caller {
-            Some(caller) if is_jwt && caller.revision < shared.machine().auth().revision() => {
+            Some(caller) if is_identified_by_token && shared.logins.is_revoked(caller) => {
                 Err(AuthError::OldRevision)
             }
             _ => Ok(()),

@@ -69,8 +69,8 @@ impl Leases<'_> {
     pub async fn revoke(self, context: &Context, id: LeaseId) -> Result<LeaseRevokeResponse, Error> {
         let caller = context.require_user(self.0).await?;
         if caller.is_some_and(|caller| self.0.machine().auth().may_administer(&caller).is_ok()) {
-            // When the entry is applied, a stale token is rejected only for users without the root role.
-            context.confirm_token(self.0).await?;
+            // This deletes keys, and the state machine checks the age of a token only for other users.
+            context.confirm_token_with_quorum(self.0).await?;
         }
         let mut span = spans::lease_revoke(context.span.as_ref(), id);
         let applied = write(self.0, context, 0, &mut span, entry!(lease_revoke: LeaseRevokeRequest { id }));
@@ -80,8 +80,8 @@ impl Leases<'_> {
     /// Renews a lease. Needs write permission on its keys. The TTL of an unknown lease is 0.
     pub async fn keep_alive(self, context: &Context, id: LeaseId) -> Result<LeaseKeepAliveResponse, Error> {
         let _span = spans::lease_renew(context.span.as_ref(), id);
-        // An administrator's stale token still renews: the stream keeps the token with which it was opened, and
-        // a change of users must not cost its client a lease.
+        // An administrator's revoked JWT still renews: the stream keeps the token with which it was opened, and
+        // a new password must not cost its client a lease.
         if let Some(caller) = context.require_user(self.0).await? {
             self.check_keys(caller, id, Access::Write).await?;
         }
@@ -104,7 +104,7 @@ impl Leases<'_> {
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Error> {
         let caller = context.require_user(self.0).await?;
-        // Users or roles must not change from here on. The age of the token matters only if there are keys.
+        // Listing the keys fails if users or roles change from here on.
         let checked_at = self.0.machine().auth().revision();
         if let Some(caller) = caller.as_ref().filter(|_| request.keys) {
             self.check_keys(caller.clone(), request.id, Access::Read).await?;
@@ -122,7 +122,7 @@ impl Leases<'_> {
             // Since the first check, keys may have been attached, and auth enabled. The leader may also be ahead of us.
             let reader = if caller.is_some() { caller.clone() } else { context.require_user(self.0).await? };
             if !response.keys.is_empty() {
-                context.reject_stale_token(self.0, reader.as_ref())?;
+                context.reject_revoked_token(self.0, reader.as_ref())?;
             }
             let machine = self.0.machine();
             let permissions = authz::permissions(&machine, reader);
@@ -139,8 +139,8 @@ impl Leases<'_> {
     pub async fn list(self, context: &Context) -> Result<LeaseLeasesResponse, Error> {
         let caller = context.require_user(self.0).await?;
         let (client, machine) = (Client::new(caller.as_ref(), context.client), self.0.machine());
-        let is_stale = context.reject_stale_token(self.0, caller.as_ref()).is_err();
-        let reader = caller.filter(|caller| is_stale || machine.auth().may_administer(caller).is_err());
+        let is_revoked = context.reject_revoked_token(self.0, caller.as_ref()).is_err();
+        let reader = caller.filter(|caller| is_revoked || machine.auth().may_administer(caller).is_err());
         let items = {
             let book = machine.leases().lock();
             book.len() + if reader.is_some() { book.attached_len() } else { 0 }

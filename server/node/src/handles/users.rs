@@ -1,7 +1,7 @@
 //! The handle for users and roles.
 //!
 //! Every request goes through the log, reads too, and is authorized when it is applied. Passwords are hashed or verified
-//! here first, so that only hashes are proposed. Stale tokens are rejected here too.
+//! here first, so that only hashes are proposed. Revoked tokens are rejected here too.
 
 use super::{
     regrant,
@@ -213,13 +213,13 @@ impl Users<'_> {
         self.0.machine().auth().may_write(user, key, &[]).is_ok()
     }
 
-    /// Proposes a request on users or roles, unless the caller's token is stale.
+    /// Proposes a request on users or roles, unless the caller's token is revoked.
     async fn propose(
         self,
         context: &Context,
         entry: impl FnOnce() -> pb::InternalRaftRequest,
     ) -> Result<Response, Error> {
-        context.confirm_token(self.0).await?;
+        context.confirm_token_with_quorum(self.0).await?;
         write(self.0, context, 0, &mut None, entry).await
     }
 

@@ -345,7 +345,11 @@ async fn route_access_matches_table() {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn stale_jwts_have_the_access_in_the_table() {
-    check(&mut World::start_with_jwts().await, &JWT_CALLERS, None, |_| true).await;
+    // Disabling auth revokes every token, so those rows come last.
+    let mut world = World::start_with_jwts().await;
+    let disables = |row: &Row| row.path().to_lowercase().ends_with("disable");
+    check(&mut world, &JWT_CALLERS, None, |row| !disables(row)).await;
+    check(&mut world, &[Caller::JwtOfOldPassword, Caller::ExpiredJwt], None, disables).await;
 }
 
 #[tokio::test]
