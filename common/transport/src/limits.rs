@@ -95,6 +95,10 @@ pub(crate) mod server {
 
 /// Output that is held back for one system call: four whole frames.
 pub(crate) const CORK_BYTES: usize = 65 << 10;
+// A probe's answer is recognized by its bytes, and bypasses the frame splitter. The tail of a write that the
+// cork has cut could have the same bytes, so no answer may be held back after a write of that size.
+#[cfg(feature = "server")]
+const _: () = assert!(CORK_BYTES > server::PROBE_MAX_BYTES);
 
 /// The ping timeout that grpc-go uses in place of zero.
 #[cfg_attr(not(feature = "server"), allow(unreachable_pub))]

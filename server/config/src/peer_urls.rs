@@ -1,6 +1,6 @@
 //! Compares peer URLs that may be written once with a host name and once with an address.
 //!
-//! A first start, a join and a restore share this comparison. The name of a new host or pod often reaches DNS
+//! A bootstrap, a join and a restore share this comparison. The name of a new host or pod often reaches DNS
 //! some seconds after its process has started, so all three repeat the comparison for a while, as etcd does.
 
 use crate::{

@@ -50,12 +50,14 @@ impl Access {
 
     /// The response to a request on a peer or metrics port that must not be routed: a refusal or a redirect.
     ///
-    /// Members and probes call these ports by names that `--host-whitelist` need not list. So only requests
-    /// with an `Origin` are checked, which a browser adds to every request that can change something.
+    /// Members and probes call these ports by names that `--host-whitelist` need not list, so only browsers are
+    /// checked. A browser sends no `Origin` with a GET to its own page's host, but names itself.
     pub(crate) fn intercept<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
-        if request.headers().contains_key(header::ORIGIN)
-            && let Some(refusal) = self.client_refusal(request)
-        {
+        let agent = request.headers().get(header::USER_AGENT);
+        let is_browser = request.headers().contains_key(header::ORIGIN)
+            || request.headers().contains_key(header::ACCEPT_LANGUAGE)
+            || agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
+        if is_browser && let Some(refusal) = self.client_refusal(request) {
             return Some(refusal.into_response());
         }
         redirect_to_clean_path(request)

@@ -34,11 +34,11 @@ pub struct Account {
     /// The key among the accounts that are checked for stalls. Assigned lazily: most calls never wait for their client.
     id: OnceLock<u64>,
     is_watch: AtomicBool,
-    /// The bytes held in its own part.
+    /// The bytes held in [`Part::Calls`] or [`Part::Watches`].
     held_bytes: AtomicUsize,
     /// The bytes held in [`Part::Assembly`].
     assembled_bytes: AtomicUsize,
-    /// Whether it waits for memory of that part.
+    /// Whether the call waits for memory of [`Part::Assembly`].
     awaits_assembly: AtomicBool,
     event_bytes: AtomicUsize,
     progress: Progress,
@@ -331,7 +331,7 @@ impl Account {
     }
 
     pub(super) fn count_interval(&self) -> bool {
-        // The source of the message sees no progress during this wait, but the client has nothing to read.
+        // A call that waits for assembly memory is not stalled: its client has nothing to read.
         if self.awaits_assembly.load(Relaxed) && self.assembled_bytes() == 0 {
             self.progress.stalled_intervals.store(0, Relaxed);
             return false;

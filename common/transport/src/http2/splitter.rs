@@ -76,13 +76,7 @@ impl Splitter {
         let mut unknown = Position::Unknown;
         let position = self.streams.get_mut(&head.stream).unwrap_or(&mut unknown);
         if self.collected.is_empty() && position.missing_prefix_bytes() == PREFIX_BYTES {
-            // A fast path for whole messages that another one follows.
-            while let Some(length) = message_length(input).map(|length| length.saturating_add(PREFIX_BYTES))
-                && length < head.length.min(input.len())
-            {
-                Head { length, flags: 0, ..head }.write(out);
-                head.length -= move_bytes(input, length, out);
-            }
+            head.length -= write_whole_messages(head, input, out);
             self.data = Some(head);
         }
         let missing = position.missing_prefix_bytes().min(head.length).saturating_sub(self.collected.len());
@@ -133,6 +127,19 @@ impl Position {
         *self = if left > max_bytes { Position::Message(left - max_bytes) } else { Position::START };
         left.min(max_bytes)
     }
+}
+
+/// The fast path: writes a frame for each message at the start of `input` that is whole, and is not the last in the
+/// frame of `head`. Returns the number of bytes taken.
+fn write_whole_messages(head: Head, input: &mut &[u8], out: &mut Vec<u8>) -> usize {
+    let mut taken = 0;
+    while let Some(length) = message_length(input).map(|length| length.saturating_add(PREFIX_BYTES))
+        && length < (head.length - taken).min(input.len())
+    {
+        Head { length, flags: 0, ..head }.write(out);
+        taken += move_bytes(input, length, out);
+    }
+    taken
 }
 
 /// The length in the prefix at the start of `bytes`, if that can be the prefix of a message.

@@ -7,27 +7,27 @@ use std::sync::Arc;
 /// The client of a TLS connection.
 pub(super) struct TlsClient {
     identity: Arc<Identity>,
-    other_name: Option<OtherName>,
+    name_for_logs: Option<NameForLogs>,
 }
 
 /// The common name of a certificate that was verified, on a listener that takes no user names from certificates.
 /// It is kept apart from the [`Identity`], so that no permission can depend on it.
 #[derive(Clone)]
-struct OtherName(Arc<str>);
+struct NameForLogs(Arc<str>);
 
 impl TlsClient {
     pub(super) fn of<S>(accepted: &Accepted<S>) -> Self {
-        let other_name = match accepted.identity.common_name {
+        let name_for_logs = match accepted.identity.common_name {
             Some(_) => None,
-            None => accepted.certificate_common_name().map(|name| OtherName(name.into())),
+            None => accepted.certificate_common_name().map(|name| NameForLogs(name.into())),
         };
-        TlsClient { identity: Arc::new(accepted.identity.clone()), other_name }
+        TlsClient { identity: Arc::new(accepted.identity.clone()), name_for_logs }
     }
 
     /// Adds the client to the extensions of `request`.
     pub(super) fn attach<B>(&self, request: &mut Request<B>) {
         request.extensions_mut().insert(self.identity.clone());
-        if let Some(name) = &self.other_name {
+        if let Some(name) = &self.name_for_logs {
             request.extensions_mut().insert(name.clone());
         }
     }
@@ -35,7 +35,7 @@ impl TlsClient {
 
 impl From<Identity> for TlsClient {
     fn from(identity: Identity) -> Self {
-        TlsClient { identity: Arc::new(identity), other_name: None }
+        TlsClient { identity: Arc::new(identity), name_for_logs: None }
     }
 }
 
@@ -44,5 +44,5 @@ impl From<Identity> for TlsClient {
 #[doc(hidden)]
 pub fn certificate_name(extensions: &Extensions) -> Option<&str> {
     let user = extensions.get::<Arc<Identity>>()?.common_name.as_deref();
-    user.or_else(|| extensions.get::<OtherName>().map(|name| &*name.0))
+    user.or_else(|| extensions.get::<NameForLogs>().map(|name| &*name.0))
 }

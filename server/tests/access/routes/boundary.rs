@@ -41,7 +41,14 @@ async fn a_web_page_passes_no_listener_with_an_unlisted_host_or_origin() {
         }
     }
 
-    // Members and probes send no origin, and need not be listed.
+    // A browser sends no origin when a page reads from its own host.
+    let headers = vec![("host", "rebound.example".to_owned()), ("user-agent", "Mozilla/5.0".to_owned())];
+    let browser = Client { headers, ..Client::plain(&world.peer.plain) };
+    for path in ["/members", "/raft/stream/message/1"] {
+        assert_eq!(status(&browser.send(GET, path, "").await), "421", "{path}");
+    }
+
+    // Members and probes need not be listed.
     for (listener, path) in
         [(&world.peer, "/version"), (&world.peer, "/raft/probing"), (&world.metrics, "/readyz")]
     {
