@@ -246,7 +246,7 @@ impl Story {
 
     /// Changes member `id` at member `through`. Returns whether that member has applied the change.
     fn change_members(&mut self, through: u64, kind: ConfChangeType, id: u64) -> bool {
-        self.cluster.world().machines.entry(id).or_insert_with(Machine::default);
+        self.cluster.world().machines.entry(id).or_default();
         let roles = self.cluster.world().store(through).conf_state();
         let propose = |world: &mut World| {
             if let Some(process) = world.process(through) {
