@@ -85,6 +85,21 @@ fn a_defragmentation_renames_its_copy_once_the_old_file_is_closed() -> Outcome {
 }
 
 #[test]
+fn a_policy_that_refuses_all_renames_leaves_the_database_in_place() -> Outcome {
+    on_share(|path| {
+        let denied = path.with_file_name("denied");
+        put(&Bolt::open(path)?, "before")?;
+        fs::hard_link(path, &denied)?;
+        fs::remove_file(path)?;
+        let engine = Bolt::open(&denied)?;
+        assert!(engine.defragment().is_err());
+        put(&engine, "after")?;
+        drop(engine);
+        assert_holds(&denied, &["before", "after"])
+    })
+}
+
+#[test]
 fn the_next_open_finishes_a_pending_rename() -> Outcome {
     on_share(|path| {
         let engine = Bolt::open(path)?;

@@ -22,6 +22,11 @@ static int is_open(const char *path) {
 }
 
 int rename(const char *from, const char *to) {
+  // As a local security policy does, this refuses every rename to a name that starts with "denied".
+  if (strstr(to, "/denied")) {
+    errno = EACCES;
+    return -1;
+  }
   if (!is_open(to)) {
     return renameat(AT_FDCWD, from, AT_FDCWD, to);
   }

@@ -95,7 +95,9 @@ impl Name {
             return Err(error);
         }
         let pending = folder::keep_pending(from, &target);
-        if !has_lost_name && !remove_doomed(&target, &pending) {
+        // SMB refuses only a rename over an open file. A local policy refuses this one too, and deletes nothing.
+        let is_refused_locally = pending == from && !oxetcd_space::is_on_smb(&target);
+        if !has_lost_name && (is_refused_locally || !remove_original(&target, &pending)) {
             return Err(error);
         }
         self.postpone(pending, &error);
@@ -189,7 +191,7 @@ impl Name {
             // The caller may remove `from` after a success.
             let pending = has_removed_old.then(|| folder::keep_pending(from, &target));
             let Some(pending) = pending.filter(|pending| pending != from) else { return Err(error) };
-            if !is_gone && !remove_doomed(&target, &pending) {
+            if !is_gone && !remove_original(&target, &pending) {
                 return Err(error);
             }
             self.postpone(pending, &error);
@@ -275,7 +277,7 @@ fn rename(from: &Path, to: &Path, file: &LockedFile) -> io::Result<()> {
 
 /// Removes a `target` that a failed rename may have marked for deletion, and returns whether it is certain to go.
 /// Otherwise the next open would prefer it to `pending`, so the engine must stay on it, and both files are kept.
-fn remove_doomed(target: &Path, pending: &Path) -> bool {
+fn remove_original(target: &Path, pending: &Path) -> bool {
     let is_removed = if_exists(fs::remove_file(target)).is_ok();
     if !is_removed {
         tracing::warn!(path = %pending.display(), "kept a copy of the database, because a failed rename may have deleted the original");
