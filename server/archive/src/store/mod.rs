@@ -24,7 +24,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, local::LocalFileSystem, path::Path};
 use parking_lot::Mutex;
-use retry::Cause;
+use retry::{Cause, is_internal_server_error};
 use std::{
     collections::HashSet,
     io,
@@ -38,6 +38,8 @@ use std::{
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::sync::CancellationToken;
 use url::Url;
+
+pub(crate) use retry::is_permanent_refusal;
 
 /// How long a server may be silent.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -309,21 +311,38 @@ impl Store {
         put?.map(drop).map_err(|error| failed(&self.url, error))
     }
 
-    /// Downloads objects concurrently. An object is damaged if it is missing, or if it fails for a lasting
-    /// reason while the store can be listed. Any other failure is the store's.
+    /// Downloads objects concurrently. An object is damaged if it is missing. It is also damaged if the store
+    /// can be listed, but refuses the object permanently or answers with status 500 until the retries run out.
+    /// Any other failure is the store's.
     pub(crate) fn get(&self, names: &[&str]) -> Result<Vec<Result<Bytes, Damage>>, Error> {
         let mut objects = vec![None; names.len()];
-        self.with_retries(|| {
+        // The objects that the last attempt has left, if all of them failed with status 500.
+        let mut unreadable = Vec::new();
+        let downloaded = self.with_retries(|| {
+            unreadable.clear();
             let reader = &self.clients()?.reader;
-            let pending = names.iter().zip(&mut objects).filter(|(_, object)| object.is_none());
-            let downloads = pending.map(|(name, object)| async move {
-                *object = Some(self.download(&**reader, name).await?);
-                Ok::<(), Error>(())
+            let pending =
+                names.iter().zip(&mut objects).enumerate().filter(|(_, (_, object))| object.is_none());
+            let downloads = pending.map(|(index, (name, object))| async move {
+                *object = Some(self.download(&**reader, name).await.map_err(|error| (index, error))?);
+                Ok::<(), (usize, object_store::Error)>(())
             });
-            self.wait(self.timeout, futures::future::join_all(downloads))?
-                .into_iter()
-                .collect::<Result<(), _>>()
-        })?;
+            let results = self.wait(self.timeout, futures::future::join_all(downloads))?;
+            let mut failures: Vec<_> = results.into_iter().filter_map(Result::err).collect();
+            // A failure with another cause comes first, because it is the one to report.
+            failures.sort_by_key(|(_, error)| is_internal_server_error(error));
+            if failures.iter().all(|(_, error)| is_internal_server_error(error)) {
+                unreadable.extend(failures.iter().map(|(index, error)| (*index, with_root_cause(error))));
+            }
+            failures.into_iter().next().map_or(Ok(()), |(_, error)| Err(failed(&self.url, error)))
+        });
+        match downloaded {
+            Err(Error::Store { .. }) if !unreadable.is_empty() => {}
+            other => other?,
+        }
+        for (index, cause) in unreadable {
+            objects[index] = Some(Err(Damage::Unreadable { name: names[index].to_owned(), cause }));
+        }
         let objects: Vec<_> = objects.into_iter().flatten().collect();
         if objects.iter().any(|object| matches!(object, Err(Damage::Unreadable { .. }))) {
             self.folders("")?;
@@ -331,15 +350,19 @@ impl Store {
         Ok(objects)
     }
 
-    async fn download(&self, reader: &dyn ObjectStore, name: &str) -> Result<Result<Bytes, Damage>, Error> {
+    async fn download(
+        &self,
+        reader: &dyn ObjectStore,
+        name: &str,
+    ) -> object_store::Result<Result<Bytes, Damage>> {
         let content = async { reader.get(&self.path(name)).await?.bytes().await };
         match content.await {
             Ok(content) => Ok(Ok(content)),
             Err(object_store::Error::NotFound { .. }) => Ok(Err(Damage::Missing(name.to_owned()))),
-            Err(error) if Cause::of(&error) == Cause::Lasting => {
+            Err(error) if Cause::of(&error) == Cause::Permanent => {
                 Ok(Err(Damage::Unreadable { name: name.to_owned(), cause: with_root_cause(&error) }))
             }
-            Err(error) => Err(failed(&self.url, error)),
+            Err(error) => Err(error),
         }
     }
 

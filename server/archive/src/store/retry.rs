@@ -1,4 +1,4 @@
-//! Tells transient errors from lasting ones, and repeats a reader's calls after the former.
+//! Tells transient errors from permanent ones, and repeats a reader's calls after the former.
 //!
 //! The uploader does not wait here: it counts each failure, and tries again in its next round.
 
@@ -29,13 +29,13 @@ pub(super) enum Cause {
     #[cfg_attr(not(feature = "object-stores"), expect(dead_code, reason = "a folder needs no network"))]
     Unreachable,
     /// The server has refused the request, or a file cannot be read.
-    Lasting,
+    Permanent,
 }
 
 impl Cause {
     pub(super) fn of(error: &(dyn StdError + 'static)) -> Cause {
         let mut sources = successors(Some(error), |&error| error.source());
-        sources.find_map(Cause::of_source).unwrap_or(Cause::Lasting)
+        sources.find_map(Cause::of_source).unwrap_or(Cause::Permanent)
     }
 
     fn of_source(error: &(dyn StdError + 'static)) -> Option<Cause> {
@@ -45,11 +45,25 @@ impl Cause {
             let is_unreachable = matches!(error.kind(), Connect | Timeout);
             return Some(if is_unreachable { Cause::Unreachable } else { Cause::Transient });
         }
-        let status: u16 = error.to_string().strip_prefix(STATUS_PREFIX)?.get(..3)?.parse().ok()?;
+        let status = http_status(error)?;
         // 501 means that the server lacks the method.
         let is_transient = matches!(status, 408 | 429 | 500 | 502..);
-        Some(if is_transient { Cause::Transient } else { Cause::Lasting })
+        Some(if is_transient { Cause::Transient } else { Cause::Permanent })
     }
+}
+
+fn http_status(error: &(dyn StdError + 'static)) -> Option<u16> {
+    error.to_string().strip_prefix(STATUS_PREFIX)?.get(..3)?.parse().ok()
+}
+
+/// Whether the server has answered with status 500, which some do for an object that they cannot read.
+pub(super) fn is_internal_server_error(error: &(dyn StdError + 'static)) -> bool {
+    successors(Some(error), |&error| error.source()).find_map(http_status) == Some(500)
+}
+
+/// Whether the store has refused a request, and would refuse it again.
+pub(crate) fn is_permanent_refusal(error: &Error) -> bool {
+    matches!(error, Error::Store { source, .. } if Cause::of(source.as_ref()) == Cause::Permanent)
 }
 
 impl Store {
@@ -85,7 +99,7 @@ impl Store {
             // A store that has never answered probably has a wrong address, which the user should learn at
             // once.
             Cause::Unreachable => self.has_answered.load(Ordering::Relaxed),
-            Cause::Lasting => false,
+            Cause::Permanent => false,
         }
     }
 }

@@ -128,3 +128,45 @@ fn an_unreadable_object_is_damage_and_spares_the_others() {
         "{objects:?}"
     );
 }
+
+/// A store on an HTTP server that answers a listing with `listing_status`, and an object with the status in its name.
+#[cfg(feature = "object-stores")]
+fn failing_store(listing_status: &'static str) -> Store {
+    use object_store::{RetryConfig, aws::AmazonS3Builder};
+    use std::io::{BufRead, BufReader, Write};
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let request: String = lines.take_while(|line| !line.is_empty()).collect();
+            let status = request.split_once("/log/").map_or(listing_status, |(_, name)| &name[..3]);
+            let _ = write!(stream, "HTTP/1.1 {status} Text\r\nConnection: close\r\n\r\n<ListBucketResult/>");
+        }
+    });
+    // Creating the usual clients installs the TLS provider, which any client needs.
+    let store = Store::open("s3://bucket").unwrap();
+    let _ = store.clients();
+    let client = AmazonS3Builder::new()
+        .with_endpoint(endpoint)
+        .with_allow_http(true)
+        .with_bucket_name("bucket")
+        .with_access_key_id("id")
+        .with_secret_access_key("secret")
+        .with_skip_signature(true)
+        .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() });
+    *store.clients.lock() = Some(Clients::of(Arc::new(client.build().unwrap()), true));
+    Store { retry_timeout: Duration::from_millis(1), ..store }
+}
+
+#[test]
+#[cfg(feature = "object-stores")]
+fn an_object_that_keeps_answering_500_is_damage_unless_the_store_fails_too() {
+    let store = failing_store("200");
+    let objects = store.get(&["log/404", "log/500"]).unwrap();
+    assert!(matches!(objects[..], [Err(Damage::Missing(_)), Err(Damage::Unreadable { .. })]), "{objects:?}");
+    for names in [&["log/503"][..], &["log/429"], &["log/500", "log/503"]] {
+        assert!(matches!(store.get(names), Err(Error::Store { .. })), "{names:?}");
+    }
+    assert!(matches!(failing_store("500").get(&["log/500"]), Err(Error::Store { .. })));
+}

@@ -130,6 +130,25 @@ async fn write_once_store_gets_uploads_after_a_restart_and_a_lost_response() {
 
 #[tokio::test]
 #[ignore = "full tier"]
+async fn a_transient_error_while_reading_the_clock_of_the_store_is_counted() {
+    let (archive, bucket) = mocked("s3");
+    let server = archive.start("data", &[]);
+    put_and_archive(&server, "first run").await;
+    stop(server);
+    // A restarted member reads the clock by writing an existing marker again.
+    inject(&bucket, |bucket, method, target, _| {
+        let is_stored = bucket.objects.contains_key(target.trim_start_matches("/bucket/"));
+        (method == "PUT" && target.contains("/heads/") && is_stored).then(|| refusal(503))
+    });
+    let server = archive.start("data", &[]);
+    put(&server.url(), "delayed").await;
+    until("the failure is counted", || metric(&server, FAILURES) > 0.0).await;
+    inject(&bucket, |_, _, _, _| None);
+    put_and_archive(&server, "second run").await;
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
 async fn uploads_rarely_list_the_markers_from_their_start() {
     const UPLOADS: usize = 30;
     let (archive, bucket) = mocked("s3");
