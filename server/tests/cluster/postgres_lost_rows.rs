@@ -67,3 +67,31 @@ async fn lost_rows_fail_reads_and_watches_but_not_the_member() {
     drop(client);
     assert!(block_in_place(|| server.terminate()).success());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn accepting_the_loss_of_the_newest_record_reuses_no_revision() {
+    let manual =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/postgres.md")).unwrap();
+    let (_, section) = manual.split_once("### After records were lost").unwrap();
+    let accept_loss = section.split("```").nth(1).unwrap().trim_start_matches("sql");
+
+    let Some(database) = any_database() else { return };
+    let endpoint = database.url();
+    let in_schema = |sql: &str| sql.replace("oxetcd.", "{s}.").replace("{s}", Postgres::schema_of(&endpoint));
+    let dir = tempfile::tempdir().unwrap();
+    // Each run writes the next revision, and the row of each second one is lost.
+    for (revision, text) in (2..).zip(["kept", "lost-for-good", "kept", "lost-for-good", "kept"]) {
+        let server = block_in_place(|| Server::start(dir.path(), &["--datastore-endpoint", &endpoint]));
+        let mut client = Client::connect([server.url()], None).await.unwrap();
+        let written = client.put(format!("/{revision}"), text, None).await.unwrap();
+        assert_eq!(written.header().unwrap().revision(), revision);
+        drop(client);
+        block_in_place(|| {
+            database.wait_for(&in_schema(ALL_FLUSHED));
+            assert!(server.terminate().success());
+            database.sql(&in_schema("DELETE FROM {s}.records WHERE position('lost-'::bytea IN data) > 0"));
+            database.sql(&in_schema(accept_loss));
+        });
+    }
+}
