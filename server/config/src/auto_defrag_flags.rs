@@ -5,10 +5,13 @@ use crate::{auto_defrag::AutoDefragConfig, error::ConfigError, settings::Setting
 impl AutoDefragConfig {
     /// `None` if `--auto-defrag-free-percent` is 0.
     pub(super) fn of(settings: &Settings) -> Result<Option<Self>, ConfigError> {
+        const PERCENT_FLAG: &str = "auto-defrag-free-percent";
         const SIZE_FLAG: &str = "auto-defrag-free-megabytes";
         let free_bytes = settings.uint(SIZE_FLAG).saturating_mul(1 << 20);
-        match settings.uint("auto-defrag-free-percent") {
-            0 if settings.changed().any(|flag| flag.name == SIZE_FLAG) => {
+        match settings.uint(PERCENT_FLAG) {
+            0 if !settings.is_given(PERCENT_FLAG)
+                && settings.changed().any(|flag| flag.name == SIZE_FLAG) =>
+            {
                 Err(ConfigError::AutoDefragWithoutPercent)
             }
             0 => Ok(None),

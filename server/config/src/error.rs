@@ -217,7 +217,7 @@ pub enum ConfigError {
     /// `--auto-defrag-free-percent` is a share that no database reaches.
     #[error("--auto-defrag-free-percent must be from 0 to 99, not {0}")]
     AutoDefragPercent(u64),
-    /// `--auto-defrag-free-megabytes` is set, and automatic defragmentation is disabled.
+    /// `--auto-defrag-free-megabytes` is set, and `--auto-defrag-free-percent` is not.
     #[error("--auto-defrag-free-megabytes is set, but has no effect without --auto-defrag-free-percent")]
     AutoDefragWithoutPercent,
     /// No data directory is set, the default one has no log, and a directory beside it has one.

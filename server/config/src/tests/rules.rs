@@ -38,6 +38,7 @@ fn automatic_defragmentation_needs_a_percentage_below_100_and_a_local_engine() {
         good(args).extensions().auto_defrag().map(|config| (config.free_percent, config.free_bytes))
     };
     assert_eq!(thresholds(&[]), None);
+    assert_eq!(thresholds(&["--auto-defrag-free-percent=0", "--auto-defrag-free-megabytes=5"]), None);
     assert_eq!(thresholds(&["--auto-defrag-free-percent=99"]), Some((99, 100 << 20)));
     assert_eq!(thresholds(&["--auto-defrag-free-percent=1", "--auto-defrag-free-megabytes=0"]), Some((1, 0)));
     assert_eq!(
