@@ -174,7 +174,7 @@ fn a_late_copy_of_a_mirrored_write_changes_nothing() {
         (Some("created"), Some("updated")),
         (Some("old"), Some("new")),
         (None, Some("created again")),
-        (Some("doomed"), None),
+        (Some("to be deleted"), None),
     ];
     for (delayed, later) in changes {
         delay.send_replace(Delay::Armed);

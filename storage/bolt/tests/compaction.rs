@@ -59,16 +59,16 @@ impl Filled {
     }
 
     /// Deletes as a compaction does, and checks what is left. Returns the sizes before and after, and the peak of memory.
-    fn compact(self, is_doomed: impl Fn(usize) -> bool) -> (Size, Size, u64) {
+    fn compact(self, is_deleted: impl Fn(usize) -> bool) -> (Size, Size, u64) {
         let mut batch = Batch::new();
-        (0..self.lengths.len()).filter(|n| is_doomed(*n)).for_each(|n| _ = batch.delete(Table::Key, key(n)));
+        (0..self.lengths.len()).filter(|n| is_deleted(*n)).for_each(|n| _ = batch.delete(Table::Key, key(n)));
         batch.put(Table::Meta, "finished", "yes");
         let before = self.engine.size().unwrap();
         let memory_bytes = added_memory(|| {
             commit_in_pieces(&batch, &|piece| self.engine.commit(piece, Durability::Buffered)).unwrap();
         });
         let after = self.engine.size().unwrap();
-        let mut kept = self.lengths.iter().enumerate().filter(|(number, _)| !is_doomed(*number));
+        let mut kept = self.lengths.iter().enumerate().filter(|(number, _)| !is_deleted(*number));
         let visit = &mut |found_key: &[u8], found_value: &[u8]| {
             let (number, &bytes) = kept.next().expect("a deleted record is left");
             assert!(found_key == key(number) && found_value == value(number, bytes), "record {number}");
@@ -133,13 +133,13 @@ proptest! {
     fn a_compaction_beside_large_records_is_bounded(
         large in length(16..=20),
         others in prop::collection::vec(length(0..=9), 1..5),
-        doomed in 0..4_usize,
+        deleted in 0..4_usize,
     ) {
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let pattern = [&[large], &others[..]].concat();
         for is_defragmented in [false, true] {
             let filled = Filled::new(&pattern, 70 * MIB, is_defragmented);
-            assert_bounded(filled.compact(|number| number % pattern.len() == 1 + doomed % others.len()));
+            assert_bounded(filled.compact(|number| number % pattern.len() == 1 + deleted % others.len()));
         }
     }
 }

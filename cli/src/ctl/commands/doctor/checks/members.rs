@@ -14,8 +14,8 @@ use super::{
 
 /// Warns that a member started with `--force-new-cluster` tells the others that they were removed, and they exit. Any
 /// member that does not answer may have been started that way.
-const FORCED: &str = "But if a member was started with --force-new-cluster, first copy all data directories. When it \
-                      reaches the others, they exit, and their later writes are lost.";
+const FORCED: &str = "Only if a missing member was started with --force-new-cluster: copy all data directories \
+                      first, because the others exit when it reaches them.";
 
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     cluster_ids(cluster, report);
