@@ -71,6 +71,9 @@ pub(crate) trait Objects {
 
     /// Deletes objects, unless they are gone already.
     async fn delete(&self, objects: &[Object]) -> Result<(), Error>;
+
+    /// Whether `error` means that the store has refused a request, and would refuse it again.
+    fn is_permanent_refusal(error: &Error) -> bool;
 }
 
 /// Runs a future of the core to its end. Panics if the future yields, which it never does with the real, blocking store

@@ -39,8 +39,6 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-pub(crate) use retry::is_permanent_refusal;
-
 /// How long a server may be silent.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for one object, or one step of a listing, in a folder. It guards against a hung network file

@@ -1,6 +1,6 @@
 //! The core's view of a [`Store`]: names become typed objects, and other objects are neither read nor deleted.
 
-use super::Store;
+use super::{Store, retry::Cause};
 use crate::{
     error::Error,
     format::{HEADS, HistoryId, ROOT, Segment},
@@ -9,6 +9,10 @@ use crate::{
 use bytes::Bytes;
 
 impl Objects for Store {
+    fn is_permanent_refusal(error: &Error) -> bool {
+        matches!(error, Error::Store { source, .. } if Cause::of(source.as_ref()) == Cause::Permanent)
+    }
+
     async fn histories(&self) -> Result<Vec<HistoryId>, Error> {
         Ok(self.folders(ROOT)?.iter().filter_map(|name| HistoryId::parse(name)).collect())
     }

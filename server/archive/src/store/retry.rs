@@ -61,11 +61,6 @@ pub(super) fn is_internal_server_error(error: &(dyn StdError + 'static)) -> bool
     successors(Some(error), |&error| error.source()).find_map(http_status) == Some(500)
 }
 
-/// Whether the store has refused a request, and would refuse it again.
-pub(crate) fn is_permanent_refusal(error: &Error) -> bool {
-    matches!(error, Error::Store { source, .. } if Cause::of(source.as_ref()) == Cause::Permanent)
-}
-
 impl Store {
     /// Makes listings and downloads wait through transient errors.
     pub(crate) fn for_reader(self) -> Store {

@@ -202,6 +202,10 @@ pub(super) fn history(object: &Object) -> HistoryId {
 }
 
 impl Objects for Client {
+    fn is_permanent_refusal(_: &Error) -> bool {
+        false
+    }
+
     async fn histories(&self) -> Result<Vec<HistoryId>, Error> {
         self.travel().await?;
         let mut all: Vec<_> =

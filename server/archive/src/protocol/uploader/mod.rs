@@ -30,7 +30,6 @@ use super::{
 use crate::{
     error::Error,
     format::{HistoryId, Mark, Segment},
-    store::is_permanent_refusal,
 };
 use chain::HeldView;
 use jobs::Jobs;
@@ -361,7 +360,7 @@ impl<H: Host> Uploader<H> {
         if self.host.tail().store_clock.is_none() && head.last.index < end {
             match self.put_marker(head).await {
                 // A write-once store refuses to replace the marker. The next new marker gives the clock.
-                Err(error) if is_permanent_refusal(&error) => {
+                Err(error) if H::Store::is_permanent_refusal(&error) => {
                     tracing::debug!(%error, "cannot read the store's clock")
                 }
                 other => other?,
