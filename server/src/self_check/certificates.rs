@@ -160,7 +160,7 @@ impl CertificateFile {
         let Expiry { common_name, not_before_s, not_after_s, .. } = &self.certificate;
         let date = |at_s: &i64| Timestamp::from_second(*at_s).unwrap_or(Timestamp::MAX);
         let problem = if now_s > *not_after_s {
-            format!("has expired at {}, so new connections fail; renew it", date(not_after_s))
+            format!("expired at {}, so new connections fail; renew it", date(not_after_s))
         } else if now_s < *not_before_s {
             format!("is not valid before {}; check this machine's clock", date(not_before_s))
         } else if not_after_s - now_s < NOTICE_S {

@@ -115,6 +115,6 @@ fn a_running_member_reports_its_expired_certificate() {
     assert!(!server.process().log().contains("the certificate CN="));
 
     pki.issue(&pki.ca, "server", &subject("server", &["127.0.0.1"], true, 1));
-    server.wait_for_log(&format!("CN=server in --cert-file {} has expired", pki.text("server.crt")));
+    server.wait_for_log(&format!("CN=server in --cert-file {} expired at", pki.text("server.crt")));
     assert!(poll::until(Duration::from_secs(60), Duration::from_millis(20), || days_left("cert-file") == -1));
 }
