@@ -56,6 +56,8 @@ impl Survivor {
         let stored_commit = replay.hard_state.commit().max(replay.start.index());
         let uncommitted = replay.entries.partition_point(|entry| entry.index() <= stored_commit);
         // A sole voter commits an entry by syncing it, so a forced start keeps its whole log.
+        // The forced start reads the database's member list. This has only the log, where a refused addition
+        // counts as a voter, so it may report fewer entries as kept than the forced start keeps.
         let is_sole_voter = (replay.start.index() == 0 || !conf_state.voters.is_empty())
             && voters_after(&conf_state.voters, &replay.entries[..uncommitted]) == [metadata.node_id()];
         let last_synced = replay.entries.last().filter(|_| is_sole_voter).map_or(0, Entry::index);

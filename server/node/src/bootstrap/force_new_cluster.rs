@@ -116,7 +116,8 @@ pub(super) fn run(
     if let (Start::Forced, Some(membership)) = (start, membership) {
         // A sole voter commits an entry by syncing it, and answers the client before it stores the commit
         // index. So any entry in its log may be acknowledged. The commit of a membership change is synced
-        // before the change takes effect, so no other voter can have had a say in these entries.
+        // before the change takes effect. So this member was still the only voter when it appended these
+        // entries, and no other member can have committed different ones at their indexes.
         let kept = if boot::is_sole_voter(id, &peers) { log.last_index() } else { committed };
         let membership = membership_after(log, committed + 1..=kept, membership, max_learners)?;
         rewrite(log, kept, &membership)?;

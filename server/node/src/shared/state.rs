@@ -59,8 +59,8 @@ pub struct Shared {
     pub(crate) hashing: super::Hashing,
     /// With raft.
     pub(crate) gate: Option<Arc<crate::log::raft::PeerGate>>,
-    /// After a forced start, the index of the entry that removes the last other member; otherwise 0.
-    pub(crate) alone_at: u64,
+    /// After a forced start, the index of the entry that removes the last other member.
+    pub(crate) alone_at: Option<u64>,
     pub(crate) member_id: u64,
     pub(crate) cluster_id: u64,
     /// Where the engine's files are; `None` on an external database. It is dropped before `machine`, because a stop takes the
@@ -165,7 +165,7 @@ impl Shared {
         let mut members = machine.members().list();
         // The members that a forced start removes may still run. Dialing them would take over the streams of
         // a copy's original, and their answer that this id was removed would stop the new cluster.
-        if self.progress().applied < self.alone_at {
+        if self.alone_at.is_some_and(|index| self.progress().applied < index) {
             members.retain(|member| member.id == self.member_id);
         }
         for id in self.peers.ids() {

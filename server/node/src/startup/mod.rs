@@ -102,7 +102,7 @@ struct Parts {
     snap_dir: Option<HeldDir>,
     gate: Option<Arc<crate::log::raft::PeerGate>>,
     /// See [`Shared::alone_at`].
-    alone_at: u64,
+    alone_at: Option<u64>,
     metrics: Arc<Metrics>,
     dialer: Dialer,
 }

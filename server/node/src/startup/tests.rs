@@ -214,7 +214,7 @@ fn parts(
         peer_host: Box::new(|host| Arc::new(host)),
         install: Box::new(|_, _| unreachable!("this log sends no snapshots")),
         gate: None,
-        alone_at: 0,
+        alone_at: None,
         snap_dir: Some(HeldDir::open(&config.member.data_dir)?),
         metrics: Metrics::new(config.observe.metrics),
         dialer: Dialer::default(),

@@ -39,7 +39,7 @@ pub(crate) fn run_on_datastore(
         install: Box::new(|_, _| Err(FatalError::Stopped)),
         snap_dir: None,
         gate: None,
-        alone_at: 0,
+        alone_at: None,
         metrics,
         dialer,
     };

@@ -73,7 +73,7 @@ pub(crate) fn run(
         install: Box::new(move |shared, snapshot| install.restore(shared, snapshot)),
         snap_dir: Some(snap_dir),
         gate: Some(gate.clone()),
-        alone_at: if booted.is_forced { booted.node.commit() } else { 0 },
+        alone_at: booted.is_forced.then(|| booted.node.commit()),
         metrics,
         dialer,
     };
