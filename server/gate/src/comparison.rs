@@ -23,6 +23,8 @@ pub(crate) struct Comparison<'a> {
 pub(crate) struct Round {
     pub(crate) verdict: Verdict,
     pub(crate) outcomes: Vec<Outcome>,
+    /// Whether a majority agrees even without the voters that lag behind this member's revision.
+    pub(crate) is_fully_confirmed: bool,
     /// How long this member took to hash its store. Those of its peers have about the same size.
     scan_time: Duration,
 }
@@ -54,13 +56,42 @@ impl Comparison<'_> {
         };
         let own = scan.boxed().shared();
         let same = |outcomes: &[Outcome]| {
-            voters - peers.len() + outcomes.iter().filter(|outcome| **outcome == Outcome::Same).count()
+            voters - peers.len() + outcomes.iter().filter(|outcome| outcome.agrees()).count()
         };
         let compare = |peer| self.outcome(peer, own.clone(), revision).boxed();
         let outcomes = collect(host, &peers, last, &compare, &|outcomes| same(outcomes) > voters / 2).await;
         let different = outcomes.iter().filter(|outcome| outcome.differs()).count();
         let scan_time = scan_time.get().copied().unwrap_or_default();
-        Round { verdict: Verdict::of(same(&outcomes), different, voters), outcomes, scan_time }
+        let lagging = outcomes.iter().filter(|outcome| **outcome == Outcome::SamePrefix).count();
+        let is_fully_confirmed = same(&outcomes) - lagging > voters / 2;
+        // Only a learner can differ from a sole voter. One hash against another does not show which is damaged.
+        let verdict = if voters == 1 && outcomes == [Outcome::OtherData] {
+            Verdict::Tied
+        } else {
+            Verdict::of(same(&outcomes), different, voters)
+        };
+        Round { verdict, outcomes, is_fully_confirmed, scan_time }
+    }
+
+    /// Whether a majority of the voters has the current hash of `leader`. This member's data play no part, so
+    /// it works even after the others have compacted this member's revision.
+    pub(crate) async fn majority_agrees_with(&self, leader: &Peer) -> bool {
+        let host = self.host;
+        let Ok(expected) = host.hash_of(leader, CURRENT, self.wait).await else { return false };
+        // A request for the compacted revision would return the cached hash of that compaction.
+        let revision =
+            if expected.revision == expected.compact_revision { CURRENT } else { expected.revision };
+        let (mut peers, voters) = host.other_voters();
+        peers.retain(|peer| peer.id != leader.id);
+        let is_expected = move |sample: Sample| {
+            (sample.hash, sample.compact_revision) == (expected.hash, expected.compact_revision)
+        };
+        let agrees = |peer| {
+            host.hash_of(peer, revision, self.wait).map(move |answer| answer.is_ok_and(is_expected)).boxed()
+        };
+        let is_majority =
+            |answers: &[bool]| 1 + answers.iter().filter(|agrees| **agrees).count() > voters / 2;
+        is_majority(&collect(host, &peers, Rank::OfficialFollower, &agrees, &is_majority).await)
     }
 
     /// Compares with `peer` alone.
@@ -95,12 +126,13 @@ impl Comparison<'_> {
         };
         let by_hash = match &answer {
             // An official member may have told its revision along with another hash.
-            Ok(sample) if !self.compares_hashes || own.accepted.contains(&sample.hash) => Outcome::Same,
+            Ok(_) if !self.compares_hashes => Outcome::SameRevision,
+            Ok(sample) if own.accepted.contains(&sample.hash) => Outcome::SameHash,
             Ok(sample) if self.is_comparable(peer, own, *sample).await => Outcome::OtherData,
             Ok(_) | Err(NoSample::Behind | NoSample::Compacted) => Outcome::Incomparable,
             Err(_) => Outcome::NoAnswer,
         };
-        if by_hash != Outcome::Same {
+        if !by_hash.agrees() {
             log_difference(host.id(), own, peer, &answer);
         }
         match (by_hash, self.stage) {
@@ -108,7 +140,7 @@ impl Comparison<'_> {
             (_, Stage::Joined) => self.by_revision(peer, &answer, revision).await.unwrap_or(by_hash),
             // Equal records do not suffice: a cluster that was restored from them has another log.
             _ => {
-                let has_revision = self.compares_hashes && by_hash == Outcome::Same;
+                let has_revision = by_hash == Outcome::SameHash;
                 self.by_history(peer, (!has_revision).then_some(revision)).await.unwrap_or(by_hash)
             }
         }
@@ -146,8 +178,8 @@ impl Comparison<'_> {
             History::Unknown => Some(match self.shares_prefix(peer).await {
                 Some(false) => Outcome::OtherData,
                 // It has no leader, so it may need this member to catch up. The disputed records may be among
-                // those that it lacks, so `Gate::check_start` has them compared again after joining.
-                Some(true) if self.stage == Stage::Refused(Refusal::Disputed) => Outcome::Same,
+                // those that it lacks, so the gate compares them again once that peer has caught up.
+                Some(true) if self.stage == Stage::Refused(Refusal::Disputed) => Outcome::SamePrefix,
                 _ => Outcome::Incomparable,
             }),
         }

@@ -10,7 +10,10 @@ use crate::{
 };
 use oxetcd_consensus::raftpb::Message;
 use parking_lot::Mutex;
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 /// After this many election timeouts without a leader, a member compares again. An ordinary election ends sooner.
 const SILENT_TIMEOUTS: u32 = 3;
@@ -20,6 +23,10 @@ const LAGGING_TIMEOUT: Duration = Duration::from_millis(300);
 const DISPUTE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest pause between the rounds of a member that was refused, unless its scans are long. Its cluster may be waiting for its vote.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// How often the alarm for a damaged leader is proposed. A member that waits for a snapshot never sees the
+/// alarm applied, so the attempts must end. They take three seconds: a later one could raise the alarm again
+/// after an operator has repaired the leader and disarmed it.
+const ALARM_ATTEMPTS: u32 = 4;
 
 /// The member's settings.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +46,8 @@ pub struct Gate {
     pub(crate) settings: Settings,
     refusal: Mutex<Option<Refusal>>,
     held: Mutex<HeldMessages>,
+    /// Whether a lagging voter has ended a dispute that arose while this member was running.
+    must_compare_again: AtomicBool,
     deliver: Box<dyn Fn(Message) + Send + Sync>,
 }
 
@@ -50,7 +59,13 @@ impl Gate {
         deliver: Box<dyn Fn(Message) + Send + Sync>,
     ) -> Gate {
         let held = Mutex::new(HeldMessages::new(settings.election_timeout * SILENT_TIMEOUTS));
-        Gate { settings, refusal: Mutex::new(refusal), held, deliver }
+        Gate {
+            settings,
+            refusal: Mutex::new(refusal),
+            held,
+            must_compare_again: AtomicBool::new(false),
+            deliver,
+        }
     }
 
     /// Why the gate is closed. The member then neither receives nor sends a raft message, so it cannot vote or lead.
@@ -89,35 +104,36 @@ impl Gate {
         self.check(self.comparison(host, Stage::Refused(refusal))).await.map(drop)
     }
 
-    /// Decides on the messages of `sender`.
+    /// Decides on the messages of `sender`. If a lagging voter had to settle a dispute for that, this then
+    /// repeats the comparison until a majority has confirmed all data.
     ///
     /// # Errors
-    /// When a majority has other data. The messages then stay held.
+    /// When a majority has other data. Messages that were not yet decided on then stay held.
     pub async fn admit(&self, host: &dyn Host, sender: Sender) -> Result<(), Stop> {
+        let peer = format!("{:x}", sender.id);
+        // The transport drops a removed member's messages, but these arrived before the removal was applied.
+        // After a forced start, raft would take them for proof of a forgotten cluster, and halt.
+        if host.is_removed(sender.id) {
+            tracing::info!(peer, "dropped the messages of a removed member");
+            self.held.lock().decide(sender.id, Admission::Rejected, host.now(), &self.deliver);
+            return Ok(());
+        }
         let admission = self.admission(host, sender).await?;
         if admission == Admission::Rejected {
-            tracing::warn!(peer = format!("{:x}", sender.id), "ignoring a peer that has other data");
+            tracing::warn!(peer, "ignoring a peer that has other data");
         }
         self.held.lock().decide(sender.id, admission, host.now(), &self.deliver);
         if admission == Admission::WithoutSnapshots {
-            tracing::error!(
-                peer = format!("{:x}", sender.id),
-                "the leader's data differ from the majority's"
-            );
-            // The leader's next full check may be hours away, and this member may need a snapshot. Raft can
-            // forward the alarm only once it has seen the messages that were just released.
-            host.sleep(Round::PAUSE).await;
-            host.raise_alarm(Some(sender.id));
+            tracing::error!(peer, "the leader's data differ from the majority's");
+            report_damaged_leader(host, sender.id).await;
+        }
+        if self.must_compare_again.swap(false, Ordering::Relaxed) {
+            self.check_until_confirmed(host, true).await?;
         }
         Ok(())
     }
 
     async fn admission(&self, host: &dyn Host, sender: Sender) -> Result<Admission, Stop> {
-        // The transport drops a removed member's messages, but these arrived before the removal was applied.
-        // After a forced start, raft would take them for proof of a forgotten cluster, and halt.
-        if host.is_removed(sender.id) {
-            return Ok(Admission::Rejected);
-        }
         if !self.settings.is_enabled {
             return Ok(Admission::AsLeader);
         }
@@ -126,31 +142,44 @@ impl Gate {
         let members = host.members();
         match members.iter().find(|member| member.id == sender.id) {
             Some(_) if is_fresh => Ok(Admission::AsLeader),
-            Some(peer) => self.admission_of_member(host, peer, sender.role).await,
+            Some(peer) => self.admission_of_member(host, peer, sender).await,
             // Fresh data have nothing to lose, and raft itself guards a sole voter against unlisted peers.
-            // Both states end, so a lasting admission would let this peer in once the cluster has grown.
+            // This member will not stay fresh or alone, so the admission is for one message only. A lasting one
+            // would let the peer in unchecked once the cluster has grown.
             None if is_fresh || host.other_voters().0.is_empty() => Ok(Admission::Once),
             None => self.admission_of_unlisted(host, sender, &members).await,
         }
     }
 
-    async fn admission_of_member(&self, host: &dyn Host, peer: &Peer, role: Role) -> Result<Admission, Stop> {
-        let leads = role != Role::Voter;
-        // A learner or a newcomer overwrites nothing.
-        if !leads && (peer.is_learner || !peer.has_served) {
-            return Ok(Admission::AsVoter);
+    async fn admission_of_member(
+        &self,
+        host: &dyn Host,
+        peer: &Peer,
+        sender: Sender,
+    ) -> Result<Admission, Stop> {
+        let leads = sender.role != Role::Voter;
+        // A learner or a newcomer overwrites nothing while it only follows. One that campaigns is compared,
+        // because a restored member list also shows a member that was never restored as a newcomer.
+        if !leads && !sender.is_campaigning && (peer.is_learner || !peer.has_served) {
+            return Ok(Admission::AsFollower);
         }
-        let outcome = self.screen(host, peer, role).await;
-        if outcome == Outcome::Same && host.has_small_store() {
-            self.held.lock().clear_damage(peer.id);
+        let was_damaged = self.held.lock().is_damaged(peer.id);
+        if leads && !was_damaged && self.spares_official_leader(host, peer).await {
+            return Ok(Admission::AsLeader);
         }
+        let outcome = self.screen(host, peer, sender.role).await;
         if !outcome.differs() {
-            return Ok(unopposed(outcome, role));
+            if was_damaged && (outcome == Outcome::SameHash || (leads && self.is_repaired(host, peer).await))
+            {
+                self.held.lock().clear_damage(peer.id);
+            }
+            return Ok(unopposed(outcome, sender.role));
         }
-        let verdict = self.check(self.comparison(host, Stage::Admitting)).await?;
+        let round = self.deciding_round(self.comparison(host, Stage::Admitting)).await?;
         // The majority follows the log of a leader with damaged records, so this member may too. The leader's
-        // snapshot would copy the damage, and could give it a majority.
-        let is_damaged_leader = leads && outcome == Outcome::OtherData && verdict == Verdict::Confirmed;
+        // snapshot would copy the damage, and could give it a majority. A voter that lags proves nothing about
+        // the leader, because the damaged record may be this member's, and one that the voter lacks.
+        let is_damaged_leader = leads && outcome == Outcome::OtherData && round.is_fully_confirmed;
         Ok(if is_damaged_leader { Admission::WithoutSnapshots } else { Admission::Rejected })
     }
 
@@ -185,7 +214,6 @@ impl Gate {
 
     /// Compares with `peer` alone. Mostly that settles it, so a voter that hangs delays nothing.
     async fn screen(&self, host: &dyn Host, peer: &Peer, role: Role) -> Outcome {
-        let leads = role != Role::Voter;
         let mut comparison = self.comparison(host, Stage::Admitting);
         comparison.patience.lagging = match role {
             Role::Voter => LAGGING_TIMEOUT,
@@ -195,15 +223,28 @@ impl Gate {
         };
         let is_official = host.rank(peer).await.is_official();
         let limit = comparison.patience.limit * if is_official { 2 * REVISION_TIMEOUTS } else { 2 };
-        // A leader is admitted whatever it holds if a majority has this member's data. Its scan would stall the whole cluster.
-        if leads
-            && is_official
-            && let Some(round) = within(host, limit, comparison.round(Rank::OfficialFollower)).await
-            && round.verdict == Verdict::Confirmed
-        {
-            return Outcome::Same;
-        }
         within(host, limit, comparison.with(peer)).await.unwrap_or(Outcome::NoAnswer)
+    }
+
+    /// Whether the listed `leader` runs etcd, and is admitted unasked because a majority has this member's data.
+    ///
+    /// Its scan would stall the whole cluster. The price is that damage in its records goes unnoticed, and
+    /// that its snapshot can copy the damage to this member.
+    async fn spares_official_leader(&self, host: &dyn Host, leader: &Peer) -> bool {
+        if !host.rank(leader).await.is_official() {
+            return false;
+        }
+        let comparison = self.comparison(host, Stage::Admitting);
+        let limit = comparison.patience.limit * 2 * REVISION_TIMEOUTS;
+        let round = within(host, limit, comparison.round(Rank::OfficialFollower)).await;
+        round.is_some_and(|round| round.is_fully_confirmed)
+    }
+
+    /// Whether a `leader` that was shown to be damaged now has the hash of a majority.
+    async fn is_repaired(&self, host: &dyn Host, leader: &Peer) -> bool {
+        let comparison = self.comparison(host, Stage::Admitting);
+        within(host, comparison.patience.limit * 2, comparison.majority_agrees_with(leader)).await
+            == Some(true)
     }
 
     /// The usual way to compare at `stage`.
@@ -218,8 +259,14 @@ impl Gate {
     }
 
     /// Asks the voters, and acts on their verdict until the member goes on or must exit.
-    pub(crate) async fn check(&self, mut comparison: Comparison<'_>) -> Result<Verdict, Stop> {
+    pub(crate) async fn check(&self, comparison: Comparison<'_>) -> Result<Verdict, Stop> {
+        Ok(self.deciding_round(comparison).await?.verdict)
+    }
+
+    /// As [`Gate::check`], but returns the whole last round.
+    async fn deciding_round(&self, mut comparison: Comparison<'_>) -> Result<Round, Stop> {
         let host = comparison.host;
+        let is_admitting = comparison.stage == Stage::Admitting;
         let (deadline, mut pause) = (host.now() + DISPUTE_TIMEOUT, Round::PAUSE);
         // A start waits for a peer that hangs only if there is a dispute to settle.
         let mut last =
@@ -232,12 +279,16 @@ impl Gate {
             let is_overdue = last == Rank::Silent && host.now() >= deadline;
             match action(comparison.stage, round.verdict, &round.outcomes, is_overdue) {
                 Action::Proceed => {}
-                // A learner's data decide nothing, so they must not stop the voters' writes. It asks again
+                // A learner's data must not stop the writes of voters that can check each other. It asks again
                 // later, and the leader's checks find a difference among the voters.
-                Action::Alarm if host.is_learner() => {}
+                Action::Alarm if host.is_learner() && host.other_voters().1 > 1 => {}
                 Action::Alarm => host.raise_alarm(None),
                 Action::Lift if host.lift() => {
                     *self.refusal.lock() = None;
+                    // After a start, `Gate::check_start` arranges the second comparison.
+                    if is_admitting && !round.is_fully_confirmed {
+                        self.must_compare_again.store(true, Ordering::Relaxed);
+                    }
                     tracing::info!("a majority has confirmed this member's data");
                 }
                 Action::Repeat => {
@@ -259,7 +310,7 @@ impl Gate {
                     return Err(self.stop(comparison.stage));
                 }
             }
-            return Ok(round.verdict);
+            return Ok(round);
         }
     }
 
@@ -279,7 +330,19 @@ impl Gate {
     }
 }
 
+/// Raises the alarm for `leader`, whose next full check may be hours away while this member needs a snapshot.
+async fn report_damaged_leader(host: &dyn Host, leader: u64) {
+    // Raft drops a proposal until it has seen the leader's messages, and a forwarded one can be lost.
+    for attempt in 0..ALARM_ATTEMPTS {
+        host.sleep(Round::PAUSE * 2_u32.pow(attempt)).await;
+        host.raise_alarm(Some(leader));
+        if host.has_alarm(leader) {
+            return;
+        }
+    }
+}
+
 /// The admission of a peer that was not shown to differ.
 fn unopposed(outcome: Outcome, role: Role) -> Admission {
-    if outcome == Outcome::Same || role != Role::Voter { Admission::AsLeader } else { Admission::AsVoter }
+    if outcome.agrees() || role != Role::Voter { Admission::AsLeader } else { Admission::AsVoter }
 }

@@ -21,6 +21,8 @@ pub struct Sender {
     pub id: u64,
     /// What its message shows it to be.
     pub role: Role,
+    /// Whether its message asks for a vote.
+    pub is_campaigning: bool,
 }
 
 /// See [`Sender`].
@@ -39,6 +41,8 @@ pub enum Role {
 pub enum Admission {
     /// The peer's messages are dropped.
     Rejected,
+    /// They pass until it campaigns or leads. The peer was not compared.
+    AsFollower,
     /// They pass until it leads. Only a leader can be shown to lack writes, since any other peer may merely lag.
     AsVoter,
     /// They pass.
@@ -63,17 +67,28 @@ impl Contact {
     /// The contact vouches only for the history that this member is following. A member from before a
     /// restore has the same cluster id, and often a longer log. Raft would elect it, and install its
     /// snapshot.
-    fn covers(&self, message: &Message, now: Duration, is_listed: &dyn Fn(u64) -> bool) -> bool {
+    fn covers(
+        &self,
+        message: &Message,
+        standing: Option<Standing>,
+        now: Duration,
+        is_listed: &dyn Fn(u64) -> bool,
+    ) -> bool {
         if now >= self.until {
             return false;
         }
-        if matches!(message.r#type(), MessageType::MsgPreVote | MessageType::MsgVote) {
+        if is_vote_request(message) {
             // In an ordinary election, no log has an entry of a later term than the last leader's.
             return message.log_term() <= self.term && is_listed(message.from());
         }
         let is_new_leader =
             is_from_leader(message) && (message.from(), message.term()) != (self.peer, self.term);
-        !is_new_leader || is_listed(message.from())
+        // A candidate that needed a comparison must not escape the rest of it by winning the election.
+        let is_unproven = matches!(
+            standing,
+            Some(Standing::Comparing | Standing::Decided { admission: Admission::AsVoter, .. })
+        );
+        !is_new_leader || (!is_unproven && is_listed(message.from()))
     }
 }
 
@@ -119,18 +134,27 @@ impl HeldMessages {
         self.peers
             .retain(|_, standing| !matches!(standing, Standing::Decided { until, .. } if *until <= now));
         let id = message.from();
-        if matches!(self.peers.get(&id), Some(Standing::Decided { admission: Admission::Rejected, .. })) {
+        let standing = self.peers.get(&id).copied();
+        if matches!(standing, Some(Standing::Decided { admission: Admission::Rejected, .. })) {
             return None;
         }
-        if self.contact.covers(&message, now, is_listed) {
+        if self.contact.covers(&message, standing, now, is_listed) {
             self.pass(message, now, deliver);
             return None;
         }
         let leads = is_from_leader(&message);
+        let is_campaigning = is_vote_request(&message);
         let role = match self.peers.get_mut(&id) {
             None => Some(if leads { Role::Leader } else { Role::Voter }),
             Some(Standing::Comparing) => None,
-            Some(Standing::Decided { admission: Admission::AsVoter, .. }) if leads => Some(Role::NewLeader),
+            Some(Standing::Decided { admission: Admission::AsFollower | Admission::AsVoter, .. })
+                if leads =>
+            {
+                Some(Role::NewLeader)
+            }
+            Some(Standing::Decided { admission: Admission::AsFollower, .. }) if is_campaigning => {
+                Some(Role::Voter)
+            }
             Some(Standing::Decided { until, .. }) => {
                 *until = now + self.silence;
                 None
@@ -139,7 +163,7 @@ impl HeldMessages {
         self.peers.extend(role.map(|_| (id, Standing::Comparing)));
         self.held.push(message);
         self.release(now, deliver);
-        role.map(|role| Sender { id, role })
+        role.map(|role| Sender { id, role, is_campaigning })
     }
 
     /// Ends the comparison with `peer`.
@@ -152,6 +176,7 @@ impl HeldMessages {
         self.held.retain(|message| match admission {
             _ if message.from() != peer => true,
             Admission::Rejected => false,
+            Admission::AsFollower => !is_from_leader(message) && !is_vote_request(message),
             // It was elected meanwhile. Its next heartbeat starts another comparison.
             Admission::AsVoter => !is_from_leader(message),
             Admission::AsLeader | Admission::WithoutSnapshots | Admission::Once => true,
@@ -159,7 +184,12 @@ impl HeldMessages {
         self.release(now, deliver);
     }
 
-    /// Takes the snapshots of `peer` again, which has shown the same hash as this member.
+    /// Whether the snapshots of `peer` are ignored because its records were shown to be damaged.
+    pub(crate) fn is_damaged(&self, peer: u64) -> bool {
+        self.damaged.contains(&peer)
+    }
+
+    /// Takes the snapshots of `peer` again, which has shown the same hash as this member or as a majority.
     pub fn clear_damage(&mut self, peer: u64) {
         self.damaged.remove(&peer);
     }
@@ -184,7 +214,11 @@ impl HeldMessages {
                     Standing::Decided { admission: Admission::Rejected, until: now + self.silence };
                 self.peers.insert(peer, rejected);
             }
-            tracing::warn!(peer = format!("{peer:x}"), "ignored the snapshot of a leader with damaged data");
+            tracing::warn!(
+                peer = format!("{peer:x}"),
+                "ignored the snapshot of a leader with damaged data; transfer the leadership to another member, \
+                 or restart this member if the leader has been repaired"
+            );
             return;
         }
         if is_from_leader(&message) || message.r#type() == MessageType::MsgHeartbeatResp {
@@ -196,4 +230,8 @@ impl HeldMessages {
 
 fn is_from_leader(message: &Message) -> bool {
     matches!(message.r#type(), MessageType::MsgHeartbeat | MessageType::MsgApp | MessageType::MsgSnap)
+}
+
+fn is_vote_request(message: &Message) -> bool {
+    matches!(message.r#type(), MessageType::MsgPreVote | MessageType::MsgVote)
 }

@@ -5,8 +5,8 @@
 //! A peer that lacks any of them may only lag, so that is proof only after the peer has completed a
 //! linearizable read.
 //!
-//! A candidate cannot read. But lag explains only so much: see [`Own::exceeds_any_lag_of`] and
-//! [`has_other_members`].
+//! A candidate cannot complete such a read. Two differences prove another history even without one, because
+//! no lag can cause them: see [`Own::exceeds_any_lag_of`] and [`has_other_members`].
 
 use crate::{Host, NO_RECORDS, Peer, Position, Wait, host::within};
 use futures::future::join;
@@ -61,7 +61,7 @@ impl Own {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Gap {
     Nothing,
-    /// Only entries that have left no other trace.
+    /// The peer is behind in the log, but the entries that it lacks have not changed the revision.
     Entries,
     Revision,
     /// More revisions than its lag explains.

@@ -169,6 +169,8 @@ pub trait Host: Sync {
     fn report_waiting(&self, refusal: Refusal);
     /// Raises the CORRUPT alarm for `member`, or without one for the whole cluster.
     fn raise_alarm(&self, member: Option<u64>);
+    /// Whether this member has applied the CORRUPT alarm for `member`.
+    fn has_alarm(&self, member: u64) -> bool;
 
     /// The time on the clock that [`Gate::receive`](crate::Gate::receive) is given.
     fn now(&self) -> Duration;

@@ -85,7 +85,16 @@ impl Gate {
     /// # Errors
     /// When a majority has other data.
     pub async fn finish_check(&self, host: &dyn Host, check: StartCheck) -> Result<(), Stop> {
-        let comparison = self.background_comparison(host, check != StartCheck::Hashed);
+        self.check_until_confirmed(host, check != StartCheck::Hashed).await
+    }
+
+    /// Asks the voters in the background, ever more rarely, until a majority has confirmed this member's data.
+    pub(crate) async fn check_until_confirmed(
+        &self,
+        host: &dyn Host,
+        compares_hashes: bool,
+    ) -> Result<(), Stop> {
+        let comparison = self.background_comparison(host, compares_hashes);
         let mut pause = Round::PAUSE;
         loop {
             host.sleep(pause).await;

@@ -8,7 +8,12 @@ use crate::Refusal;
 /// The result of a comparison with one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    Same,
+    /// The hashes at this member's revision are equal.
+    SameHash,
+    /// No hashes were compared, and the peer has reached this member's revision.
+    SameRevision,
+    /// The peer lags, and the hashes at its revision are equal. It may lack the records that are in dispute.
+    SamePrefix,
     /// The records differ, so either side may be damaged.
     OtherData,
     /// The peer's cluster lacks entries that this member has applied.
@@ -19,6 +24,11 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
+    /// Whether the peer counts towards a majority for this member.
+    pub(crate) fn agrees(self) -> bool {
+        matches!(self, Outcome::SameHash | Outcome::SameRevision | Outcome::SamePrefix)
+    }
+
     pub(crate) fn differs(self) -> bool {
         matches!(self, Outcome::OtherData | Outcome::OtherHistory)
     }

@@ -297,8 +297,10 @@ async fn a_damaged_learner_stops_itself_and_raises_no_alarm() {
     }
     // These intervals also turn the check at startup off.
     for flag in ["--corrupt-check-time=1s", "--compact-hash-check-time=1s"] {
-        let mut cluster = Cluster::start_steady(1, &[flag]).await;
-        let url = cluster.member(0).url();
+        // It takes two voters to show that the learner is the damaged one.
+        let mut cluster = Cluster::start_steady(2, &[flag]).await;
+        let leader = cluster.leader().await;
+        let url = cluster.member(leader).url();
         ask_until(|| ask::put(&url, "first", "value")).await;
         let learner = cluster.add_learner(&program()).await;
         cluster.member(learner).terminate().await;
@@ -309,7 +311,7 @@ async fn a_damaged_learner_stops_itself_and_raises_no_alarm() {
         cluster.restart(learner).await;
         ask_until(|| compact(&url)).await;
         ask_until(|| put(&url)).await;
-        cluster.member(0).logs("a learner's hash differs", 1).await;
+        cluster.member(leader).logs("a learner's hash differs", 1).await;
         cluster.member(learner).terminate().await;
         cluster.member(learner).flags = flags;
         cluster.restart(learner).await;
@@ -318,4 +320,23 @@ async fn a_damaged_learner_stops_itself_and_raises_no_alarm() {
         assert!(cluster.member(learner).data_dir().join(OUTVOTED).exists());
         assert_eq!(alarms(&url).await, []);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_damaged_sole_voter_raises_the_alarm_and_leaves_its_learner_running() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start_steady(1, &["--corrupt-check-time=1s"]).await;
+    let url = cluster.member(0).url();
+    ask_until(|| ask::put(&url, "first", "value")).await;
+    let learner = cluster.add_learner(&program()).await;
+    cluster.member(0).terminate().await;
+    damage(&cluster.member(0).data_dir());
+    cluster.restart(0).await;
+    cluster.member(0).logs("found data inconsistency between members", 1).await;
+    cluster.member(learner).logs("found different hash values from remote peer", 2).await;
+    assert_eq!(alarms(&url).await, [AlarmMember { member_id: 0, alarm: AlarmType::Corrupt as i32 }]);
+    assert!(!cluster.member(learner).data_dir().join(OUTVOTED).exists());
 }

@@ -3,7 +3,7 @@
 use crate::scripted::*;
 use oxetcd_consensus::raftpb::{
     Message,
-    MessageType::{self, MsgApp, MsgHeartbeat, MsgSnap, MsgVote},
+    MessageType::{self, MsgApp, MsgAppResp, MsgHeartbeat, MsgSnap, MsgVote},
 };
 use oxetcd_gate::{Gate, Host, NO_RECORDS, Position, Rank, Refusal, Sample, Stop};
 use std::{pin::pin, time::Duration};
@@ -94,7 +94,7 @@ fn an_unknown_leader_is_judged_by_the_voters_and_a_newcomer_is_not_compared() {
         Script { has_served: false, ..has(DAMAGED) },
         Script { is_learner: true, ..has(DAMAGED) },
     ]);
-    assert_eq!([2, 3, 9].map(|from| passes(&host, MsgVote, from)), [PASSES; 3]);
+    assert_eq!([2, 3, 9].map(|from| passes(&host, MsgAppResp, from)), [PASSES; 3]);
     assert_eq!(*host.requests.lock(), []);
 }
 
@@ -325,4 +325,78 @@ fn held_messages_of_a_removed_member_are_dropped() {
     assert_eq!(passes(&host, MsgHeartbeat, REMOVED), IS_DROPPED);
     host.settings.is_enabled = false;
     assert_eq!(passes(&host, MsgHeartbeat, REMOVED), IS_DROPPED);
+}
+
+#[test]
+fn a_newcomer_or_learner_is_compared_once_it_campaigns() {
+    let empty = Sample { hash: 1, compact_revision: -1, revision: 1 };
+    for (data, outcome) in [(DAMAGED, IS_DROPPED), (SAME, PASSES), (empty, PASSES)] {
+        let peer = leaderless(data);
+        for peer in [Script { has_served: false, ..peer }, Script { is_learner: true, ..peer }] {
+            let host = Scripted::beside(&[peer, has(SAME)]);
+            assert_eq!(passes(&host, MsgVote, 2), outcome);
+            let gate = host.gate(None);
+            assert_eq!([MsgAppResp, MsgVote].map(|kind| passes_at(&gate, &host, kind, 2)), [PASSES, outcome]);
+        }
+    }
+}
+
+#[test]
+fn a_lagging_voter_does_not_prove_the_leader_damaged_and_is_asked_again() {
+    let outvoted = Err(Stop::Refused(Refusal::Outvoted));
+    for (caught_up, result) in [(DAMAGED, outvoted), (SAME, Ok(()))] {
+        let host = Scripted::beside(&[has(DAMAGED), leaderless(LAGGING)]);
+        let gate = host.gate(None);
+        let sender = gate.receive(message(MsgHeartbeat, 2), host.now(), &|_| true).unwrap();
+        let mut admitted = pin!(gate.admit(&host, sender));
+        assert_eq!(host.run_for(8 * SECOND, &mut admitted), None);
+        assert_eq!((&*host.effects(), host.delivered.lock().len()), ("Disputed lift", 0));
+        host.members.lock().insert(3, has(caught_up));
+        assert_eq!(host.run(admitted), Some(result));
+    }
+}
+
+#[test]
+fn an_unlisted_official_leader_is_asked_although_the_voters_agree() {
+    let leader = Script { rank: Rank::OfficialLeader, ..has(DAMAGED) };
+    let host = Scripted { unlisted: vec![3], ..Scripted::beside(&[has(SAME), leader]) };
+    assert_eq!(passes(&host, MsgHeartbeat, 3), IS_DROPPED);
+}
+
+#[test]
+fn an_official_leader_that_is_not_asked_stays_known_as_damaged() {
+    let host = Scripted::beside(&[has(DAMAGED), has(SAME)]);
+    let gate = host.gate(None);
+    assert_eq!(passes_at(&gate, &host, MsgApp, 2), PASSES);
+    host.members.lock().insert(2, Script { rank: Rank::OfficialLeader, ..has(DAMAGED) });
+    *host.clock.lock() += 3 * SECOND;
+    assert_eq!(passes_at(&gate, &host, MsgSnap, 2), IS_DROPPED);
+}
+
+#[test]
+fn a_repaired_leader_sends_snapshots_again_once_a_majority_has_its_hash() {
+    let idle = Sample { compact_revision: 30, ..COMPACTED };
+    let caching = Script { cached: Some(Sample { hash: 1, ..COMPACTED }), ..has(idle) };
+    for (leader, voter, outcome) in [
+        (COMPACTED, has(COMPACTED), PASSES),
+        (idle, caching, PASSES),
+        (COMPACTED, has(Sample { hash: 9, ..COMPACTED }), IS_DROPPED),
+        (COMPACTED, FROZEN, IS_DROPPED),
+    ] {
+        let host = Scripted::beside(&[has(DAMAGED), has(SAME)]);
+        let gate = host.gate(None);
+        assert_eq!(passes_at(&gate, &host, MsgApp, 2), PASSES);
+        host.members.lock().extend([(2, has(leader)), (3, voter)]);
+        *host.clock.lock() += 3 * SECOND;
+        assert_eq!(passes_at(&gate, &host, MsgSnap, 2), outcome);
+    }
+}
+
+#[test]
+fn a_lost_alarm_for_a_damaged_leader_is_proposed_again_a_few_times() {
+    for (lost_alarms, proposals) in [(0, 1), (2, 3), (100, 4)] {
+        let host = Scripted { lost_alarms, ..Scripted::beside(&[has(DAMAGED), has(SAME)]) };
+        assert_eq!(passes(&host, MsgHeartbeat, 2), PASSES);
+        assert_eq!(*host.effects.lock(), vec!["alarm for 2"; proposals]);
+    }
 }

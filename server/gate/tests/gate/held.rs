@@ -92,3 +92,28 @@ fn contact_covers_neither_unlisted_peers_nor_candidates_with_a_later_log() {
     assert!(is_compared(MsgPreVote, UNLISTED, 4));
     assert_eq!([2, UNLISTED].map(|from| is_compared(MsgHeartbeat, from, 0)), [false, true]);
 }
+
+#[test]
+fn contact_does_not_cover_a_new_leader_whose_comparison_is_unfinished() {
+    for (admission, role, delivered) in [
+        (None, None, 0),
+        (Some(Admission::AsVoter), Some(Role::NewLeader), 0),
+        (Some(Admission::AsLeader), None, 1),
+    ] {
+        let mut member = Member::new();
+        member.compares(MsgHeartbeat, 1, 0);
+        member.decide(1, Admission::AsLeader);
+        let vote = Message {
+            r#type: Some(MsgPreVote.into()),
+            from: Some(2),
+            log_term: Some(1),
+            ..Message::default()
+        };
+        assert!(member.0.receive(vote, Duration::ZERO, &|_| true, &drop).is_some());
+        if let Some(admission) = admission {
+            member.decide(2, admission);
+        }
+        member.1.take();
+        assert_eq!((member.compares(MsgSnap, 2, 1), member.1.take().len()), (role, delivered));
+    }
+}

@@ -81,6 +81,8 @@ pub(crate) struct Scripted {
     pub(crate) scan_time: Duration,
     pub(crate) can_lift: bool,
     pub(crate) gives_up: bool,
+    /// How many proposals of an alarm are lost before one is applied.
+    pub(crate) lost_alarms: usize,
     pub(crate) clock: Mutex<Duration>,
     /// The peer and the revision of each request for a hash.
     pub(crate) requests: Mutex<Vec<(u64, i64)>>,
@@ -109,6 +111,7 @@ impl Scripted {
             scan_time: Duration::ZERO,
             can_lift: true,
             gives_up: false,
+            lost_alarms: 0,
             clock: Mutex::default(),
             requests: Mutex::default(),
             scans: Mutex::default(),
@@ -274,6 +277,11 @@ impl Host for Scripted {
 
     fn raise_alarm(&self, member: Option<u64>) {
         self.effects.lock().push(member.map_or("alarm".into(), |id| format!("alarm for {id}")));
+    }
+
+    fn has_alarm(&self, member: u64) -> bool {
+        let alarm = format!("alarm for {member}");
+        self.effects.lock().iter().filter(|effect| **effect == alarm).count() > self.lost_alarms
     }
 
     fn now(&self) -> Duration {

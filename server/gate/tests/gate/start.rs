@@ -222,3 +222,11 @@ fn an_official_hash_of_an_emptied_store_proves_no_difference() {
         assert_eq!(start(&host), result);
     }
 }
+
+#[test]
+fn a_sole_voter_does_not_outvote_its_learner() {
+    let host = Scripted::beside(&[has(DAMAGED)]);
+    host.members.lock().insert(1, Script { is_learner: true, ..has(SAME) });
+    assert_eq!((start(&host), &*host.effects()), (Err(Stop::NoMajority), ""));
+    assert_eq!((host.run(host.gate(None).check_again(&host)), &*host.effects()), (Some(Ok(())), "alarm"));
+}

@@ -232,6 +232,10 @@ impl Host for SimHost {
         world.propose(self.id, Command::Alarm);
     }
 
+    fn has_alarm(&self, _: u64) -> bool {
+        self.world.lock().store(self.id).has_alarm
+    }
+
     fn now(&self) -> Duration {
         self.world.lock().now
     }

@@ -264,7 +264,15 @@ impl World {
         let may_conflict = *has_forked || !returned.is_empty();
         let has_conflict =
             |id: &&u64| may_conflict && self.machines[id].disk.stored.has(Refusal::ConflictingLog);
-        if sound.iter().any(|id| lacks_witnesses(id) || has_conflict(id)) {
+        // The others have lost committed entries that changed no record, and have reused their indexes in an
+        // earlier term. That is another history, although the records do not show it.
+        let has_lost_term = |id: &&u64| {
+            let term = self.store(**id).applied.1;
+            *has_forked
+                && self.machines[id].disk.stored.has(Refusal::OtherHistory)
+                && stores().filter(|store| store.applied.1 < term).count() >= majority
+        };
+        if sound.iter().any(|id| lacks_witnesses(id) || has_conflict(id) || has_lost_term(id)) {
             return None;
         }
         let waiting =

@@ -79,7 +79,7 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
         tracing::info!("skipped a peer corruption check, because a write overtook it");
         return Ok(());
     }
-    let asked = answers_of_voters(member, asked, own).await;
+    let asked = answers_that_count(member, asked, own).await;
     member.read_barrier().await?;
     let (after, current) = state_after(member, before).await?;
     let others: Vec<_> =
@@ -105,8 +105,10 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
 ///
 /// A learner cannot lead, so its damage cannot spread. An alarm would stop the writes of healthy voters, so a
 /// learner that differs is only logged here. It finds the difference in its own check, unless it runs etcd.
-async fn answers_of_voters(member: &Arc<Shared>, mut asked: Vec<Asked>, own: HashPair) -> Vec<Asked> {
+/// A sole voter keeps its learners' answers, because nobody else can show that its own data are damaged.
+async fn answers_that_count(member: &Arc<Shared>, mut asked: Vec<Asked>, own: HashPair) -> Vec<Asked> {
     let host = GateHost(member.clone());
+    let ignores_learners = !host.other_voters().0.is_empty();
     for other in &mut asked {
         other.normalize(own);
         if !other.differs_from(own.etcd) {
@@ -115,7 +117,7 @@ async fn answers_of_voters(member: &Arc<Shared>, mut asked: Vec<Asked>, own: Has
         if own.is_emptied() && may_run_etcd(&host, other.member).await {
             let reason = "etcd's hash of a store without keys changes while it compacts";
             other.answer = Err(NoSample::Failed(reason.to_owned()));
-        } else if other.is_learner {
+        } else if other.is_learner && ignores_learners {
             let learner = format!("{:x}", other.member);
             tracing::error!(
                 learner,
@@ -123,7 +125,7 @@ async fn answers_of_voters(member: &Arc<Shared>, mut asked: Vec<Asked>, own: Has
             );
         }
     }
-    asked.retain(|other| !other.is_learner);
+    asked.retain(|other| !(other.is_learner && ignores_learners));
     asked
 }
 
@@ -143,7 +145,7 @@ async fn last_compaction_differs(member: &Arc<Shared>, checked: &mut i64) -> boo
     let Ok((own, _)) = member.hash_in_background(last.revision).await else { return false };
     let asked = ask_all(member, last.revision, Wait::AtMost(member.limits().request_timeout)).await;
     *checked = last.revision;
-    answers_of_voters(member, asked, own).await.iter().any(|voter| voter.differs_from(own.etcd))
+    answers_that_count(member, asked, own).await.iter().any(|voter| voter.differs_from(own.etcd))
 }
 
 /// The leader's hash and current revision. Rehashes only if the revisions still equal those of `before`.
@@ -180,7 +182,7 @@ async fn check_compacted(shared: &Arc<Shared>, agreed: &mut i64) {
         if asked.is_empty() {
             continue;
         }
-        let asked = answers_of_voters(shared, asked, own).await;
+        let asked = answers_that_count(shared, asked, own).await;
         if compare_compacted(shared, own.etcd, &asked, agreed) {
             break;
         }
@@ -249,10 +251,15 @@ fn compare_compacted(shared: &Shared, own: KeyValueHash, asked: &[Asked], agreed
     true
 }
 
+/// Whether the alarm for member `id` has been applied.
+pub(super) fn is_raised(shared: &Shared, id: u64) -> bool {
+    let raised = AlarmMember { member_id: id, alarm: AlarmType::Corrupt as i32 };
+    shared.machine().alarms().list(Some(AlarmType::Corrupt)).contains(&raised)
+}
+
 /// Raises the alarm for a member, unless it is raised already.
 pub(super) fn raise(shared: &Shared, id: u64) {
-    let raised = AlarmMember { member_id: id, alarm: AlarmType::Corrupt as i32 };
-    if shared.machine().alarms().list(Some(AlarmType::Corrupt)).contains(&raised) {
+    if is_raised(shared, id) {
         return;
     }
     let alarm = AlarmRequest {

@@ -1,7 +1,7 @@
 //! The member, as its gate sees it.
 
 use super::{
-    check::raise,
+    check::{is_raised, raise},
     peers::{self, Purpose},
     verdict::CLUSTER,
 };
@@ -166,6 +166,10 @@ impl Host for GateHost {
 
     fn raise_alarm(&self, member: Option<u64>) {
         raise(&self.0, member.unwrap_or(CLUSTER));
+    }
+
+    fn has_alarm(&self, member: u64) -> bool {
+        is_raised(&self.0, member)
     }
 
     fn now(&self) -> Duration {
