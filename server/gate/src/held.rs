@@ -71,6 +71,7 @@ impl Contact {
         &self,
         message: &Message,
         standing: Option<Standing>,
+        has_campaigned: bool,
         now: Duration,
         is_listed: &dyn Fn(u64) -> bool,
     ) -> bool {
@@ -88,7 +89,9 @@ impl Contact {
             standing,
             Some(Standing::Comparing | Standing::Decided { admission: Admission::AsVoter, .. })
         );
-        !is_new_leader || (!is_unproven && is_listed(message.from()))
+        // A leader that has asked this member for no vote may have been elected before a restore, and hung
+        // since. Its heartbeat would name entries that this member lacks, which counts as a lost disk.
+        !is_new_leader || (has_campaigned && !is_unproven && is_listed(message.from()))
     }
 }
 
@@ -107,6 +110,8 @@ pub struct HeldMessages {
     /// The peers whose records were shown to be damaged. This outlasts their standing, because a later
     /// comparison finds no evidence once they have compacted.
     damaged: BTreeSet<u64>,
+    /// The latest term for which each peer has asked for this member's vote.
+    campaigns: BTreeMap<u64, u64>,
     /// The messages of all peers, while any comparison runs. A vote request must not overtake the heartbeat that reveals a lost disk.
     held: Vec<Message>,
 }
@@ -119,6 +124,7 @@ impl HeldMessages {
             contact: Contact::default(),
             peers: BTreeMap::new(),
             damaged: BTreeSet::new(),
+            campaigns: BTreeMap::new(),
             held: Vec::new(),
         }
     }
@@ -138,7 +144,8 @@ impl HeldMessages {
         if matches!(standing, Some(Standing::Decided { admission: Admission::Rejected, .. })) {
             return None;
         }
-        if self.contact.covers(&message, standing, now, is_listed) {
+        let has_campaigned = self.campaigns.get(&id) == Some(&message.term());
+        if self.contact.covers(&message, standing, has_campaigned, now, is_listed) {
             self.pass(message, now, deliver);
             return None;
         }
@@ -220,6 +227,9 @@ impl HeldMessages {
                  or restart this member if the leader has been repaired"
             );
             return;
+        }
+        if message.r#type() == MessageType::MsgVote {
+            self.campaigns.insert(peer, message.term());
         }
         if is_from_leader(&message) || message.r#type() == MessageType::MsgHeartbeatResp {
             self.contact = Contact { peer, term: message.term(), until: now + self.silence };

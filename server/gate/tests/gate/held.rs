@@ -2,7 +2,7 @@
 
 use oxetcd_consensus::raftpb::{
     Message,
-    MessageType::{self, MsgApp, MsgHeartbeat, MsgHeartbeatResp, MsgPreVote, MsgSnap},
+    MessageType::{self, MsgApp, MsgHeartbeat, MsgHeartbeatResp, MsgPreVote, MsgSnap, MsgVote},
 };
 use oxetcd_gate::{Admission, HeldMessages, Role};
 use std::{cell::RefCell, time::Duration};
@@ -45,10 +45,11 @@ fn only_a_silence_starts_another_comparison() {
         let mut member = Member::new();
         assert!(member.compares(kind, 1, 0).is_some());
         member.decide(1, Admission::AsLeader);
+        assert_eq!(member.compares(MsgVote, 2, 2999), None);
         assert_eq!(member.compares(kind, 2, 2999), None);
         assert_eq!(member.compares(MsgPreVote, 3, 5998), None);
         assert_eq!(member.compares(MsgSnap, 1, 5999), Some(Role::Leader));
-        assert_eq!(member.1.take(), [kind, kind, MsgPreVote]);
+        assert_eq!(member.1.take(), [kind, MsgVote, kind, MsgPreVote]);
     }
 }
 
@@ -86,6 +87,9 @@ fn contact_covers_neither_unlisted_peers_nor_candidates_with_a_later_log() {
         let mut held = HeldMessages::new(Duration::from_secs(3));
         held.receive(message(MsgHeartbeat, 1), Duration::ZERO, &|_| true, &drop);
         held.decide(1, Admission::AsLeader, Duration::ZERO, &drop);
+        if kind == MsgHeartbeat {
+            held.receive(message(MsgVote, from), Duration::ZERO, &|_| true, &drop);
+        }
         held.receive(message(kind, from), Duration::ZERO, &|id| id != UNLISTED, &drop).is_some()
     };
     assert_eq!([4, 5].map(|log_term| is_compared(MsgPreVote, 2, log_term)), [false, true]);
@@ -115,5 +119,23 @@ fn contact_does_not_cover_a_new_leader_whose_comparison_is_unfinished() {
         }
         member.1.take();
         assert_eq!((member.compares(MsgSnap, 2, 1), member.1.take().len()), (role, delivered));
+    }
+}
+
+#[test]
+fn contact_covers_only_a_leader_that_has_asked_for_a_vote_in_its_term() {
+    for (campaign, is_compared) in
+        [(None, true), (Some((MsgPreVote, 6)), true), (Some((MsgVote, 5)), true), (Some((MsgVote, 6)), false)]
+    {
+        let mut member = Member::new();
+        member.compares(MsgHeartbeat, 1, 0);
+        member.decide(1, Admission::AsLeader);
+        let mut receive = |(kind, term): (MessageType, u64)| {
+            let message =
+                Message { r#type: Some(kind.into()), from: Some(2), term: Some(term), ..Message::default() };
+            member.0.receive(message, Duration::ZERO, &|_| true, &drop).is_some()
+        };
+        assert!(!campaign.is_some_and(&mut receive));
+        assert_eq!(receive((MsgHeartbeat, 6)), is_compared, "{campaign:?}");
     }
 }
