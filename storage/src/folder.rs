@@ -127,7 +127,7 @@ pub fn keep_pending(copy: &Path, target: &Path) -> PathBuf {
     if is_renamed { pending } else { copy.to_owned() }
 }
 
-/// Whether a rename that has failed with `error` may have doomed its `target`, even if that is still visible.
+/// Whether a rename that has failed with `error` may have deleted its `target`, even if that is still visible.
 ///
 /// An SMB server refuses a rename over an open file with `EACCES`. The client then deletes the target, which takes
 /// effect only when the file is closed.
