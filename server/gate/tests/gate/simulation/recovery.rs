@@ -6,7 +6,7 @@ use super::{
     oracle::Oracle,
     store::{Command, Disk, Store},
     story::{CALM, Rates, Story},
-    world::{Cluster, Machine, STEP, World},
+    world::{Cluster, STEP, World},
 };
 use oxetcd_consensus::{
     raftpb::ConfChangeType::{self, ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode},
