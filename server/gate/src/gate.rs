@@ -164,7 +164,9 @@ impl Gate {
             return Ok(Admission::AsFollower);
         }
         let was_damaged = self.held.lock().is_damaged(peer.id);
-        if leads && !was_damaged && self.spares_official_leader(host, peer).await {
+        // A leader that is listed as a newcomer may be from before a restore, and the restored members would
+        // confirm each other. So it is asked even if it runs etcd.
+        if leads && !was_damaged && peer.has_served && self.spares_official_leader(host, peer).await {
             return Ok(Admission::AsLeader);
         }
         let outcome = self.screen(host, peer, sender.role).await;

@@ -364,6 +364,17 @@ fn an_unlisted_official_leader_is_asked_although_the_voters_agree() {
 }
 
 #[test]
+fn an_official_leader_that_is_listed_as_never_started_is_asked() {
+    for (remembers, outcome) in [(true, PASSES), (false, IS_DROPPED)] {
+        let data = if remembers { SAME } else { COMPACTED };
+        let leader = Script { rank: Rank::OfficialLeader, has_served: false, remembers, ..has(data) };
+        let host = Scripted::beside(&[has(SAME), leader]);
+        assert_eq!(passes(&host, MsgHeartbeat, 3), outcome);
+        assert!(host.requests.lock().contains(&(3, 9)));
+    }
+}
+
+#[test]
 fn an_official_leader_that_is_not_asked_stays_known_as_damaged() {
     let host = Scripted::beside(&[has(DAMAGED), has(SAME)]);
     let gate = host.gate(None);
