@@ -5,7 +5,8 @@
 
 use std::{
     io,
-    net::{Ipv4Addr, SocketAddr},
+    net::{Ipv4Addr, Shutdown, SocketAddr},
+    os::fd::OwnedFd,
     thread,
 };
 use tokio::{
@@ -141,7 +142,7 @@ impl Acceptor {
                 Some(_) = connections.join_next() => continue,
                 Some(Switch { refuses, done }) = self.switches.recv() => {
                     if refuses {
-                        listener = None;
+                        listener.take().into_iter().for_each(stop_listening);
                     } else if listener.is_none() {
                         listener = Some(TcpListener::bind(address).await.expect("the port is reserved"));
                     }
@@ -164,6 +165,14 @@ impl Acceptor {
             });
         }
     }
+}
+
+/// Makes the kernel refuse connections at once. Closing `listener` would not: a child process that another test has
+/// just forked holds the socket until it executes its program.
+fn stop_listening(listener: TcpListener) {
+    let socket = OwnedFd::from(listener.into_std().expect("the socket is open"));
+    // Not every system can shut a listener down. Closing it is then the best that can be done.
+    let _ = std::net::TcpStream::from(socket).shutdown(Shutdown::Both);
 }
 
 /// An accepted connection whose target has not been dialled yet.
