@@ -144,9 +144,10 @@ async fn json_on_grpc_paths_enforces_grpc_auth() -> Outcome {
         ("root", range, format!("{OWN} -H 'grpcgateway-accept: */*'"), "user name is empty"),
         ("root", "v3/kv/range", OWN.to_owned(), "Not Found"),
         ("root", range, "-H 'Sec-Fetch-Site: cross-site' -H 'Origin: null'".to_owned(), "grpc-status: 7"),
+        // No request over HTTP/1.1 is gRPC.
+        ("root", range, format!("{OWN} --http1.1"), "404 page not found"),
         // These requests are treated as ordinary gRPC, with a protobuf body.
         ("root", range, String::new(), "application/grpc"),
-        ("root", range, format!("{OWN} --http1.1"), "application/grpc"),
         ("nameless", range, OWN.to_owned(), "application/grpc"),
     ] {
         let response = read(name, path, &options)?;
