@@ -14,7 +14,9 @@ async fn console_is_served_only_with_gateway_enabled() -> Outcome {
     {
         let member = Member::start(flags).await?;
         assert_eq!(http(member.server.endpoint(), "GET", "/console/", "").status, status, "{flags:?}");
-        assert_eq!(http(member.server.endpoint(), "GET", "/console/../Cargo.toml", "").status, 404);
+        let outside = http(member.server.endpoint(), "GET", "/console/../Cargo.toml", "");
+        assert_eq!((outside.status, outside.header("Location")), (307, Some("/Cargo.toml")));
+        assert_eq!(http(member.server.endpoint(), "GET", "/Cargo.toml", "").status, 404);
         let root = |accept| http_with(member.server.endpoint(), "GET", "/", &[("Accept", accept)], "").status;
         assert_eq!([root("text/html,*/*;q=0.8"), root("*/*")], [if status == 200 { 307 } else { 404 }, 404]);
         let line = format!(r#""msg":"serving the console","url":"{}/console/""#, member.url);
