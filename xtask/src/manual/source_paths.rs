@@ -7,9 +7,10 @@ use crate::command;
 use anyhow::{Context, Result, ensure};
 use std::{fs, path::Path, process::Command};
 
-const PAGES: [&str; 6] = [
+const PAGES: [&str; 7] = [
     "ARCHITECTURE.md",
     "CONTRIBUTING.md",
+    "docs/formats.md",
     "docs/testing.md",
     "docs/extending.md",
     "docs/releasing.md",

@@ -1,4 +1,4 @@
-//! Checks the crates' dependencies against the tables of ARCHITECTURE.md.
+//! Checks the crates' dependencies against the tables of crate-rules.md.
 
 use super::{manifests::Crate, tables::Table};
 use std::collections::BTreeSet;
@@ -9,26 +9,26 @@ pub(crate) fn check(crates: &[Crate], allowed: &Table, restricted: &Table) -> Ve
     let mut violations = Vec::new();
     for one in crates {
         let Some(_) = allowed.get(&one.folder) else {
-            violations.push(format!("{}: not in ARCHITECTURE.md's table of crates", one.folder));
+            violations.push(format!("{}: not in crate-rules.md's table of crates", one.folder));
             continue;
         };
         let permitted = reachable(&one.folder, allowed);
         for used in &one.ours {
             if *used != one.folder && !matches(&permitted, used) {
-                violations.push(format!("{} uses {used}, which ARCHITECTURE.md does not allow", one.folder));
+                violations.push(format!("{} uses {used}, which crate-rules.md does not allow", one.folder));
             }
         }
         for used in &one.others {
             if restricted.get(used).is_some_and(|inside| !matches(inside, &one.folder)) {
                 violations.push(format!(
-                    "{} uses {used}, which ARCHITECTURE.md restricts to other crates",
+                    "{} uses {used}, which crate-rules.md restricts to other crates",
                     one.folder
                 ));
             }
         }
     }
     let missing = allowed.keys().filter(|folder| crates.iter().all(|one| one.folder != **folder));
-    violations.extend(missing.map(|folder| format!("ARCHITECTURE.md lists {folder}, which is not a crate")));
+    violations.extend(missing.map(|folder| format!("crate-rules.md lists {folder}, which is not a crate")));
     violations
 }
 

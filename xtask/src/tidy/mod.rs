@@ -1,6 +1,6 @@
 //! `cargo xtask tidy`: the project's rules for dependencies and source files.
 //!
-//! The allowed dependencies are read from tables in ARCHITECTURE.md, so the document cannot drift from the code.
+//! The allowed dependencies are read from docs/design/crate-rules.md, so that page cannot drift from the code.
 //! `cargo test -p xtask` runs all rules on this checkout.
 
 mod boundaries;
@@ -24,6 +24,8 @@ use crate::paths;
 use anyhow::{Context, Result, bail};
 use std::{fs, path::Path};
 
+const RULES_PAGE: &str = "docs/design/crate-rules.md";
+
 pub(crate) fn run() -> Result<()> {
     let violations = check(&paths::root())?;
     violations.iter().for_each(|violation| eprintln!("{violation}"));
@@ -35,7 +37,7 @@ pub(crate) fn run() -> Result<()> {
 
 /// All violations, one line each.
 fn check(root: &Path) -> Result<Vec<String>> {
-    let document = fs::read_to_string(root.join("ARCHITECTURE.md")).context("cannot read ARCHITECTURE.md")?;
+    let document = fs::read_to_string(root.join(RULES_PAGE)).context(RULES_PAGE)?;
     let crates = manifests::read(root)?;
     let folders: Vec<_> = crates.iter().map(|one| one.folder.as_str()).collect();
     let sources = sources::read(root)?;

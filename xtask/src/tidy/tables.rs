@@ -1,4 +1,4 @@
-//! The tables of ARCHITECTURE.md that are rules.
+//! The tables of docs/design/crate-rules.md.
 //!
 //! Each is a Markdown table between the comments `<!-- tidy: NAME -->` and `<!-- tidy: end -->`. Only names in
 //! backticks are parsed.
@@ -26,7 +26,7 @@ pub(super) fn cores(document: &str) -> Result<Table> {
 
 fn read(document: &str, name: &str) -> Result<Table> {
     let begin = format!("<!-- tidy: {name} -->");
-    let after = document.split_once(&begin).with_context(|| format!("ARCHITECTURE.md has no {begin}"))?.1;
+    let after = document.split_once(&begin).with_context(|| format!("crate-rules.md has no {begin}"))?.1;
     let (table, _) = after.split_once("<!-- tidy: end -->").context("the table has no end")?;
     let rows = table.lines().filter(|line| line.starts_with('|')).skip(2);
     let mut out = Table::new();
