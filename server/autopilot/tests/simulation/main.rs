@@ -18,6 +18,7 @@ mod oracle;
 mod rounds;
 mod routine;
 mod strangers;
+mod traces;
 mod unknown_size;
 mod world;
 

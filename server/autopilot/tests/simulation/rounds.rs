@@ -184,6 +184,7 @@ impl World {
             return Err(format!("m{at} agrees to found a cluster while it is dialed"));
         }
         self.trace(at, || format!("{step:?}"));
+        self.record(at, &step);
         let (host, until_ms) = (&mut self.hosts[at], self.now_ms + self.random.below(600));
         match step {
             Step::Wait(_) => {}
@@ -235,6 +236,7 @@ impl World {
             }
             member.confirming = Some((self.now_ms, action.clone(), term, own.members.clone()));
             member.inbox.push(Input::Read(self.now_ms));
+            self.record(at, action);
             self.check_action(&own, action)?;
         }
         self.trace(at, || format!("{decided:?}"));

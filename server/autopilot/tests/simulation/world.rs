@@ -9,7 +9,7 @@ use crate::{
 use oxetcd_autopilot::{Applicant, DEFAULT_TOKEN, Files, Identity, Limits, Record, Scout};
 use oxetcd_consensus::{raftpb::Message, replica::Input};
 use oxetcd_sim::{Random, mix};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 
 pub(crate) type Check = Result<(), String>;
 
@@ -123,6 +123,8 @@ pub(crate) struct World {
     pub(crate) newest: Option<usize>,
     pub(crate) oracle: Oracle,
     pub(crate) sabotage: Option<Sabotage>,
+    /// The latest decisions with their hosts, while a script of `tests/traces` runs.
+    pub(crate) journal: Option<Vec<(usize, String)>>,
     in_flight: Vec<(u64, usize, Message)>,
     is_traced: bool,
 }
@@ -151,6 +153,7 @@ impl World {
             token,
             is_traced: std::env::var_os("SIM_TRACE").is_some(),
             oracle: Oracle::default(),
+            journal: None,
             in_flight: Vec::new(),
             is_healed: false,
             now_ms: 0,
@@ -165,7 +168,7 @@ impl World {
     }
 
     pub(crate) fn run(&mut self) -> Check {
-        // Frequent faults hit the founding, and rare ones the changes after it.
+        // Frequent faults hit the bootstrap, and rare ones the changes after it.
         let (permille, until_ms) = self.random.pick(&[(400, 20_000), (100, 40_000), (30, 80_000)]).unwrap();
         while self.now_ms < until_ms {
             if self.random.chance(permille) {
@@ -202,6 +205,13 @@ impl World {
     pub(crate) fn trace(&self, at: usize, event: impl FnOnce() -> String) {
         if self.is_traced {
             eprintln!("{:>7} m{at} {}", self.now_ms, event());
+        }
+    }
+
+    /// Adds a decision of host `at` to the journal, if one is kept.
+    pub(crate) fn record(&mut self, at: usize, decision: &dyn Debug) {
+        if let Some(journal) = &mut self.journal {
+            journal.push((at, format!("{decision:?}")));
         }
     }
 

@@ -12,7 +12,7 @@ use futures::{
 use oxetcd_consensus::replica::Input;
 use oxetcd_gate::*;
 use parking_lot::Mutex;
-use std::{sync::Arc, task::Poll, time::Duration};
+use std::{fmt::Arguments, sync::Arc, task::Poll, time::Duration};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// After this time, a peer that fails its probes is not waited for.
@@ -26,6 +26,11 @@ pub(super) struct SimHost {
 }
 
 impl SimHost {
+    /// Notes a question to `peer`, with its answer.
+    fn record(&self, peer: &Peer, exchange: Arguments<'_>) {
+        self.world.lock().record(format_args!("{} asks {} for {exchange}", self.id, peer.id));
+    }
+
     /// The first result of `attempt`, which runs once in each step, up to `limit`.
     async fn until<T>(&self, limit: Duration, mut attempt: impl FnMut(&mut World) -> Option<T>) -> Option<T> {
         let deadline = self.now().saturating_add(limit);
@@ -174,11 +179,25 @@ impl Host for SimHost {
         };
         self.ask(peer.id, limit, answer)
             .map(|answer| answer.unwrap_or(Err(NoSample::Failed("silent".into()))))
+            .inspect(move |answer| match answer {
+                Ok(sample) if at == NO_RECORDS => {
+                    self.record(peer, format_args!("its revision: {}", sample.revision))
+                }
+                Ok(sample) => {
+                    self.record(peer, format_args!("its hash at revision {at}: {:08x}", sample.hash))
+                }
+                Err(error) => self.record(peer, format_args!("its hash at revision {at}: {error:?}")),
+            })
             .boxed()
     }
 
     fn members_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Vec<Peer>>> {
-        self.ask(peer.id, limit, |world| Some(world.store(peer.id).members())).boxed()
+        self.ask(peer.id, limit, |world| Some(world.store(peer.id).members()))
+            .inspect(move |list| {
+                let served = list.iter().flatten().filter(|member| member.has_served).map(|member| member.id);
+                self.record(peer, format_args!("the members that have served: {:?}", Vec::from_iter(served)));
+            })
+            .boxed()
     }
 
     fn position_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Position>> {
@@ -186,7 +205,9 @@ impl Host for SimHost {
             let term = world.process(peer.id)?.replica.node().term();
             Some(Position { index: world.store(peer.id).applied.0, term })
         };
-        self.ask(peer.id, limit, report).boxed()
+        self.ask(peer.id, limit, report)
+            .inspect(move |position| self.record(peer, format_args!("its log position: {position:?}")))
+            .boxed()
     }
 
     fn has_removed<'a>(&'a self, peer: &'a Peer, id: u64, limit: Duration) -> BoxFuture<'a, Option<bool>> {
@@ -206,7 +227,7 @@ impl Host for SimHost {
             }
             false
         };
-        reads.boxed()
+        reads.inspect(move |done| self.record(peer, format_args!("a linearizable read: {done}"))).boxed()
     }
 
     fn store(&self, refusal: Refusal) {

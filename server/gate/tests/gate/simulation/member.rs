@@ -120,6 +120,7 @@ impl World {
                 .then(RestoredLog::default);
         }
         let memory = self.memory(id, &self.founders);
+        self.record(format_args!("{id} has no log, and asks its peers about its id: {memory:?}"));
         if !boot::may_found(&self.disk(id).stored, memory) {
             self.disk(id).stored.refusals.insert(Refusal::Wiped, None);
             self.refuses(id, Refusal::Wiped);
@@ -210,6 +211,9 @@ impl World {
     /// Runs a round of the replica, which has run for `now`. Returns whether it has halted.
     pub(super) fn work(&mut self, id: u64, process: &mut Process, now: Duration) -> bool {
         let delivered = std::mem::take(&mut *process.delivered.lock());
+        for message in &delivered {
+            self.record(format_args!("{id} passes messages from {} to raft", message.from()));
+        }
         process.inbox.extend(delivered.into_iter().map(|message| Input::Step(Box::new(message))));
         let strangers = self.ids().into_iter().filter(|peer| {
             self.answers(id, *peer)

@@ -8,6 +8,7 @@ mod oracle;
 mod recovery;
 mod store;
 mod story;
+mod traces;
 mod world;
 
 use oxetcd_testkit::seeds;

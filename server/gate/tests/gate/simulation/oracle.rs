@@ -73,6 +73,7 @@ impl World {
 
     fn see(&mut self, id: u64, event: String) {
         self.trace(format_args!("{id} {event}"));
+        self.record(format_args!("{id} {event}"));
         self.oracle.seen.insert(event);
     }
 
@@ -130,7 +131,7 @@ impl World {
     }
 
     pub(super) fn begins_to_serve(&mut self, id: u64) {
-        self.trace(format_args!("{id} serves"));
+        self.see(id, "serves".into());
         if self.disk(id).is_refused
             && self.process(id).is_some_and(|process| process.gate.refusal().is_none())
         {

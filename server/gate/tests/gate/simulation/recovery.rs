@@ -41,7 +41,7 @@ pub(super) fn run(seed: u64) -> Oracle {
 
 impl World {
     /// Ends the process of member `id` until the story starts it again.
-    fn stop(&mut self, id: u64) {
+    pub(super) fn stop(&mut self, id: u64) {
         self.kill(id, 100);
         self.machine(id).start_at = None;
     }
@@ -55,7 +55,7 @@ impl World {
     }
 
     /// Notes an operator's recovery of `members`. The old members may then be refused or overwritten.
-    fn recovers(&mut self, members: &[u64]) {
+    pub(super) fn recovers(&mut self, members: &[u64]) {
         self.oracle.is_excused = true;
         self.oracle.seen.insert("Restored".into());
         for id in members {
@@ -283,7 +283,7 @@ impl Story {
 }
 
 /// `backup` after `--bump-revision` and `--mark-compacted`.
-fn bumped(mut backup: Store) -> Store {
+pub(super) fn bumped(mut backup: Store) -> Store {
     backup.records.extend([0; BUMP]);
     backup.compacted = backup.revision();
     backup

@@ -17,6 +17,7 @@ use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use std::{
     collections::BTreeMap,
+    fmt::Arguments,
     sync::Arc,
     task::{Context, Poll, Waker},
     time::Duration,
@@ -61,6 +62,8 @@ pub(super) struct World {
     pub(super) commands: BTreeMap<u64, Command>,
     pub(super) snapshots: BTreeMap<u64, Store>,
     pub(super) oracle: Oracle,
+    /// The events of the current command, while a script of `tests/traces` runs.
+    pub(super) journal: Option<Vec<String>>,
     in_flight: Vec<Message>,
     last_id: u64,
 }
@@ -88,6 +91,13 @@ impl World {
 
     pub(super) fn serves(&self, id: u64) -> bool {
         self.machines[&id].process.as_ref().is_some_and(|process| process.serves)
+    }
+
+    /// Adds `event` to the journal, if one is kept.
+    pub(super) fn record(&mut self, event: Arguments<'_>) {
+        if let Some(journal) = &mut self.journal {
+            journal.push(event.to_string());
+        }
     }
 
     pub(super) fn next_id(&mut self) -> u64 {
@@ -160,6 +170,7 @@ impl Cluster {
             commands: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             oracle: Oracle::default(),
+            journal: None,
             in_flight: Vec::new(),
             last_id: 0,
         };
@@ -214,11 +225,13 @@ impl Cluster {
             {
                 sender.inbox.push(Input::SnapshotSent { id: to, arrived: arrives });
             }
+            let kind = message.r#type();
             let is_listed = world.store(to).members.contains_key(&from);
             if let Some(process) = world.process(to).filter(|_| arrives)
                 && let Some(sender) = process.gate.receive(message, now, &|_| is_listed)
             {
                 self.spawn(to, process, |host| host.admit(sender));
+                world.record(format_args!("{to} holds {kind:?} from {from}, and compares"));
             }
         }
     }
@@ -226,8 +239,9 @@ impl Cluster {
     fn run_member(&mut self, world: &mut World, id: u64) {
         let now = world.now;
         if world.process(id).is_none() && world.machine(id).start_at.is_some_and(|at| at <= now) {
-            let Some(process) = world.start(id) else { return world.exits(id, "refused at its start") };
+            let Some(process) = world.start(id) else { return world.exits(id, "refused before raft runs") };
             world.trace(format_args!("{id} starts"));
+            world.record(format_args!("{id} starts"));
             self.spawn(id, &process, SimHost::open);
             self.spawn(id, &process, SimHost::join);
             let machine = world.machine(id);
