@@ -1,4 +1,4 @@
-//! Estimates the latency of a member's disk, so that a leader with a slow disk can hand over.
+//! Estimates the latency of a member's disk, so that a leader with a slow disk can transfer the leadership.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -20,7 +20,7 @@ pub struct DiskMonitor {
     total_count: u64,
     /// The mean sync latency of each recent round, oldest first.
     means_ms: VecDeque<u64>,
-    /// That of the last round, if it had a sync.
+    /// The mean sync latency of the last round, if it had a sync.
     last_mean_ms: Option<u64>,
     demoted_at: Option<Duration>,
     pinned_at: Option<Duration>,
@@ -47,13 +47,14 @@ impl DiskMonitor {
         (means_ms.len() >= MIN_ROUNDS).then(|| means_ms[(means_ms.len() - 1) / 2])
     }
 
-    /// The latency that both the estimate and the last round reach; `None` if that round had no sync. It falls as soon as the
-    /// disk recovers, so a leader does not look slower than followers that have recovered with it.
+    /// The lower of the estimate and the last round's latency; `None` if that round had no sync. It falls as
+    /// soon as the disk recovers, so a leader does not look slower than followers that have recovered with
+    /// it.
     pub fn sustained_ms(&self) -> Option<u64> {
         Some(self.sync_ms()?.min(self.last_mean_ms?))
     }
 
-    /// Notes a `move-leader`.
+    /// Notes that an operator has chosen the leader with `move-leader`.
     pub fn pin_leader(&mut self, now: Duration) {
         self.pinned_at = Some(now);
     }
@@ -63,7 +64,7 @@ impl DiskMonitor {
         self.pinned_at.is_some_and(|at| now < at + PIN)
     }
 
-    /// Notes a [`Handover::SlowDisk`](crate::Handover::SlowDisk).
+    /// Notes that this member has given up the leadership because of its disk.
     pub fn demote(&mut self, now: Duration) {
         self.demoted_at = Some(now);
     }

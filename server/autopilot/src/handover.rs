@@ -1,7 +1,7 @@
-//! Chooses the voter with a higher `--leader-priority` to which the leader hands over, if any.
+//! Chooses the voter with a higher `--leader-priority` to which the leader transfers the leadership, if any.
 //!
-//! It is never one that the [rule for slow disks](crate::SlowLeader) would depose, so the two rules do not pass the leadership back
-//! and forth.
+//! The successor is never a voter that the [rule for slow disks](crate::SlowLeader) would depose. Otherwise
+//! the two rules would pass the leadership back and forth.
 
 use crate::Running;
 use std::{cmp::Reverse, time::Duration};
@@ -13,7 +13,7 @@ const FASTER_FACTOR: u64 = 4;
 /// How long a voter must have been healthy to take over by priority.
 const STABLE_FOR_PRIORITY: Duration = Duration::from_secs(10);
 
-/// Why the leader hands over.
+/// Why the leader transfers the leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its variant and fields")]
 pub enum Handover {
@@ -30,7 +30,7 @@ pub(crate) struct Candidate<'a> {
     pub(crate) healthy_for: Duration,
 }
 
-/// Returns the successor's id and the reason, if the leader should hand over to one of the `candidates`.
+/// Returns the successor's id and the reason, if the leader should transfer the leadership to one of the `candidates`.
 pub(crate) fn choose(leader: &Running, candidates: &[Candidate<'_>]) -> Option<(u64, Handover)> {
     let would_be_deposed = |voter: &Running| {
         could_depose(leader, voter) || candidates.iter().any(|other| could_depose(other.state, voter))
@@ -44,7 +44,8 @@ pub(crate) fn choose(leader: &Running, candidates: &[Candidate<'_>]) -> Option<(
     Some((next.id, Handover::Priority { own: leader.priority, other: next.state.priority }))
 }
 
-/// Whether `leader` would hand over to `voter` if they were close. False if a latency is unknown.
+/// Whether the rule for slow disks would move the leadership from `leader` to `voter`, if the network between
+/// them took no time. False if a latency is unknown.
 fn could_depose(voter: &Running, leader: &Running) -> bool {
     voter
         .sync_ms
@@ -52,7 +53,9 @@ fn could_depose(voter: &Running, leader: &Running) -> bool {
         .is_some_and(|(sync_ms, leader_ms)| is_clearly_faster(sync_ms, 0, leader_ms))
 }
 
-/// Whether a leader's disk is slow, and a voter with one that is not would serve much faster.
+/// Whether the leader's disk is slow at `leader_ms`, and a voter whose disk takes `sync_ms` would serve much
+/// faster. The voter's `round_trip_ms` counts against it, since the leader's clients would pay that for each
+/// call.
 pub(crate) fn is_clearly_faster(sync_ms: u64, round_trip_ms: u64, leader_ms: u64) -> bool {
     sync_ms < SLOW_MS && leader_ms >= SLOW_MS && leader_ms >= (sync_ms + round_trip_ms) * FASTER_FACTOR
 }

@@ -12,7 +12,8 @@ pub struct Identity {
     pub peer_urls: Vec<String>,
     /// `--initial-cluster-token`.
     pub token: String,
-    /// The founders' names, sorted; empty if this process must not found a cluster.
+    /// The sorted names of the *founders*, which are the initial members that bootstrap the cluster. Empty if
+    /// this process must not bootstrap one.
     pub founders: Vec<String>,
     /// Derives a new cluster's id from its founders' member ids.
     pub cluster_id_of: fn(&[u64]) -> u64,

@@ -8,7 +8,7 @@ pub(crate) const UNPROTECTED: &str = "with users or client certificates, autopil
 /// Why an applicant has not started yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wait {
-    #[error("a cluster is founded as soon as the founders have seen each other")]
+    #[error("a cluster is bootstrapped as soon as the founders have seen each other")]
     Founding,
     #[error(
         "no cluster answers, and a new one needs all founders: start {}, and check that they are reachable at their \
@@ -22,19 +22,19 @@ pub enum Wait {
     )]
     OtherSettings(String),
     #[error(
-        "no cluster answers, and {0} holds or has held data, so none is founded. If that is another cluster's member, correct \
+        "no cluster answers, and {0} holds or has held data, so none is bootstrapped. If that is another cluster's member, correct \
          --initial-cluster. Otherwise start the members that have data, or restore a backup with `etcdutl snapshot restore`; to begin \
          with an empty cluster, remove the data dirs of this cluster's members"
     )]
     NotEmpty(String),
     #[error(
         "the member at {0} may or may not belong to this member's cluster, and no token tells, so this member neither joins it nor \
-         founds another. If it does, add it to --initial-cluster under its name. If not, leave it alone, and give this cluster an \
+         bootstraps another. If it does, add it to --initial-cluster under its name. If not, leave it alone, and give this cluster an \
          --initial-cluster-token of its own, or other addresses"
     )]
     Unproven(String),
     #[error(
-        "no cluster answers, and this member only joins one: start the other members. It founds one only with \
+        "no cluster answers, and this member only joins one: start the other members. It bootstraps one only with \
          --initial-cluster-state=new, and if its name is in --autopilot-founders or, without that flag, in --initial-cluster"
     )]
     NotAFounder,

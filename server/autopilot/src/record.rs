@@ -84,7 +84,8 @@ impl Record {
         self.fault.is_none() && (has_log || self.seat.is_some())
     }
 
-    /// Notes that the data is damaged or, with `is_lost`, rolled back.
+    /// Notes that the data must not be opened because of `fault`. Data that is merely damaged may be tried
+    /// again. With `is_lost` it lacks acknowledged entries, and is never opened again.
     pub fn condemn(&mut self, fault: String, is_lost: bool) {
         self.fault = Some(fault);
         self.is_lost = is_lost;

@@ -30,10 +30,10 @@ pub struct Report {
 pub struct Waiting {
     /// Whether the process has no data, has set none aside, and has never seen a cluster.
     pub is_empty: bool,
-    /// The founders' names, sorted; empty if the process must not found a cluster.
+    /// The founders' names, sorted; empty if the process must not bootstrap a cluster.
     pub founders: Vec<String>,
     /// The id of the first founder by name, if this process saw it empty in the last round; otherwise 0. This is the
-    /// process's consent to a founding by that id.
+    /// process's consent to a bootstrap by that id.
     pub first_founder: u64,
     /// The member id of the process's unusable data; 0 if unknown.
     pub former_id: u64,
@@ -158,8 +158,12 @@ impl Running {
         self.member(id).is_some_and(|member| member.peer_urls == peer_urls)
     }
 
-    /// Whether member `id` makes a quorum with the voters that have dialed it. A member that only dials them works too, but
-    /// two such members never meet. Asking for all voters would let one with a broken network make every other unready.
+    /// Whether member `id` and the voters that have dialed it make a quorum, which shows that it is reachable
+    /// at its listed URLs.
+    ///
+    /// Raft also works for an unreachable member, as long as that member dials the others. But two such
+    /// members never connect, so a rolling change of addresses has to wait for this check. It asks only for a
+    /// quorum, or one voter with a broken network would make every other member unready.
     pub fn is_reached(&self, id: u64, is_dialed_by: impl Fn(u64) -> bool) -> bool {
         let voters = || self.members.iter().filter(|member| !member.is_learner);
         voters().filter(|voter| voter.id == id || is_dialed_by(voter.id)).count() > voters().count() / 2

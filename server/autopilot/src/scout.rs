@@ -27,11 +27,11 @@ pub struct Findings {
     pub answers: Vec<Answer>,
     /// Why other answers from the applicant's contacts were ignored.
     pub strangers: Vec<Stranger>,
-    /// The URL of a stranger that has data, and might still be of the applicant's cluster. It forbids founding.
+    /// The URL of a stranger that has data, and might still be of the applicant's cluster. It forbids a bootstrap.
     pub doubt: Option<String>,
 }
 
-/// Why a cluster, or a waiting process, is taken for the applicant's own; the weakest first.
+/// The evidence that a cluster, or a waiting process, belongs with the applicant; the weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Proof {
     /// The party has another token.
@@ -68,12 +68,12 @@ impl Party {
 }
 
 impl Findings {
-    /// Notes why a contact's answer is ignored, and whether that contact forbids founding.
+    /// Notes why a contact's answer is ignored, and whether that contact forbids a bootstrap.
     fn note_ignored(&mut self, contacts: &Contacts, proof: Proof, Answer { url, report }: &Answer) {
         match proof {
             Proof::Refuted => self.strangers.push(Stranger::OtherToken(url.clone())),
             Proof::Lacking => {
-                // The contact may hold this cluster's data after all. A founding would then make a second cluster.
+                // The contact may hold this cluster's data after all. A bootstrap would then make a second cluster.
                 if !report.is_empty_applicant() {
                     self.doubt.get_or_insert_with(|| url.clone());
                 }

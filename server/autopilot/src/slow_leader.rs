@@ -1,10 +1,12 @@
-//! Chooses the voter to which a leader with a slow disk hands over. This rule also runs without `--autopilot`.
+//! Chooses the voter to which a leader with a slow disk transfers the leadership. This rule also runs without
+//! `--autopilot`.
 
 use crate::handover::{Handover, SLOW_MS, is_clearly_faster};
 use std::{cmp::Reverse, collections::BTreeMap};
 
-/// In how many rounds in a row it must be so. When all disks slow down together, their estimates rise up to two rounds apart.
-const ROUNDS: u32 = 3;
+/// For how many consecutive rounds a voter must be clearly faster than the leader. When all disks slow down
+/// together, their estimates rise up to two rounds apart, and that must not cause a transfer.
+const MIN_FASTER_ROUNDS: u32 = 3;
 
 /// A healthy voter that could take over.
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +21,7 @@ pub struct Successor {
     pub priority: i64,
 }
 
-/// The state of the rule.
+/// Counts for how long each voter has been faster than the leader.
 #[derive(Debug, Default)]
 pub struct SlowLeader {
     /// For how many rounds in a row each voter has been clearly faster.
@@ -27,12 +29,13 @@ pub struct SlowLeader {
 }
 
 impl SlowLeader {
-    /// Whether it is worth asking for successors.
+    /// Whether a disk with this sync latency is slow enough for its leader to look for a successor.
     pub fn is_slow(sync_ms: u64) -> bool {
         sync_ms >= SLOW_MS
     }
 
-    /// Takes a round in which the leader has synced. Chooses by priority, and then by speed.
+    /// Records a round in which the leader's syncs took `own_ms`, and returns the successor if one is due.
+    /// Among the voters that have been faster for long enough, it chooses by priority and then by speed.
     pub fn decide(&mut self, own_ms: u64, voters: &[Successor]) -> Option<(u64, Handover)> {
         let earlier = std::mem::take(&mut self.rounds);
         for voter in
@@ -40,7 +43,7 @@ impl SlowLeader {
         {
             self.rounds.insert(voter.id, earlier.get(&voter.id).map_or(1, |rounds| rounds + 1));
         }
-        let proven = voters.iter().filter(|voter| self.rounds.get(&voter.id) >= Some(&ROUNDS));
+        let proven = voters.iter().filter(|voter| self.rounds.get(&voter.id) >= Some(&MIN_FASTER_ROUNDS));
         let next =
             proven.max_by_key(|voter| (voter.priority, Reverse(voter.sync_ms + voter.round_trip_ms)))?;
         self.rounds.clear();

@@ -1,8 +1,12 @@
 //! Joins a cluster whose members answer.
 //!
-//! The applicant changes no membership itself. In each round it looks for its seat in the members' lists, and
-//! otherwise applies to the leader, whose steward makes one. Two steps cannot be undone: an application gets the former
-//! id removed, and a start sets the old data aside. The checks here come before those steps.
+//! An *applicant* is a process without usable data. It changes no membership itself. In each round it looks
+//! for its [`Seat`] in the members' lists: an entry under which it may start with a new log. If there is
+//! none, it applies to the leader, whose [`Steward`](crate::Steward) adds one. An applicant that was a member
+//! before has a *former id*, which the leader removes first.
+//!
+//! Two steps cannot be undone: an application gets the former id removed, and a start moves the old data
+//! aside. The checks here come before those steps.
 
 use super::{Applicant, Step, WAL_BYTES};
 use crate::{Answer, Listed, Record, Refusal, Report, Running, Seat, Wait, reason::UNPROTECTED};
@@ -12,16 +16,16 @@ const MAX_COPIES: usize = 3;
 
 /// A running member that has answered in this round.
 #[derive(Clone, Copy)]
-pub(super) struct Peer<'a> {
+pub(super) struct RunningPeer<'a> {
     url: &'a str,
     report: &'a Report,
     pub(super) state: &'a Running,
 }
 
-impl<'a> Peer<'a> {
+impl<'a> RunningPeer<'a> {
     /// Returns `None` for a process that does not run raft.
     pub(super) fn from_answer(Answer { url, report }: &'a Answer) -> Option<Self> {
-        Some(Peer { url, report, state: report.running.as_ref()? })
+        Some(RunningPeer { url, report, state: report.running.as_ref()? })
     }
 
     /// Whether this peer knows that `id` was removed or has served. No process may start afresh under such an id.
@@ -37,7 +41,7 @@ impl<'a> Peer<'a> {
 
 impl Applicant {
     /// Decides on a round in which at least one running member has answered.
-    pub(super) fn try_joining(&mut self, peers: &[Peer<'_>]) -> Step {
+    pub(super) fn try_joining(&mut self, peers: &[RunningPeer<'_>]) -> Step {
         let peers = match self.choose_cluster(peers) {
             Ok(peers) => peers,
             Err(wait) => return Step::Wait(wait),
@@ -58,8 +62,9 @@ impl Applicant {
     }
 
     /// Returns the peers of the cluster to join: the recorded cluster, or else the only one that answers.
-    fn choose_cluster<'a>(&self, peers: &[Peer<'a>]) -> Result<Vec<Peer<'a>>, Wait> {
-        let is_recorded = |peer: &Peer<'_>| peer.state.cluster_id == self.record.cluster_id;
+    fn choose_cluster<'a>(&self, peers: &[RunningPeer<'a>]) -> Result<Vec<RunningPeer<'a>>, Wait> {
+        assert!(!peers.is_empty(), "an applicant joins only when a running member has answered");
+        let is_recorded = |peer: &RunningPeer<'_>| peer.state.cluster_id == self.record.cluster_id;
         if peers.iter().any(is_recorded) {
             return Ok(peers.iter().copied().filter(is_recorded).collect());
         }
@@ -82,7 +87,7 @@ impl Applicant {
     }
 
     /// Checks that the disk can take a new copy of the cluster's data beside the old data.
-    fn check_disk(&self, peers: &[Peer<'_>]) -> Result<(), Refusal> {
+    fn check_disk(&self, peers: &[RunningPeer<'_>]) -> Result<(), Refusal> {
         // A replacement that has begun is finished regardless: the former id may be removed already.
         if self.files.copies >= MAX_COPIES && !self.record.has_applied {
             return Err(Refusal::TooManyCopies(self.files.copies));
@@ -98,7 +103,7 @@ impl Applicant {
     }
 
     /// Finds this process's seat in the member list of `state`, which is from one of the `peers`.
-    fn seat_in(&self, state: &Running, peers: &[Peer<'_>]) -> Option<Seat> {
+    fn seat_in(&self, state: &Running, peers: &[RunningPeer<'_>]) -> Option<Seat> {
         // The old data stays while its id is a member. Lists are applied state, so a removal seen there is committed.
         if let Some(former_id) = self.former_id()
             && state.member(former_id).is_some()
@@ -111,16 +116,17 @@ impl Applicant {
             Some(own) if is_list_complete => own,
             _ => state.members.iter().find(|entry| self.is_reserved_for_self(entry, peers))?,
         };
-        // Only a founding with this process's own id is known to have begun without data. In all other respects a
-        // restored cluster looks like a new one.
-        let is_founder =
-            entry.id == self.id && self.cluster_id_founded_by(&state.members) == state.cluster_id;
+        // A founder writes the initial members into its own log, which is right only if the cluster began
+        // without data. A restored cluster looks like a new one, except that its id does not derive from
+        // member ids that include this process's own. In any other case the log starts empty, and the leader
+        // fills it.
+        let is_founder = entry.id == self.id && self.cluster_id_for(&state.members) == state.cluster_id;
         Some(Seat { id: entry.id, cluster_id: state.cluster_id, members: state.members.clone(), is_founder })
     }
 
     /// Whether `entry` was made for this process without autopilot: by an operator's `member add`, or by founders that
     /// do not run autopilot. The process then takes the entry's id and starts with an empty log, as in etcd.
-    fn is_reserved_for_self(&self, entry: &Listed, peers: &[Peer<'_>]) -> bool {
+    fn is_reserved_for_self(&self, entry: &Listed, peers: &[RunningPeer<'_>]) -> bool {
         let is_mixed_cluster = peers.iter().any(|peer| !peer.report.has_autopilot());
         let is_added_by_operator = entry.name.is_empty();
         let may_be_static_founder = is_mixed_cluster && !entry.is_learner;
@@ -137,7 +143,7 @@ impl Applicant {
     }
 
     /// Applies to the leader, unless the situation needs an operator.
-    fn apply_to(&mut self, leader: &Peer<'_>) -> Step {
+    fn apply_to(&mut self, leader: &RunningPeer<'_>) -> Step {
         let state = leader.state;
         // An application would tie this member to a cluster that is probably not its own.
         if let Some(namesake) = self.live_namesake(leader) {
@@ -172,7 +178,7 @@ impl Applicant {
     }
 
     /// Finds a live member that has this process's name at another address.
-    fn live_namesake<'a>(&self, leader: &Peer<'a>) -> Option<&'a Listed> {
+    fn live_namesake<'a>(&self, leader: &RunningPeer<'a>) -> Option<&'a Listed> {
         leader.state.members.iter().find(|member| {
             let is_alive = member.id == leader.report.id || leader.state.connected.contains(&member.id);
             is_alive && member.name == self.identity.name && !member.is_at(&self.identity.peer_urls)
@@ -180,7 +186,7 @@ impl Applicant {
     }
 
     /// The reason to wait when no peer reports that it leads. A peer without autopilot may lead without saying so.
-    fn explain_missing_leader(&self, peers: &[Peer<'_>]) -> Wait {
+    fn explain_missing_leader(&self, peers: &[RunningPeer<'_>]) -> Wait {
         match peers.iter().find(|peer| !peer.report.has_autopilot()) {
             Some(peer) => self.ask_operator("no leader with --autopilot answers", peer.state),
             None => Wait::NoLeader,

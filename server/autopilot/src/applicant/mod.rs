@@ -1,18 +1,23 @@
-//! The decisions of a process without usable data: to found a cluster, to join one, or to wait.
+//! The decisions of an *applicant*, which is a process without usable data: to bootstrap a cluster, to join
+//! one, or to wait.
 //!
-//! Each round takes one of two paths. If any running member answers, a cluster exists, and [`joining`] decides.
-//! Otherwise [`founding`] does. Both wait when in doubt, and both end in a [`Seat`]: the id and the member list with
-//! which the host creates a log.
+//! The host works in rounds. It fetches the other processes' reports, passes those of this cluster to
+//! [`Applicant::decide`], and carries out the resulting [`Step`]. If any running member answers, a cluster
+//! exists, and [`joining`] decides. Otherwise [`bootstrap`] does, in which only the *founders* take part: the
+//! initial members that the flags name. Both wait when in doubt, and both end in a [`Seat`]: the id and the
+//! member list with which the host creates a log.
 //!
-//! An applicant deals with two member ids. Its *own* id is the one that it offers or applies for, and has never voted.
-//! Its *former* id belongs to the data that it has lost or cannot open, and must leave the member list before the
-//! applicant starts.
+//! **No id ever runs without the log that it has written.** It would have forgotten its votes and
+//! acknowledged entries, and could elect a leader that lacks committed writes. So an applicant deals with two
+//! member ids. Its *own* id is the one that it offers or applies for, and has never voted. Its *former* id
+//! belongs to the data that it has lost or cannot open, and must leave the member list before the applicant
+//! starts.
 
-mod founding;
+mod bootstrap;
 mod joining;
 
 use crate::{Findings, Identity, Record, Refusal, Report, Seat, Wait, Waiting};
-use joining::Peer;
+use joining::RunningPeer;
 use std::time::Duration;
 
 /// How long a member with damaged data looks for a leader before it tries that data again. The cluster may need that
@@ -59,7 +64,7 @@ pub struct Applicant {
     files: Files,
     /// The member id that this process offers as a founder, or requests when joining.
     id: u64,
-    /// The id of the first founder, if the last round allows this process to consent to a founding by that id.
+    /// The id of the first founder, if the last round allows this process to consent to a bootstrap by that id.
     first_founder: Option<u64>,
     /// When a leader last answered; at first, the applicant's start.
     leader_seen_at: Duration,
@@ -108,18 +113,21 @@ impl Applicant {
     /// Decides on one round's findings. `now` counts from [`Applicant::new`]; `has_peers` is whether any other URL is
     /// known. The random `fresh_id` replaces the applicant's id if that turns out to be used up.
     pub fn decide(&mut self, now: Duration, findings: &Findings, has_peers: bool, fresh_id: u64) -> Step {
-        let peers: Vec<Peer<'_>> = findings.answers.iter().filter_map(Peer::from_answer).collect();
+        let peers: Vec<RunningPeer<'_>> =
+            findings.answers.iter().filter_map(RunningPeer::from_answer).collect();
+        // An id that has served or was removed must not start on an empty log. A founder's recorded offer can
+        // be such an id if its log was lost later.
         if peers.iter().any(|peer| peer.knows_as_used(self.id)) {
             self.id = fresh_id;
         }
         if peers.iter().any(|peer| peer.state.is_leader) {
             self.leader_seen_at = now;
         }
-        // Consent to a founding lasts for one round.
+        // Consent to a bootstrap lasts for one round, so it ends as soon as a process with data is seen.
         self.first_founder = None;
 
         let step = if peers.is_empty() {
-            match self.try_founding(now, findings) {
+            match self.try_bootstrap(now, findings) {
                 Ok(seat) => self.take_seat(seat),
                 Err(wait) => Step::Wait(wait),
             }
@@ -129,6 +137,7 @@ impl Applicant {
         match step {
             // No other member could supply the data, so waiting would only hide the failure.
             Step::Wait(_) if self.files.has_data && !has_peers => Step::Stop(Refusal::Alone),
+            // A replacement needs a leader, and the cluster may have none without this member's old data.
             Step::Wait(_) if self.is_damaged && now > self.leader_seen_at + RETRY_DAMAGED_AFTER => {
                 Step::Retry
             }
@@ -136,7 +145,7 @@ impl Applicant {
         }
     }
 
-    /// Whether the data directory shows no trace of a cluster. Only such a process takes part in a founding.
+    /// Whether the data directory shows no trace of a cluster. Only such a process takes part in a bootstrap.
     fn is_empty(&self) -> bool {
         !self.files.has_data && self.files.copies == 0 && self.record.cluster().is_none()
     }

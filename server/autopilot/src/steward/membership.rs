@@ -1,12 +1,17 @@
-//! The rules for membership changes. In order of precedence:
+//! The leader's rules for membership changes. In order of precedence:
 //!
 //! 1. **Relocate** a member that runs at other peer URLs than it is listed at.
 //! 2. **Promote** a learner that keeps up, or first remove the silent voter that it replaces.
 //! 3. **Retire** a silent voter that the cluster no longer needs.
 //! 4. **Admit** an applicant as a learner, or first remove a member that it replaces.
 //!
-//! Invariant: only a silent member is removed, and a member is added, promoted or removed only if a majority of the
-//! resulting voters is healthy. [`health`](super::health) defines both words.
+//! An *applicant* is a process without usable data that asks to join. A member is *healthy* if it answers at
+//! its listed URL and keeps up with the log, *absent* if it does not answer there, and *silent* if it gives
+//! no sign of life at all. [`health`](super::health) measures these.
+//!
+//! Invariant: only a silent member is removed, and a member is added, promoted or removed only if a majority
+//! of the resulting voters is healthy. Otherwise a change could leave the cluster without the quorum that it
+//! needs to undo that change.
 
 use super::{Action, Limits, Round, health::Health};
 use crate::{Answer, Hold, Listed, Report};
@@ -23,7 +28,7 @@ const PRESUMED_GONE: Duration = Duration::from_secs(10);
 const MIN_VOTERS: usize = 3;
 
 /// The result of one rule: a change, nothing to do, or the reason why a due change cannot be made.
-type Verdict = Result<Option<Action>, Hold>;
+type RuleResult = Result<Option<Action>, Hold>;
 
 /// An applicant's request to join the leader's cluster.
 struct Application<'a> {
@@ -78,16 +83,16 @@ impl<'a> Planner<'a> {
     /// Each change that is due, or why it is held, in order of precedence. All are judged against the current member
     /// list, so only one of them may be carried out.
     pub(super) fn due_changes(&self) -> Vec<Result<Action, Hold>> {
-        let mut verdicts = Vec::new();
-        verdicts.extend(self.round.own.members.iter().map(|member| self.relocate(member)));
-        verdicts.extend(self.round.learners().map(|learner| self.promote(learner)));
-        verdicts.push(Ok(self.retire()));
-        verdicts.extend(self.round.answers.iter().map(|answer| self.admit(answer)));
-        verdicts.into_iter().filter_map(Result::transpose).collect()
+        let mut results = Vec::new();
+        results.extend(self.round.own.members.iter().map(|member| self.relocate(member)));
+        results.extend(self.round.learners().map(|learner| self.promote(learner)));
+        results.push(Ok(self.retire()));
+        results.extend(self.round.answers.iter().map(|answer| self.admit(answer)));
+        results.into_iter().filter_map(Result::transpose).collect()
     }
 
     /// Lists `member` at the URLs where it answers, once it has stopped answering at the listed ones.
-    fn relocate(&self, member: &Listed) -> Verdict {
+    fn relocate(&self, member: &Listed) -> RuleResult {
         if !self.health.of(member).absent.has_held_for(ABSENT_BEFORE_MOVE, self.round.now) {
             return Ok(None);
         }
@@ -104,7 +109,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Promotes a learner that serves and keeps up. A learner without autopilot is left to the operator.
-    fn promote(&self, learner: &Listed) -> Verdict {
+    fn promote(&self, learner: &Listed) -> RuleResult {
         let is_ready =
             self.is_stable(learner) && learner.has_served && self.round.answers_with_autopilot(learner);
         if !is_ready {
@@ -139,7 +144,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Takes the next step towards adding the process that gave `answer`, if it applies.
-    fn admit(&self, answer: &'a Answer) -> Verdict {
+    fn admit(&self, answer: &'a Answer) -> RuleResult {
         let Some(application) = self.application(answer) else { return Ok(None) };
         let conflicts: Vec<&Listed> =
             self.round.own.members.iter().filter(|member| application.conflicts_with(member)).collect();
@@ -168,7 +173,7 @@ impl<'a> Planner<'a> {
     ///
     /// A removal cannot be undone, so none is made unless the applicant can be added afterwards: all conflicting
     /// members must be gone, and a learner's place must be free.
-    fn replace(&self, application: &Application<'_>, conflicts: &[&Listed]) -> Verdict {
+    fn replace(&self, application: &Application<'_>, conflicts: &[&Listed]) -> RuleResult {
         let former = conflicts.iter().copied().find(|member| application.is_former_member(member));
         if former.is_none() && conflicts.iter().any(|member| application.has_reservation(member)) {
             return Ok(None);

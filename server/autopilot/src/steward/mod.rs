@@ -28,8 +28,8 @@ pub struct Limits {
     pub max_learners: usize,
     /// `--autopilot-remove-after`.
     pub remove_after: Option<Duration>,
-    /// The number of founders, which stands for the size that the operator wants. Without any, that size is unknown, and a
-    /// silent voter is removed only for a learner.
+    /// The number of initial members, which stands for the cluster size that the operator wants. If it is 0,
+    /// that size is unknown, and a silent voter is removed only when a learner is ready to replace it.
     pub founders: usize,
 }
 

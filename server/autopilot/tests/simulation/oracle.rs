@@ -46,7 +46,7 @@ impl Oracle {
 
 impl World {
     /// Host `at` has taken a seat.
-    pub(crate) fn check_founding(&self, at: usize) -> Check {
+    pub(crate) fn check_bootstrap(&self, at: usize) -> Check {
         let taken = self.hosts[at].disk.record.cluster_id;
         for host in &self.hosts[..self.founders] {
             let seat = host.disk.record.seat.as_ref().map(|seat| seat.cluster_id);

@@ -181,7 +181,7 @@ impl World {
             return Err(format!("m{at} advises a change of the other cluster"));
         }
         if is_in_doubt && room.applicant.report().waiting.is_some_and(|its| its.first_founder != 0) {
-            return Err(format!("m{at} agrees to found a cluster while it is dialed"));
+            return Err(format!("m{at} agrees to bootstrap a cluster while it is dialed"));
         }
         self.trace(at, || format!("{step:?}"));
         self.record(at, &step);
@@ -193,7 +193,7 @@ impl World {
             Step::Start => {
                 host.process = Process::Down { until_ms };
                 self.newest = self.random.chance(600).then_some(at);
-                self.check_founding(at)?;
+                self.check_bootstrap(at)?;
                 let disk = &mut self.hosts[at].disk;
                 if let Some(old) = disk.log.take() {
                     (disk.copies, disk.is_damaged) = (disk.copies + 1, false);

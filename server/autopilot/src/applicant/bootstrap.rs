@@ -1,20 +1,25 @@
-//! Founds a cluster, when no running member answers.
+//! Bootstraps a new cluster, when no running member answers.
 //!
-//! The danger is to found twice, so founding is a handshake through the reports:
+//! The *founders* are the initial members that the flags name. The danger is to bootstrap twice: a second,
+//! empty cluster would take the clients of one that is merely down. So a bootstrap is a handshake through the
+//! reports that the processes fetch from each other in each round:
 //!
-//! 1. Each empty founder *offers* a member id, which it keeps across restarts.
+//! 1. Each empty founder *offers* a random member id, which it keeps across restarts.
 //! 2. A founder that sees only empty processes *consents*: it reports the id of the first founder by name.
 //! 3. Once all other founders consent to its id, the first founder creates the cluster from the offered ids.
-//! 4. The other founders find their ids in its member list, and start as any [joining](super::joining) member does.
+//! 4. The other founders find their ids in its member list, and start as any [joining](super::joining) member
+//!    does.
 //!
-//! A first founder that loses its disk after step 3 offers another id, and needs everybody's consent again. A founder
-//! that is about to start in the earlier founding does not give it.
+//! Consent names an id because the first founder may lose its disk after step 3. It then offers another id,
+//! and needs everybody's consent again. A founder that is about to start in the earlier cluster does not give
+//! it.
 
 use super::Applicant;
 use crate::{Answer, Findings, Listed, Report, Seat, Wait};
 use std::{iter, time::Duration};
 
-/// How long a founder listens before it consents. Members of a running cluster dial it within that time.
+/// How long a founder waits before it consents. If all founders were wiped, the other members of their
+/// running cluster dial them within that time, and so prevent a second cluster.
 const LISTEN: Duration = Duration::from_millis(1500);
 
 /// The founders in one round, each list in the order of their names.
@@ -27,7 +32,7 @@ struct Founders<'a> {
 }
 
 impl Applicant {
-    /// Records the id that this founder offers. An earlier offer stands, because a founding may already count on it.
+    /// Records the id that this founder offers. An earlier offer stands, because a bootstrap may already count on it.
     /// An offer under another name does not: the disk is then a clone of another founder's.
     pub(super) fn offer_id(&mut self) {
         if self.record.offered_by == self.identity.name {
@@ -38,14 +43,16 @@ impl Applicant {
         }
     }
 
-    /// Runs one round of the handshake. Only the first founder ever gets a seat here.
-    pub(super) fn try_founding(&mut self, now: Duration, findings: &Findings) -> Result<Seat, Wait> {
+    /// Runs one round of the handshake. Only the first founder ever gets a [`Seat`] here: its id and member
+    /// list in the new cluster.
+    pub(super) fn try_bootstrap(&mut self, now: Duration, findings: &Findings) -> Result<Seat, Wait> {
         let own = self.report();
         check_no_data_exists(&own, findings)?;
         if !self.is_founder() {
             return Err(Wait::NotAFounder);
         }
         let Founders { present, silent } = self.find_founders(&own, &findings.answers)?;
+        // Step 2: consent. It is safe to give while others are silent, since step 3 needs everybody's.
         if let Some(first) = present.first()
             && first.name == self.identity.founders[0]
             && now >= LISTEN
@@ -59,7 +66,7 @@ impl Applicant {
         if !self.has_consent_of_all(&present) {
             return Err(Wait::Founding);
         }
-        Ok(self.founding_seat(&present))
+        Ok(self.bootstrap_seat(&present))
     }
 
     /// Looks for each founder among the answers.
@@ -68,7 +75,8 @@ impl Applicant {
         for name in &self.identity.founders {
             let claimants: Vec<&Report> =
                 all_reports(own, answers).filter(|report| report.name == *name).collect();
-            // Either mistake could give two processes the role of the first founder.
+            // Two processes with one name, or two different lists of founders, could each make two processes
+            // take themselves for the first founder.
             let is_name_shared = claimants.iter().any(|report| report.id != claimants[0].id);
             if is_name_shared || !claimants.iter().all(|report| self.has_same_founders(report)) {
                 return Err(Wait::OtherSettings(name.clone()));
@@ -95,7 +103,7 @@ impl Applicant {
     }
 
     /// This process's seat in a new cluster whose voters are the `founders`.
-    fn founding_seat(&self, founders: &[&Report]) -> Seat {
+    fn bootstrap_seat(&self, founders: &[&Report]) -> Seat {
         let voter = |report: &&Report| Listed {
             id: report.id,
             name: report.name.clone(),
@@ -103,17 +111,17 @@ impl Applicant {
             ..Listed::default()
         };
         let members: Vec<Listed> = founders.iter().map(voter).collect();
-        Seat { id: self.id, cluster_id: self.cluster_id_founded_by(&members), members, is_founder: true }
+        Seat { id: self.id, cluster_id: self.cluster_id_for(&members), members, is_founder: true }
     }
 
-    /// The id that a cluster gets if exactly these members found it.
-    pub(super) fn cluster_id_founded_by(&self, members: &[Listed]) -> u64 {
+    /// The id that a cluster gets if exactly these members bootstrap it.
+    pub(super) fn cluster_id_for(&self, members: &[Listed]) -> u64 {
         let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
         (self.identity.cluster_id_of)(&ids)
     }
 }
 
-/// Forbids founding if any process that may be of this cluster holds or has held data. The cluster may only be down,
+/// Forbids a bootstrap if any process that may be of this cluster holds or has held data. The cluster may only be down,
 /// and a new, empty one would take its place.
 fn check_no_data_exists(own: &Report, findings: &Findings) -> Result<(), Wait> {
     if let Some(report) = all_reports(own, &findings.answers).find(|report| !report.is_empty_applicant()) {
