@@ -1,27 +1,49 @@
-//! Compares this member's data with one peer's, or with all voters'.
+//! Compares this member's data with one peer's, or with all voters' in a *round*. It only gathers evidence;
+//! the [`Gate`](crate::Gate) acts on it.
+//!
+//! A comparison asks the peer for its hash at this member's revision. A false difference would stop a healthy
+//! member, so two premises limit what a hash proves:
+//!
+//! * **Different hashes count only at the same compacted revision.** A hash covers the records that
+//!   compaction has left, so two healthy stores that were compacted at different revisions have different
+//!   hashes.
+//! * **A peer that lacks the revision may merely lag.** That counts only after the peer's linearizable read.
+//!
+//! Equal hashes are not the end either: a cluster that was restored from this member's records has the same
+//! hash and another log. What is checked beyond the hash depends on the [`Stage`]:
+//!
+//! | Stage | Further evidence |
+//! |---|---|
+//! | `Starting` | None, since the cluster may have no leader. `Joined` follows. |
+//! | `Joined` | The revisions, after linearizable reads on both sides. |
+//! | `Admitting`, `Refused` | The peer's [`history`]. Only the peer can read linearizably. |
+//!
+//! An *official member* runs etcd and not oxetcd.
 
 use crate::{
     CURRENT, Host, NO_RECORDS, NoSample, OwnHash, Peer, Rank, Refusal, Sample, Verdict, Wait, collect,
-    history::{self, History, Patience},
+    history::{self, History, Timeouts},
     verdict::{Outcome, Stage},
 };
 use futures::{FutureExt, future::join};
 use std::{sync::OnceLock, time::Duration};
 
-/// How to compare.
+/// The settings of a comparison.
 #[derive(Clone, Copy)]
 pub(crate) struct Comparison<'a> {
     pub(crate) host: &'a dyn Host,
     pub(crate) stage: Stage,
     /// Whether hashes are compared as well as revisions.
     pub(crate) compares_hashes: bool,
+    /// How long to wait for a peer's hash.
     pub(crate) wait: Wait,
-    pub(crate) patience: Patience,
+    pub(crate) timeouts: Timeouts,
 }
 
 /// The result of a comparison with all voters.
 pub(crate) struct Round {
     pub(crate) verdict: Verdict,
+    /// The outcomes of the other voters that were asked. A round ends early once a majority agrees.
     pub(crate) outcomes: Vec<Outcome>,
     /// Whether a majority agrees even without the voters that lag behind this member's revision.
     pub(crate) is_fully_confirmed: bool,
@@ -35,14 +57,14 @@ impl Round {
     /// A pause lasts at least this many scans, so that repeated rounds leave disks and official members mostly free.
     const SCANS_PER_PAUSE: u32 = 4;
 
-    /// The pause before the next round.
+    /// The pause before the next round, which is `least` or longer.
     pub(crate) fn pause(&self, least: Duration) -> Duration {
         least.max(self.scan_time * Self::SCANS_PER_PAUSE)
     }
 }
 
 impl Comparison<'_> {
-    /// Compares with the other voters up to the rank `last`, until a majority agrees.
+    /// Compares with the other voters whose rank is at most `last`, cheapest first, until a majority agrees.
     pub(crate) async fn round(&self, last: Rank) -> Round {
         let host = self.host;
         let (peers, voters) = host.other_voters();
@@ -55,16 +77,19 @@ impl Comparison<'_> {
             own
         };
         let own = scan.boxed().shared();
+        // `voters - peers.len()` is this member's own vote: 1 for a voter, and 0 for a learner.
         let same = |outcomes: &[Outcome]| {
             voters - peers.len() + outcomes.iter().filter(|outcome| outcome.agrees()).count()
         };
         let compare = |peer| self.outcome(peer, own.clone(), revision).boxed();
         let outcomes = collect(host, &peers, last, &compare, &|outcomes| same(outcomes) > voters / 2).await;
         let different = outcomes.iter().filter(|outcome| outcome.differs()).count();
+        assert!(same(&outcomes) + different <= voters, "each voter counts at most once towards a verdict");
         let scan_time = scan_time.get().copied().unwrap_or_default();
         let lagging = outcomes.iter().filter(|outcome| **outcome == Outcome::SamePrefix).count();
         let is_fully_confirmed = same(&outcomes) - lagging > voters / 2;
-        // Only a learner can differ from a sole voter. One hash against another does not show which is damaged.
+        // Only a learner can differ from a sole voter. One hash against another does not show which is
+        // damaged, so the voter's majority of one must not condemn what may be the only good copy.
         let verdict = if voters == 1 && outcomes == [Outcome::OtherData] {
             Verdict::Tied
         } else {
@@ -89,22 +114,24 @@ impl Comparison<'_> {
         let agrees = |peer| {
             host.hash_of(peer, revision, self.wait).map(move |answer| answer.is_ok_and(is_expected)).boxed()
         };
+        // The leader counts as one voter for its own hash.
         let is_majority =
             |answers: &[bool]| 1 + answers.iter().filter(|agrees| **agrees).count() > voters / 2;
         is_majority(&collect(host, &peers, Rank::OfficialFollower, &agrees, &is_majority).await)
     }
 
     /// Compares with `peer` alone.
-    pub(crate) async fn with(&self, peer: &Peer) -> Outcome {
+    pub(crate) async fn with_peer(&self, peer: &Peer) -> Outcome {
         let revision = self.host.revision();
         self.outcome(peer, self.host.own_hash(self.hashed_at(revision)), revision).await
     }
 
+    /// The revision to request a hash at. `NO_RECORDS` scans nothing, and still returns the current revision.
     fn hashed_at(&self, revision: i64) -> i64 {
         if self.compares_hashes { revision } else { NO_RECORDS }
     }
 
-    /// Compares `peer` with this member, which has reached `revision`.
+    /// Compares `peer` with this member, which has reached `revision` and whose hash `own` is computing.
     async fn outcome(
         &self,
         peer: &Peer,
@@ -112,6 +139,7 @@ impl Comparison<'_> {
         revision: i64,
     ) -> Outcome {
         let (host, has_joined) = (self.host, self.stage == Stage::Joined);
+        // `revision` was read before this linearizable read, so a healthy peer has reached it afterwards.
         if has_joined && !host.catches_up(peer).await {
             return Outcome::NoAnswer;
         }
@@ -119,13 +147,14 @@ impl Comparison<'_> {
         let Some(own) = own else { return Outcome::NoAnswer };
         let (own, answer) = match answer {
             Ok(sample) => {
-                let (own, sample) = self.uncached(peer, own, sample).await.unwrap_or((own, sample));
+                let (own, sample) = self.rehash_if_cached(peer, own, sample).await.unwrap_or((own, sample));
                 (own, Ok(sample))
             }
             Err(_) => (own, answer),
         };
         let by_hash = match &answer {
-            // An official member may have told its revision along with another hash.
+            // Only the revision was requested. An official member may have sent it with an unrelated hash,
+            // which is ignored. The revision itself is checked below.
             Ok(_) if !self.compares_hashes => Outcome::SameRevision,
             Ok(sample) if own.accepted.contains(&sample.hash) => Outcome::SameHash,
             Ok(sample) if self.is_comparable(peer, own, *sample).await => Outcome::OtherData,
@@ -136,6 +165,7 @@ impl Comparison<'_> {
             log_difference(host.id(), own, peer, &answer);
         }
         match (by_hash, self.stage) {
+            // Further evidence can only count against a peer, and needs a peer that answers.
             (Outcome::OtherData | Outcome::NoAnswer, _) | (_, Stage::Starting) => by_hash,
             (_, Stage::Joined) => self.by_revision(peer, &answer, revision).await.unwrap_or(by_hash),
             // Equal records do not suffice: a cluster that was restored from them has another log.
@@ -146,22 +176,30 @@ impl Comparison<'_> {
         }
     }
 
-    /// Whether a `sample` of `peer` that differs from `own` would show other records.
+    /// Whether a difference between the hashes `own` and `sample` would prove that `peer` has other records.
     async fn is_comparable(&self, peer: &Peer, own: OwnHash, sample: Sample) -> bool {
-        // etcd's hash of an emptied store changes while it compacts. A peer of unknown rank may run etcd.
+        // If a compacted store has no key left, etcd's hash also covers records that its running compaction
+        // has yet to remove. Such a hash counts only from a peer that is known to run oxetcd.
         sample.compact_revision == own.compact_revision
             && (!own.is_emptied || self.host.rank(peer).await == Rank::Ours)
     }
 
-    /// At a compacted revision, one side may answer with the cached hash of that compaction. That names the previous compacted revision,
-    /// so it cannot be compared with a hash from after a restart. This hashes that side anew, which works only while it is idle.
-    async fn uncached(&self, peer: &Peer, own: OwnHash, sample: Sample) -> Option<(OwnHash, Sample)> {
+    /// Replaces a cached hash with a new one, so that an idle, fully compacted store can still be compared.
+    /// Returns `None` if that is unnecessary or impossible.
+    ///
+    /// A member that is asked for exactly its compacted revision answers with the hash that it cached during
+    /// that compaction, which is labelled with the *previous* compacted revision. A restarted member has no
+    /// cache, and uses the new label. The two would never be comparable. A request for `CURRENT` bypasses the
+    /// cache, but gives the hash at the same revision only if nothing was written since.
+    async fn rehash_if_cached(&self, peer: &Peer, own: OwnHash, sample: Sample) -> Option<(OwnHash, Sample)> {
         let (host, revision) = (self.host, own.revision);
         match (own.compact_revision == revision, sample.compact_revision == revision) {
             _ if !self.compares_hashes => None,
+            // This member's hash may be the cached one.
             (false, true) => {
                 Some((host.own_hash(CURRENT).await.filter(|own| own.revision == revision)?, sample))
             }
+            // The peer's hash may be the cached one.
             (true, false) if sample.revision == revision => {
                 let sample = host.hash_of(peer, CURRENT, self.wait).await.ok()?;
                 (sample.revision == revision).then_some((own, sample))
@@ -170,22 +208,28 @@ impl Comparison<'_> {
         }
     }
 
-    /// `None` if the peer lacks nothing.
+    /// The outcome that the peer's history dictates; `None` if the peer lacks nothing, so that the hash
+    /// decides.
     async fn by_history(&self, peer: &Peer, revision: Option<i64>) -> Option<Outcome> {
-        match history::of(self.host, peer, revision, self.patience).await {
+        match history::compare(self.host, peer, revision, self.timeouts).await {
             History::Consistent => None,
             History::Other => Some(Outcome::OtherHistory),
+            // The peer seems to lag and cannot catch up, or did not answer. The records that both have can
+            // still be compared.
             History::Unknown => Some(match self.shares_prefix(peer).await {
                 Some(false) => Outcome::OtherData,
-                // It has no leader, so it may need this member to catch up. The disputed records may be among
-                // those that it lacks, so the gate compares them again once that peer has caught up.
+                // The peer has no leader, and may need this member's vote to get one. If its agreement did
+                // not count, both would wait for ever. The disputed records may be among those that it lacks,
+                // so the gate compares again once it has caught up. A majority's verdict is never lifted on
+                // such partial evidence.
                 Some(true) if self.stage == Stage::Refused(Refusal::Disputed) => Outcome::SamePrefix,
                 _ => Outcome::Incomparable,
             }),
         }
     }
 
-    /// Whether this member has the same records as a `peer` that lags; `None` if that has none, or they cannot be compared.
+    /// Whether this member has the same records as a lagging `peer`, up to that peer's revision. `None` if
+    /// the peer has no records, or the hashes cannot be compared.
     async fn shares_prefix(&self, peer: &Peer) -> Option<bool> {
         let host = self.host;
         if !self.compares_hashes {
@@ -201,8 +245,11 @@ impl Comparison<'_> {
         (is_same || self.is_comparable(peer, own, sample).await).then_some(is_same)
     }
 
-    /// After linearizable reads on both sides, the peer's revision lies between this member's earlier `revision` and its current one.
-    /// Returns `None` if nothing contradicts that.
+    /// The outcome that the revisions dictate; `None` if they are consistent, so that the hash decides.
+    ///
+    /// The order of events is: this member read `revision`, the peer completed a linearizable read and gave
+    /// `answer`, and now this member completes one. Within one history, the peer's revision therefore lies
+    /// between `revision` and this member's current revision.
     async fn by_revision(
         &self,
         peer: &Peer,
@@ -211,6 +258,7 @@ impl Comparison<'_> {
     ) -> Option<Outcome> {
         let sample = match answer {
             Ok(sample) => sample,
+            // A peer that is still behind after its linearizable read has lost writes.
             Err(error) => return (*error == NoSample::Behind).then_some(Outcome::OtherData),
         };
         if !self.host.read_barrier().await {

@@ -1,10 +1,36 @@
-//! The gate between the transport and the replica, and the one check by which it asks the voters.
+//! The integrity gate of a running member, which sits between the peer transport and raft.
+//!
+//! Raft assumes that no disk forgets or changes anything. The gate protects the cluster when that is untrue,
+//! in both directions: a member with wrong data must not vote or serve, and a majority that has lost data
+//! must not overwrite the member that still has them.
+//!
+//! # Terms
+//! * A peer has *other data* if its records differ from this member's, so that one side may be damaged. It
+//!   has *another history* if its cluster lacks entries that this member has applied, as after a wipe, a
+//!   rollback or a restore.
+//! * A peer is *listed* if it is in this member's applied member list. It *has served* if that list has its
+//!   client URLs, and is a *newcomer* otherwise.
+//! * This member is *fresh* if it has applied no entry of an elected leader. It is new or just restored, and
+//!   has no write to lose.
+//! * An *official member* runs etcd, which serves no writes while it hashes its store.
+//! * A [`Refusal`] is a stored reason to stay out. While this member has one, the gate is *closed*, and no
+//!   raft message passes in either direction.
+//!
+//! # Admitting a peer
+//! 1. [`Gate::receive`] holds back the first messages of a peer after startup or after a silence.
+//! 2. [`Gate::admit`] compares this member with that peer alone. Usually they do not differ, and the messages
+//!    pass.
+//! 3. If they differ, one of them is wrong, so the gate asks all voters. If the majority is against this
+//!    member, it stores a refusal and exits. If the majority is with it, the peer is rejected.
+//!
+//! **Without evidence, a peer is admitted.** A comparison can be inconclusive for harmless reasons, such as a
+//! compaction or a bad link, and a healthy member must still be able to catch up.
 
 use crate::{
     Admission, HeldMessages, Host, Peer, REVISION_TIMEOUTS, Rank, Refusal, Role, Sender, Stop, Verdict, Wait,
     boot,
     comparison::{Comparison, Round},
-    history::{self, Patience},
+    history::{self, Timeouts},
     host::within,
     verdict::{Action, Outcome, Stage, action},
 };
@@ -15,13 +41,16 @@ use std::{
     time::Duration,
 };
 
-/// After this many election timeouts without a leader, a member compares again. An ordinary election ends sooner.
+/// The number of election timeouts without a leader after which a member compares again. An ordinary election
+/// ends sooner. The same time limits a request to a peer while its messages are held.
 const SILENT_TIMEOUTS: u32 = 3;
-/// How long a lagging voter has to show that it has a leader after all. It delays the election.
+/// How long a peer that lags and does not lead gets to complete a linearizable read. It is short because the
+/// peer may be a candidate, whose election waits meanwhile.
 const LAGGING_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long a starting member waits for the voters that would settle a dispute: they may be starting too.
 const DISPUTE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The longest pause between the rounds of a member that was refused, unless its scans are long. Its cluster may be waiting for its vote.
+/// The longest pause between the rounds of a refused member, unless its scans take long. It is short because
+/// the cluster may be waiting for this member's vote.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// How often the alarm for a damaged leader is proposed. A member that waits for a snapshot never sees the
 /// alarm applied, so the attempts must end. They take three seconds: a later one could raise the alarm again
@@ -31,9 +60,11 @@ const ALARM_ATTEMPTS: u32 = 4;
 /// The member's settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// `InitialCorruptCheck`. A stored refusal holds without it.
+    /// Whether the feature gate `InitialCorruptCheck` is enabled. A stored refusal is enforced even if it is
+    /// not.
     pub is_enabled: bool,
-    /// Whether that was set by name, so that a store of any size is hashed before it serves.
+    /// Whether the operator enabled it explicitly. Then even a large store is hashed before the member
+    /// serves.
     pub is_requested: bool,
     /// Raft's election timeout.
     pub election_timeout: Duration,
@@ -41,18 +72,21 @@ pub struct Settings {
     pub request_timeout: Duration,
 }
 
-/// See the module's header.
+/// Decides which raft messages reach this member, and whether the member may take part in its cluster at all.
 pub struct Gate {
     pub(crate) settings: Settings,
+    /// The strongest refusal in force. The gate is closed while there is one.
     refusal: Mutex<Option<Refusal>>,
     held: Mutex<HeldMessages>,
-    /// Whether a lagging voter has ended a dispute that arose while this member was running.
+    /// Set when a dispute that arose during an admission was ended by a lagging voter. That voter may lack
+    /// the disputed records, so [`Gate::admit`] repeats the comparison after it has let raft go on.
     must_compare_again: AtomicBool,
     deliver: Box<dyn Fn(Message) + Send + Sync>,
 }
 
 impl Gate {
-    /// A gate that passes messages to `deliver`. With a stored `refusal` [of the data](Refusal::OF_DATA), it is closed.
+    /// Creates a gate that passes admitted messages to `deliver`. It starts closed if there is a stored
+    /// `refusal` [of the data](Refusal::OF_DATA).
     pub fn new(
         settings: Settings,
         refusal: Option<Refusal>,
@@ -68,21 +102,28 @@ impl Gate {
         }
     }
 
-    /// Why the gate is closed. The member then neither receives nor sends a raft message, so it cannot vote or lead.
+    /// The reason why the gate is closed, if it is. The gate then drops incoming raft messages, and the host
+    /// must drop outgoing ones, so that the member can neither vote nor lead.
     pub fn refusal(&self) -> Option<Refusal> {
         *self.refusal.lock()
     }
 
-    /// Whether the member tells its hash: to a peer's gate if `is_for_gate`, and otherwise to a leader that would raise an alarm.
+    /// Whether this member answers a request for its hash. The request is from a peer's integrity gate if
+    /// `is_for_gate`, and otherwise from a leader's corruption check.
     ///
-    /// An outvoted hash must neither dispute a healthy member nor confirm a damaged one. Any other refused one must not stop the writes
-    /// of a cluster that it is no part of, but two survivors must be able to confirm each other.
+    /// * A member that may be damaged ([`Refusal::Outvoted`]) answers nobody. Its hash could dispute a
+    ///   healthy member, or confirm one with the same damage.
+    /// * Any other refused member does not answer a leader, which would raise the CORRUPT alarm and stop its
+    ///   writes because of a member that takes no part. It does answer a gate, so that two refused members
+    ///   with the real data can confirm each other.
     pub fn tells_hash(&self, is_for_gate: bool) -> bool {
         self.refusal().is_none_or(|refusal| is_for_gate && refusal != Refusal::Outvoted)
     }
 
-    /// Delivers, holds or drops `message`. Returns its sender if the host must run [`Gate::admit`], beside any other calls of it.
-    /// `is_listed` says whether the applied member list has an id.
+    /// Delivers, holds or drops `message`. `is_listed` says whether an id is in the applied member list.
+    ///
+    /// If this returns a sender, the host must run [`Gate::admit`] for it, concurrently with any other such
+    /// calls. Messages stay held until all of them have decided.
     pub fn receive(
         &self,
         message: Message,
@@ -95,24 +136,26 @@ impl Gate {
         self.held.lock().receive(message, now, is_listed, &self.deliver)
     }
 
-    /// Opens a closed gate once a majority has confirmed the data. Call it at the start, when the committed entries are applied.
+    /// Opens a closed gate once a majority has confirmed this member's data, and waits for silent voters if
+    /// necessary. Call it at startup, after the log's committed entries are applied.
     ///
     /// # Errors
-    /// When all voters answer, and no majority has these data.
+    /// When the voters' answers leave no majority for these data, or the refusal cannot be deleted.
     pub async fn open(&self, host: &dyn Host) -> Result<(), Stop> {
         let Some(refusal) = self.refusal() else { return Ok(()) };
         self.check(self.comparison(host, Stage::Refused(refusal))).await.map(drop)
     }
 
-    /// Decides on the messages of `sender`. If a lagging voter had to settle a dispute for that, this then
-    /// repeats the comparison until a majority has confirmed all data.
+    /// Compares this member with `sender`, and delivers or drops the sender's held messages. If a lagging
+    /// voter had to end a dispute on the way, this goes on comparing until a majority has confirmed all data.
     ///
     /// # Errors
-    /// When a majority has other data. Messages that were not yet decided on then stay held.
+    /// When the member must exit because no majority has its data. Undecided messages then stay held.
     pub async fn admit(&self, host: &dyn Host, sender: Sender) -> Result<(), Stop> {
         let peer = format!("{:x}", sender.id);
         // The transport drops a removed member's messages, but these arrived before the removal was applied.
-        // After a forced start, raft would take them for proof of a forgotten cluster, and halt.
+        // That happens after `--force-new-cluster`. Raft would see a sole voter being addressed by an
+        // unlisted leader, conclude that this member has lost its disk, and halt.
         if host.is_removed(sender.id) {
             tracing::info!(peer, "dropped the messages of a removed member");
             self.held.lock().decide(sender.id, Admission::Rejected, host.now(), &self.deliver);
@@ -128,29 +171,32 @@ impl Gate {
             report_damaged_leader(host, sender.id).await;
         }
         if self.must_compare_again.swap(false, Ordering::Relaxed) {
-            self.check_until_confirmed(host, true).await?;
+            self.check_until_confirmed(self.background_comparison(host)).await?;
         }
         Ok(())
     }
 
+    /// Chooses the admission of `sender`, which this member has not removed.
     async fn admission(&self, host: &dyn Host, sender: Sender) -> Result<Admission, Stop> {
         if !self.settings.is_enabled {
             return Ok(Admission::AsLeader);
         }
-        // Data whose position cannot be read must not pass for new ones.
+        // If the applied position cannot be read, the data count as not fresh, so that they stay protected.
         let is_fresh = host.applied().is_some_and(|applied| boot::is_fresh(applied.term));
         let members = host.members();
+        let (other_voters, _) = host.other_voters();
         match members.iter().find(|member| member.id == sender.id) {
             Some(_) if is_fresh => Ok(Admission::AsLeader),
             Some(peer) => self.admission_of_member(host, peer, sender).await,
             // Fresh data have nothing to lose, and raft itself guards a sole voter against unlisted peers.
             // This member will not stay fresh or alone, so the admission is for one message only. A lasting one
             // would let the peer in unchecked once the cluster has grown.
-            None if is_fresh || host.other_voters().0.is_empty() => Ok(Admission::Once),
+            None if is_fresh || other_voters.is_empty() => Ok(Admission::Once),
             None => self.admission_of_unlisted(host, sender, &members).await,
         }
     }
 
+    /// Chooses the admission of a sender that is listed as `peer`.
     async fn admission_of_member(
         &self,
         host: &dyn Host,
@@ -158,35 +204,42 @@ impl Gate {
         sender: Sender,
     ) -> Result<Admission, Stop> {
         let leads = sender.role != Role::Voter;
-        // A learner or a newcomer overwrites nothing while it only follows. One that campaigns is compared,
-        // because a restored member list also shows a member that was never restored as a newcomer.
+        // A learner or a newcomer overwrites nothing while it only follows, and it is expected to lack data.
+        // A newcomer that campaigns is compared: a restore lists all members as newcomers, so it may be an
+        // old member that was never restored.
         if !leads && !sender.is_campaigning && (peer.is_learner || !peer.has_served) {
             return Ok(Admission::AsFollower);
         }
         let was_damaged = self.held.lock().is_damaged(peer.id);
-        // A leader that is listed as a newcomer may be from before a restore, and the restored members would
-        // confirm each other. So it is asked even if it runs etcd.
-        if leads && !was_damaged && peer.has_served && self.spares_official_leader(host, peer).await {
+        // An official leader is spared its scan if possible, with two exceptions. A leader that was damaged
+        // must show that it was repaired. And a leader that is listed as a newcomer may be from before a
+        // restore; the restored members would confirm each other, which says nothing about that leader.
+        if leads && !was_damaged && peer.has_served && self.can_skip_official_leader(host, peer).await {
             return Ok(Admission::AsLeader);
         }
-        let outcome = self.screen(host, peer, sender.role).await;
+        let outcome = self.compare_with_sender(host, peer, sender.role).await;
         if !outcome.differs() {
+            // An inconclusive comparison does not clear known damage, since the leader may only have
+            // compacted the evidence. That takes the same hash as this member's or as a majority's.
             if was_damaged && (outcome == Outcome::SameHash || (leads && self.is_repaired(host, peer).await))
             {
                 self.held.lock().clear_damage(peer.id);
             }
-            return Ok(unopposed(outcome, sender.role));
+            return Ok(admission_without_difference(outcome, sender.role));
         }
-        let round = self.deciding_round(self.comparison(host, Stage::Admitting)).await?;
-        // The majority follows the log of a leader with damaged records, so this member may too. The leader's
-        // snapshot would copy the damage, and could give it a majority. A voter that lags proves nothing about
-        // the leader, because the damaged record may be this member's, and one that the voter lacks.
+        // One of the two is wrong. If the voters decide against this member, the error ends it here.
+        let round = self.ask_voters(self.comparison(host, Stage::Admitting)).await?;
+        // If a majority has this member's records, the leader's are damaged. That majority follows the
+        // leader's log, so this member may too. But a snapshot would copy the damage, and could give it a
+        // majority. The confirmation must not rest on a lagging voter: the damaged record might be this
+        // member's, and one that the voter lacks. Any other peer that differs is rejected.
         let is_damaged_leader = leads && outcome == Outcome::OtherData && round.is_fully_confirmed;
         Ok(if is_damaged_leader { Admission::WithoutSnapshots } else { Admission::Rejected })
     }
 
-    /// Decides on a sender that is not among `members`. Either it was added while this member was away, and
-    /// may need its vote. Or it belongs to the cluster from before a restore, and must get nothing.
+    /// Chooses the admission of a sender that is not among `members`. Either it was added while this member
+    /// was away, and may need its vote. Or it belongs to the cluster from before a restore, and must get
+    /// nothing.
     async fn admission_of_unlisted(
         &self,
         host: &dyn Host,
@@ -201,43 +254,53 @@ impl Gate {
             Some(peer) if history::has_other_members(host, peer, members, limit).await => {
                 Outcome::OtherHistory
             }
-            Some(peer) => self.screen(host, peer, sender.role).await,
+            Some(peer) => self.compare_with_sender(host, peer, sender.role).await,
         };
+        // An unlisted leader that cannot be asked could overwrite this member unchecked, so the listed voters
+        // are asked in its place. If they were wiped or restored, this member finds out from them.
         let is_silent_leader = outcome == Outcome::NoAnswer && sender.role != Role::Voter;
         if !outcome.differs() && !is_silent_leader {
-            return Ok(unopposed(outcome, sender.role));
+            return Ok(admission_without_difference(outcome, sender.role));
         }
         let verdict = self.check(self.comparison(host, Stage::Admitting)).await?;
-        // An unlisted leader's quorum need not include any of these voters. So their agreement with this
-        // member does not show that they follow its log, and a leader that differs stays out.
+        // A silent leader is admitted if the voters do not dispute this member. A leader that differs stays
+        // out even then, unlike a listed one: its quorum need not include any of these voters, so their
+        // agreement with this member does not show that they follow its log.
         let is_admitted = is_silent_leader && matches!(verdict, Verdict::Confirmed | Verdict::Unconfirmed);
         Ok(if is_admitted { Admission::AsLeader } else { Admission::Rejected })
     }
 
-    /// Compares with `peer` alone. Mostly that settles it, so a voter that hangs delays nothing.
-    async fn screen(&self, host: &dyn Host, peer: &Peer, role: Role) -> Outcome {
+    /// Compares with `peer` alone. That usually settles the admission, so another voter that hangs delays
+    /// nothing.
+    async fn compare_with_sender(&self, host: &dyn Host, peer: &Peer, role: Role) -> Outcome {
         let mut comparison = self.comparison(host, Stage::Admitting);
-        comparison.patience.lagging = match role {
+        // A peer that seems to lag gets this long for the linearizable read that would prove or disprove a
+        // loss.
+        comparison.timeouts.lagging_read = match role {
             Role::Voter => LAGGING_TIMEOUT,
-            // If its quorum needs this member, it cannot read meanwhile, and steps down after an election timeout.
+            // If the new leader's quorum needs this member, it cannot read while its messages are held, and
+            // it steps down after an election timeout. The wait has to end before that.
             Role::NewLeader => self.settings.election_timeout / 2,
-            Role::Leader => comparison.patience.limit,
+            Role::Leader => comparison.timeouts.request,
         };
+        // All held messages wait for this comparison, so it has a time limit. An official member gets longer,
+        // because it may have to scan its store even to report its revision.
         let is_official = host.rank(peer).await.is_official();
-        let limit = comparison.patience.limit * if is_official { 2 * REVISION_TIMEOUTS } else { 2 };
-        within(host, limit, comparison.with(peer)).await.unwrap_or(Outcome::NoAnswer)
+        let limit = comparison.timeouts.request * if is_official { 2 * REVISION_TIMEOUTS } else { 2 };
+        within(host, limit, comparison.with_peer(peer)).await.unwrap_or(Outcome::NoAnswer)
     }
 
-    /// Whether the listed `leader` runs etcd, and is admitted unasked because a majority has this member's data.
+    /// Whether the listed `leader` is an official member that can be admitted without being asked, because a
+    /// majority without it has this member's data. That majority overlaps the leader's quorum.
     ///
-    /// Its scan would stall the whole cluster. The price is that damage in its records goes unnoticed, and
-    /// that its snapshot can copy the damage to this member.
-    async fn spares_official_leader(&self, host: &dyn Host, leader: &Peer) -> bool {
+    /// The leader's scan would stall all writes. The price of skipping it is that damage in its records goes
+    /// unnoticed, and that its snapshot can copy the damage to this member.
+    async fn can_skip_official_leader(&self, host: &dyn Host, leader: &Peer) -> bool {
         if !host.rank(leader).await.is_official() {
             return false;
         }
         let comparison = self.comparison(host, Stage::Admitting);
-        let limit = comparison.patience.limit * 2 * REVISION_TIMEOUTS;
+        let limit = comparison.timeouts.request * 2 * REVISION_TIMEOUTS;
         let round = within(host, limit, comparison.round(Rank::OfficialFollower)).await;
         round.is_some_and(|round| round.is_fully_confirmed)
     }
@@ -245,49 +308,62 @@ impl Gate {
     /// Whether a `leader` that was shown to be damaged now has the hash of a majority.
     async fn is_repaired(&self, host: &dyn Host, leader: &Peer) -> bool {
         let comparison = self.comparison(host, Stage::Admitting);
-        within(host, comparison.patience.limit * 2, comparison.majority_agrees_with(leader)).await
+        within(host, comparison.timeouts.request * 2, comparison.majority_agrees_with(leader)).await
             == Some(true)
     }
 
-    /// The usual way to compare at `stage`.
+    /// The default settings of a comparison at `stage`.
     pub(crate) fn comparison<'a>(&self, host: &'a dyn Host, stage: Stage) -> Comparison<'a> {
         let limit = self.settings.election_timeout * SILENT_TIMEOUTS;
         let (compares_hashes, wait) = match stage {
             Stage::Starting | Stage::Joined => (true, Wait::AtMost(self.settings.request_timeout)),
+            // Raft waits for an admission, so there is no time to hash a large store.
             Stage::Admitting => (host.has_small_store(), Wait::Urgent(limit)),
+            // Only a hash lifts a refusal, however long the scan takes.
             Stage::Refused(_) => (true, Wait::WhileAlive),
         };
-        Comparison { host, stage, compares_hashes, wait, patience: Patience { lagging: limit, limit } }
+        Comparison {
+            host,
+            stage,
+            compares_hashes,
+            wait,
+            timeouts: Timeouts { lagging_read: limit, request: limit },
+        }
     }
 
-    /// Asks the voters, and acts on their verdict until the member goes on or must exit.
+    /// Asks the voters and acts on their verdict, as [`Gate::ask_voters`] does. Returns the final verdict.
     pub(crate) async fn check(&self, comparison: Comparison<'_>) -> Result<Verdict, Stop> {
-        Ok(self.deciding_round(comparison).await?.verdict)
+        Ok(self.ask_voters(comparison).await?.verdict)
     }
 
-    /// As [`Gate::check`], but returns the whole last round.
-    async fn deciding_round(&self, mut comparison: Comparison<'_>) -> Result<Round, Stop> {
+    /// Compares with the voters in rounds, and carries out the [`action`] for each round's verdict. Returns
+    /// the last round once the member may go on, and an error if it must exit.
+    async fn ask_voters(&self, mut comparison: Comparison<'_>) -> Result<Round, Stop> {
         let host = comparison.host;
         let is_admitting = comparison.stage == Stage::Admitting;
-        let (deadline, mut pause) = (host.now() + DISPUTE_TIMEOUT, Round::PAUSE);
-        // A start waits for a peer that hangs only if there is a dispute to settle.
-        let mut last =
+        let deadline = host.now() + DISPUTE_TIMEOUT;
+        let mut pause = Round::PAUSE;
+        // Startup waits for its comparison (`Wait::AtMost`), so the first round skips the peers that do not
+        // answer a probe. They are asked only if there is a dispute to settle.
+        let mut last_rank =
             if matches!(comparison.wait, Wait::AtMost(_)) { Rank::OfficialLeader } else { Rank::Silent };
         loop {
             if let Stage::Refused(refusal) = comparison.stage {
                 host.report_waiting(refusal);
             }
-            let round = comparison.round(last).await;
-            let is_overdue = last == Rank::Silent && host.now() >= deadline;
+            let round = comparison.round(last_rank).await;
+            // A dispute is not given up before a round has included the silent peers.
+            let is_overdue = last_rank == Rank::Silent && host.now() >= deadline;
             match action(comparison.stage, round.verdict, &round.outcomes, is_overdue) {
                 Action::Proceed => {}
-                // A learner's data must not stop the writes of voters that can check each other. It asks again
-                // later, and the leader's checks find a difference among the voters.
-                Action::Alarm if host.is_learner() && host.other_voters().1 > 1 => {}
+                // A learner's data must not stop the writes of voters that can check each other. The learner
+                // asks again later, and the leader's own checks find any difference among the voters.
+                Action::Alarm if is_learner_of_several_voters(host) => {}
                 Action::Alarm => host.raise_alarm(None),
+                // The gate opens only after the stored refusal is deleted, so that memory and disk agree.
                 Action::Lift if host.lift() => {
                     *self.refusal.lock() = None;
-                    // After a start, `Gate::check_start` arranges the second comparison.
+                    // For a refusal from before startup, `Gate::check_start` arranges the second comparison.
                     if is_admitting && !round.is_fully_confirmed {
                         self.must_compare_again.store(true, Ordering::Relaxed);
                     }
@@ -298,14 +374,16 @@ impl Gate {
                     if matches!(comparison.stage, Stage::Refused(_)) {
                         pause = MAX_PAUSE.min(pause * 2);
                     }
-                    last = Rank::Silent;
+                    last_rank = Rank::Silent;
                     continue;
                 }
+                // The gate closes, and from the next round on this member has to prove that it is right.
                 Action::Withdraw => {
                     self.refuse(host, Refusal::Disputed);
                     comparison = self.comparison(host, Stage::Refused(Refusal::Disputed));
                     continue;
                 }
+                // `Lift` gets here only if the stored refusal could not be deleted.
                 Action::Lift | Action::Stop(None) => return Err(self.stop(comparison.stage)),
                 Action::Stop(Some(refusal)) => {
                     self.refuse(host, refusal);
@@ -316,14 +394,18 @@ impl Gate {
         }
     }
 
+    /// Closes the gate and stores `refusal`. A stronger refusal that is already in force stays.
     fn refuse(&self, host: &dyn Host, refusal: Refusal) {
+        assert!(Refusal::OF_DATA.contains(&refusal), "a comparison stores only what a majority can lift");
         {
-            let mut standing = self.refusal.lock();
-            *standing = (*standing).max(Some(refusal));
+            let mut current = self.refusal.lock();
+            *current = (*current).max(Some(refusal));
         }
         host.store(refusal);
     }
 
+    /// The reason to report for an exit at `stage`. A dispute that has just arisen at startup is reported as
+    /// the missing majority, and not as a refusal from an earlier run.
     fn stop(&self, stage: Stage) -> Stop {
         match (stage, self.refusal()) {
             (_, None) | (Stage::Starting, Some(Refusal::Disputed)) => Stop::NoMajority,
@@ -332,7 +414,14 @@ impl Gate {
     }
 }
 
-/// Raises the alarm for `leader`, whose next full check may be hours away while this member needs a snapshot.
+/// Whether this member is a learner in a cluster with more than one voter.
+fn is_learner_of_several_voters(host: &dyn Host) -> bool {
+    let (_, voters) = host.other_voters();
+    host.is_learner() && voters > 1
+}
+
+/// Raises the CORRUPT alarm for a damaged `leader`. The next periodic check may be hours away, and this
+/// member cannot catch up meanwhile if it needs a snapshot.
 async fn report_damaged_leader(host: &dyn Host, leader: u64) {
     // Raft drops a proposal until it has seen the leader's messages, and a forwarded one can be lost.
     for attempt in 0..ALARM_ATTEMPTS {
@@ -344,7 +433,8 @@ async fn report_damaged_leader(host: &dyn Host, leader: u64) {
     }
 }
 
-/// The admission of a peer that was not shown to differ.
-fn unopposed(outcome: Outcome, role: Role) -> Admission {
+/// The admission of a peer that was not shown to differ. A peer that agrees needs no further comparison, and
+/// a leader has just had the strictest one. Any other peer is compared again if it comes to lead.
+fn admission_without_difference(outcome: Outcome, role: Role) -> Admission {
     if outcome.agrees() || role != Role::Voter { Admission::AsLeader } else { Admission::AsVoter }
 }

@@ -1,12 +1,20 @@
-//! Holds raft messages back until a member that was out of contact has compared its data with their sender's.
+//! Holds back raft messages until this member has compared its data with their sender's.
 //!
-//! While a member is down or cut off, a majority can be wiped or rolled back, and begin another history under the same ids. Raft
-//! cannot see that: it would apply their entries to this member's data, or replace the data by their snapshot. So the first message
-//! of each peer after a silence starts a comparison.
+//! While a member is down or cut off, a majority can be wiped, rolled back or restored, and begin another
+//! history under the same ids. Raft cannot see that. It would apply their entries to this member's data, or
+//! replace the only good copy with their snapshot. So the first message of each peer after a silence is held,
+//! and the caller compares the two members and reports an [`Admission`].
 //!
-//! A member is *in contact* while it leads or follows. Messages then pass unchecked, so an ordinary election
-//! compares nothing. The exceptions are the messages by which a member from before a restore would take over;
-//! see `Contact::covers`.
+//! A comparison may read the whole store, so two shortcuts avoid it:
+//!
+//! * **Contact.** A member is *in contact* while it hears from a leader or, as the leader, from a follower.
+//!   Most messages then pass at once, so an ordinary election compares nothing. `Contact::covers` has the
+//!   exceptions.
+//! * **An earlier admission** stays valid for as long as the peer keeps sending, unless the peer takes on a
+//!   role that needs a stricter comparison.
+//!
+//! Both end after a silence. This assumes that nobody exchanges a disk and restarts its member within that
+//! time. A peer is *listed* if it is in this member's applied member list.
 
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use std::{
@@ -19,20 +27,20 @@ use std::{
 pub struct Sender {
     /// Its id.
     pub id: u64,
-    /// What its message shows it to be.
+    /// The role that its message shows.
     pub role: Role,
     /// Whether its message asks for a vote.
     pub is_campaigning: bool,
 }
 
-/// See [`Sender`].
+/// A sender's role in raft, as far as its message shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It asks for a vote, or answers such a request.
+    /// The message is not a leader's: it is a vote request, or any response.
     Voter,
-    /// It leads, and was admitted as a voter before. It may owe its quorum to this member.
+    /// The sender leads, and was admitted in a lesser role before. Its quorum may depend on this member.
     NewLeader,
-    /// It leads.
+    /// The sender leads, and has no earlier admission.
     Leader,
 }
 
@@ -41,15 +49,17 @@ pub enum Role {
 pub enum Admission {
     /// The peer's messages are dropped.
     Rejected,
-    /// They pass until it campaigns or leads. The peer was not compared.
+    /// The peer was not compared. Its messages pass until it campaigns or leads.
     AsFollower,
-    /// They pass until it leads. Only a leader can be shown to lack writes, since any other peer may merely lag.
+    /// The comparison was inconclusive, and the peer's messages pass until it leads. A peer without a leader
+    /// may merely lag. Once it leads it must have all committed writes, so a second comparison can be
+    /// conclusive.
     AsVoter,
-    /// They pass.
+    /// All of the peer's messages pass.
     AsLeader,
-    /// They pass, except for snapshots: the peer leads with damaged records.
+    /// The peer leads with damaged records. Its log is sound, so all messages but snapshots pass.
     WithoutSnapshots,
-    /// The held messages pass, and the next one is decided anew.
+    /// The held messages pass, and the peer's next message needs a new decision.
     Once,
 }
 
@@ -62,15 +72,16 @@ struct Contact {
 }
 
 impl Contact {
-    /// Whether `message` may pass without a comparison.
+    /// Whether the contact lets `message` pass without a comparison. `state` is that of its sender, and
+    /// `has_campaigned` says whether the sender has asked for this member's vote in the message's term.
     ///
-    /// The contact vouches only for the history that this member is following. A member from before a
-    /// restore has the same cluster id, and often a longer log. Raft would elect it, and install its
-    /// snapshot.
+    /// The contact vouches only for the history that this member is following. The danger is an old member
+    /// that returns after the others were restored from a backup. It has the same cluster id and often a
+    /// longer log, so raft would elect it, and its snapshot would undo the restore.
     fn covers(
         &self,
         message: &Message,
-        standing: Option<Standing>,
+        state: Option<PeerState>,
         has_campaigned: bool,
         now: Duration,
         is_listed: &dyn Fn(u64) -> bool,
@@ -79,15 +90,16 @@ impl Contact {
             return false;
         }
         if is_vote_request(message) {
-            // In an ordinary election, no log has an entry of a later term than the last leader's.
+            // In an ordinary election the candidate is listed, and its log has no entry of a later term than
+            // the last leader's. A candidate that fails either test may be from before a restore.
             return message.log_term() <= self.term && is_listed(message.from());
         }
         let is_new_leader =
             is_from_leader(message) && (message.from(), message.term()) != (self.peer, self.term);
         // A candidate that needed a comparison must not escape the rest of it by winning the election.
         let is_unproven = matches!(
-            standing,
-            Some(Standing::Comparing | Standing::Decided { admission: Admission::AsVoter, .. })
+            state,
+            Some(PeerState::Comparing | PeerState::Decided { admission: Admission::AsVoter, .. })
         );
         // A leader that has asked this member for no vote may have been elected before a restore, and hung
         // since. Its heartbeat would name entries that this member lacks, which counts as a lost disk.
@@ -95,29 +107,34 @@ impl Contact {
     }
 }
 
+/// How far the decision on one peer has got. A peer without a state has to be compared.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum PeerState {
+    /// The caller is comparing, and will call [`HeldMessages::decide`].
     Comparing,
+    /// The admission holds until that time.
     Decided { admission: Admission, until: Duration },
 }
 
-/// See the module's header.
+/// The queue of held raft messages, and the state that decides which messages join it.
 pub struct HeldMessages {
-    /// The silence that ends the contact, and a peer's standing.
+    /// The time without messages after which the contact, or an admission, expires.
     silence: Duration,
     contact: Contact,
-    peers: BTreeMap<u64, Standing>,
-    /// The peers whose records were shown to be damaged. This outlasts their standing, because a later
+    peers: BTreeMap<u64, PeerState>,
+    /// The peers whose records were shown to be damaged. This outlasts their admission, because a later
     /// comparison finds no evidence once they have compacted.
     damaged: BTreeSet<u64>,
     /// The latest term for which each peer has asked for this member's vote.
     campaigns: BTreeMap<u64, u64>,
-    /// The messages of all peers, while any comparison runs. A vote request must not overtake the heartbeat that reveals a lost disk.
+    /// The held messages of all peers, which wait until no comparison runs. If this member's own disk was
+    /// rolled back, the leader's heartbeat reveals that to raft. Releasing peers one by one could let a vote
+    /// request overtake that heartbeat, and this member would vote with an incomplete log.
     held: Vec<Message>,
 }
 
 impl HeldMessages {
-    /// For a member that has just started.
+    /// Creates the queue of a member that has just started, and so is in contact with nobody.
     pub fn new(silence: Duration) -> Self {
         HeldMessages {
             silence,
@@ -129,7 +146,8 @@ impl HeldMessages {
         }
     }
 
-    /// Delivers, holds or drops `message`. Returns its sender if a comparison must begin, which [`HeldMessages::decide`] ends.
+    /// Delivers, holds or drops `message`. Returns its sender if the caller must begin a comparison, and then
+    /// report the result to [`HeldMessages::decide`].
     pub fn receive(
         &mut self,
         message: Message,
@@ -137,54 +155,54 @@ impl HeldMessages {
         is_listed: &dyn Fn(u64) -> bool,
         deliver: &dyn Fn(Message),
     ) -> Option<Sender> {
-        self.peers
-            .retain(|_, standing| !matches!(standing, Standing::Decided { until, .. } if *until <= now));
+        use Admission::{AsFollower, AsVoter};
+        self.peers.retain(|_, state| !matches!(state, PeerState::Decided { until, .. } if *until <= now));
         let id = message.from();
-        let standing = self.peers.get(&id).copied();
-        if matches!(standing, Some(Standing::Decided { admission: Admission::Rejected, .. })) {
+        let state = self.peers.get(&id).copied();
+        // A rejection overrides the contact. It is not extended, so a repaired peer is compared again soon.
+        if matches!(state, Some(PeerState::Decided { admission: Admission::Rejected, .. })) {
             return None;
         }
         let has_campaigned = self.campaigns.get(&id) == Some(&message.term());
-        if self.contact.covers(&message, standing, has_campaigned, now, is_listed) {
+        if self.contact.covers(&message, state, has_campaigned, now, is_listed) {
             self.pass(message, now, deliver);
             return None;
         }
         let leads = is_from_leader(&message);
         let is_campaigning = is_vote_request(&message);
+        // `role` is `Some` if the sender needs a new comparison: it has no admission, or has outgrown it.
         let role = match self.peers.get_mut(&id) {
             None => Some(if leads { Role::Leader } else { Role::Voter }),
-            Some(Standing::Comparing) => None,
-            Some(Standing::Decided { admission: Admission::AsFollower | Admission::AsVoter, .. })
-                if leads =>
-            {
+            Some(PeerState::Comparing) => None,
+            Some(PeerState::Decided { admission: AsFollower | AsVoter, .. }) if leads => {
                 Some(Role::NewLeader)
             }
-            Some(Standing::Decided { admission: Admission::AsFollower, .. }) if is_campaigning => {
-                Some(Role::Voter)
-            }
-            Some(Standing::Decided { until, .. }) => {
+            Some(PeerState::Decided { admission: AsFollower, .. }) if is_campaigning => Some(Role::Voter),
+            Some(PeerState::Decided { until, .. }) => {
                 *until = now + self.silence;
                 None
             }
         };
-        self.peers.extend(role.map(|_| (id, Standing::Comparing)));
+        self.peers.extend(role.map(|_| (id, PeerState::Comparing)));
+        // Even an admitted peer's message goes through the queue, so that it waits for other comparisons.
         self.held.push(message);
         self.release(now, deliver);
         role.map(|role| Sender { id, role, is_campaigning })
     }
 
-    /// Ends the comparison with `peer`.
+    /// Ends the comparison with `peer`, and delivers or drops its held messages according to `admission`.
     pub fn decide(&mut self, peer: u64, admission: Admission, now: Duration, deliver: &dyn Fn(Message)) {
         let until = if admission == Admission::Once { now } else { now + self.silence };
-        self.peers.insert(peer, Standing::Decided { admission, until });
+        self.peers.insert(peer, PeerState::Decided { admission, until });
         if admission == Admission::WithoutSnapshots {
             self.damaged.insert(peer);
         }
         self.held.retain(|message| match admission {
             _ if message.from() != peer => true,
             Admission::Rejected => false,
+            // The peer may have campaigned or won while it was being compared. Messages beyond its admission
+            // are dropped. Raft repeats them, and the repetition starts the stricter comparison.
             Admission::AsFollower => !is_from_leader(message) && !is_vote_request(message),
-            // It was elected meanwhile. Its next heartbeat starts another comparison.
             Admission::AsVoter => !is_from_leader(message),
             Admission::AsLeader | Admission::WithoutSnapshots | Admission::Once => true,
         });
@@ -196,14 +214,16 @@ impl HeldMessages {
         self.damaged.contains(&peer)
     }
 
-    /// Takes the snapshots of `peer` again, which has shown the same hash as this member or as a majority.
+    /// Accepts the snapshots of `peer` again. Call it once the peer has the same hash as this member or a
+    /// majority.
     pub fn clear_damage(&mut self, peer: u64) {
         self.damaged.remove(&peer);
     }
 
-    /// Delivers the held messages, heartbeats first, unless a comparison runs.
+    /// Delivers the held messages, unless a comparison runs. Heartbeats go first, so that raft learns of a
+    /// rolled-back log before it sees a vote request.
     fn release(&mut self, now: Duration, deliver: &dyn Fn(Message)) {
-        if self.peers.values().any(|standing| *standing == Standing::Comparing) {
+        if self.peers.values().any(|state| *state == PeerState::Comparing) {
             return;
         }
         self.held.sort_by_key(|message| message.r#type() != MessageType::MsgHeartbeat);
@@ -212,13 +232,17 @@ impl HeldMessages {
         }
     }
 
+    /// Delivers `message` unless it is a damaged peer's snapshot, and notes what it shows about campaigns and
+    /// contact.
     fn pass(&mut self, message: Message, now: Duration, deliver: &dyn Fn(Message)) {
         let peer = message.from();
         if message.r#type() == MessageType::MsgSnap && self.damaged.contains(&peer) {
-            // The leader would send its snapshot again at once, for as long as this member answers it.
-            if self.peers.get(&peer) != Some(&Standing::Comparing) {
+            // The leader would send its snapshot again at once for as long as this member answers, so all its
+            // messages are dropped for a while. A running comparison keeps its state, since `decide` will
+            // follow.
+            if self.peers.get(&peer) != Some(&PeerState::Comparing) {
                 let rejected =
-                    Standing::Decided { admission: Admission::Rejected, until: now + self.silence };
+                    PeerState::Decided { admission: Admission::Rejected, until: now + self.silence };
                 self.peers.insert(peer, rejected);
             }
             tracing::warn!(
@@ -231,6 +255,7 @@ impl HeldMessages {
         if message.r#type() == MessageType::MsgVote {
             self.campaigns.insert(peer, message.term());
         }
+        // Only a leader gets heartbeat responses, so either kind of message shows a working leadership.
         if is_from_leader(&message) || message.r#type() == MessageType::MsgHeartbeatResp {
             self.contact = Contact { peer, term: message.term(), until: now + self.silence };
         }

@@ -1,12 +1,23 @@
-//! Finds out without a hash whether a peer's cluster has lost entries that this member has applied.
+//! Finds out, without hashing, whether a peer's cluster has lost entries that this member has applied.
 //!
-//! Three things never go back within one history: the revision, the position in the log, and the fact that
-//! this member has served. The last two expose a wiped or restored majority even if it has a higher revision.
-//! A peer that lacks any of them may only lag, so that is proof only after the peer has completed a
-//! linearizable read.
+//! That happens when a majority is wiped, rolled back or restored while this member is away. The majority
+//! then has *another history*, and following it would destroy the only copy of those entries. Hashes often
+//! cannot show this, because they are comparable only between stores that were compacted at the same
+//! revision.
 //!
-//! A candidate cannot complete such a read. Two differences prove another history even without one, because
-//! no lag can cause them: see [`Own::exceeds_any_lag_of`] and [`has_other_members`].
+//! Three things never go back within one history:
+//!
+//! * the store's revision;
+//! * the position in the log, which is the applied index and the term;
+//! * the fact that this member *has served*, which the member list records as its client URLs.
+//!
+//! The last two expose a wiped or restored majority even if it has reached a higher revision.
+//!
+//! **A gap is proof only after a linearizable read.** A peer that lacks one of the three may merely lag. But
+//! after such a read it has applied everything that its cluster had committed, so its cluster lacks the same.
+//!
+//! A candidate has no leader, and cannot complete such a read. Two differences are proof without one, because
+//! no lag can cause them: see [`LocalState::exceeds_any_lag_of`] and [`has_other_members`].
 
 use crate::{Host, NO_RECORDS, Peer, Position, Wait, host::within};
 use futures::future::join;
@@ -14,32 +25,40 @@ use std::time::Duration;
 
 /// How long to wait for a peer. Its cluster may be waiting for this member meanwhile.
 #[derive(Clone, Copy)]
-pub(crate) struct Patience {
-    /// For the linearizable read of a peer with a lower revision, which is common when all members start.
-    pub(crate) lagging: Duration,
-    /// For everything else.
-    pub(crate) limit: Duration,
+pub(crate) struct Timeouts {
+    /// For the linearizable read of a peer that seems to lag. That is common when all members start, and the
+    /// peer may be unable to get a leader until this member stops waiting.
+    pub(crate) lagging_read: Duration,
+    /// For any other request.
+    pub(crate) request: Duration,
 }
 
+/// How a peer's history relates to this member's.
 pub(crate) enum History {
     /// The peer lacks nothing that can be seen in this way.
     Consistent,
+    /// The peer's cluster has provably lost entries that this member has applied.
     Other,
+    /// The peer did not answer, or it has a gap and completed no linearizable read.
     Unknown,
 }
 
-/// What a peer must have.
+/// What this member has reached, and so what a peer of the same history must reach too.
 #[derive(Clone, Copy)]
-struct Own {
+struct LocalState {
+    /// `None` if the peer is already known to have this member's revision.
     revision: Option<i64>,
-    /// The commit index, read after the revision.
+    /// The commit index. It is read after the revision, so no entry beyond it has contributed to that
+    /// revision.
     committed: u64,
     applied: Option<Position>,
     has_served: bool,
 }
 
-impl Own {
-    /// Whether a peer that had `revision` after it was at `position` lacks more revisions than entries.
+impl LocalState {
+    /// Whether a peer lacks more revisions than log entries, which no lag explains. The peer reported
+    /// `position` first and `revision` afterwards. For example, a peer that is 5 entries behind cannot be
+    /// 1,000 revisions behind.
     ///
     /// This assumes that an entry raises the revision by at most one, as in every release of etcd. Only a
     /// restore with `--bump-revision` raises it by more, and that begins another history.
@@ -48,10 +67,12 @@ impl Own {
         if revision <= 1 {
             return false;
         }
+        // A peer that reports no position is assumed to lack all entries, which errs towards lag.
         let missing_entries = self.committed.saturating_sub(position.map_or(0, |position| position.index));
         self.revision.is_some_and(|own| own > revision.saturating_add_unsigned(missing_entries))
     }
 
+    /// Whether this member has applied an entry beyond a peer's `position`, by index or by term.
     fn is_ahead_of(&self, position: Position) -> bool {
         self.applied.is_some_and(|own| position.index < own.index || position.term < own.term)
     }
@@ -63,37 +84,49 @@ enum Gap {
     Nothing,
     /// The peer is behind in the log, but the entries that it lacks have not changed the revision.
     Entries,
+    /// The peer has a lower revision, by an amount that lag could explain.
     Revision,
-    /// More revisions than its lag explains.
-    Writes,
-    /// That this member has served. A peer that has not served itself may still be replaying the log.
-    Publication {
-        has_served: bool,
+    /// The peer lacks more revisions than its lag explains.
+    RevisionBeyondLag,
+    /// The peer lists this member as never having served, although it has.
+    NeverSawServing {
+        /// Whether the peer lists itself as having served. If not, it may still be replaying the log.
+        peer_has_served: bool,
     },
 }
 
-/// Judges the history of `peer` against this member's, which has reached `revision`; `None` if the peer is known to have that.
-pub(crate) async fn of(host: &dyn Host, peer: &Peer, revision: Option<i64>, patience: Patience) -> History {
-    // All are read before the peer's linearizable read, which need not see what is committed later.
+/// Compares the history of `peer` with this member's, which has reached `revision`. Pass `None` if the peer
+/// is already known to have that revision.
+pub(crate) async fn compare(
+    host: &dyn Host,
+    peer: &Peer,
+    revision: Option<i64>,
+    timeouts: Timeouts,
+) -> History {
+    // The local state is read before the peer's linearizable read. That read need not see what is committed
+    // later, so a newer local state could make a healthy peer seem to have lost entries.
     let has_served = has_served(&host.members(), host.id()) == Some(true);
-    let own = Own { revision, committed: host.committed(), applied: host.applied(), has_served };
-    let Some(first) = gap(host, peer, own, patience.limit).await else { return History::Unknown };
+    let own = LocalState { revision, committed: host.committed(), applied: host.applied(), has_served };
+    let Some(first) = gap(host, peer, own, timeouts.request).await else { return History::Unknown };
     let proven = match first {
-        Gap::Nothing | Gap::Writes => Some(first),
-        Gap::Publication { has_served: true } => {
-            gap_after_read(host, peer, own, patience.limit, patience).await
+        // A read would change neither of these.
+        Gap::Nothing | Gap::RevisionBeyondLag => Some(first),
+        // A peer that has served has rarely missed this member's startup, so this gap is worth the longer
+        // wait.
+        Gap::NeverSawServing { peer_has_served: true } => {
+            gap_after_read(host, peer, own, timeouts.request, timeouts).await
         }
-        _ => gap_after_read(host, peer, own, patience.lagging, patience).await,
+        _ => gap_after_read(host, peer, own, timeouts.lagging_read, timeouts).await,
     };
     let reason = match proven {
-        // Members without a leader usually differ by a few entries. They must still confirm each other's
-        // records.
+        // Members without a leader usually differ by a few entries that changed no record. They must still be
+        // able to confirm each other's records, or a refused member could never complete their quorum.
         None if first == Gap::Entries => return History::Consistent,
         None => return History::Unknown,
         Some(Gap::Nothing) => return History::Consistent,
         Some(Gap::Entries) => "its cluster has not reached this member's position in the log",
-        Some(Gap::Revision | Gap::Writes) => "its cluster has not reached this member's revision",
-        Some(Gap::Publication { .. }) => {
+        Some(Gap::Revision | Gap::RevisionBeyondLag) => "its cluster has not reached this member's revision",
+        Some(Gap::NeverSawServing { .. }) => {
             "its cluster has never seen this member serve, so it was wiped or restored"
         }
     };
@@ -101,11 +134,12 @@ pub(crate) async fn of(host: &dyn Host, peer: &Peer, revision: Option<i64>, pati
     History::Other
 }
 
-/// Whether an unlisted `peer` has never heard of one of this member's `members`.
+/// Whether `peer`, which is not among this member's `members`, has never heard of one of them. That proves
+/// another history, such as the cluster from before a restore.
 ///
-/// In one history, a peer that `members` lack was added after all of them. Once it lists itself, it has
-/// applied their additions too, so each is in its list or was removed. That holds however many were replaced
-/// meanwhile. The caller must have ruled out that this member has removed `peer`.
+/// Within one history, a peer that `members` lack was added after all of them. Once it lists itself, it has
+/// applied their additions too, so it either lists each of them or knows of its removal. That holds however
+/// many members were replaced meanwhile. The caller must have ruled out that this member has removed `peer`.
 pub(crate) async fn has_other_members(
     host: &dyn Host,
     peer: &Peer,
@@ -114,10 +148,12 @@ pub(crate) async fn has_other_members(
 ) -> bool {
     let Some(listed) = host.members_of(peer, limit).await else { return false };
     let is_listed = |id| listed.iter().any(|member| member.id == id);
+    // The peer has not yet applied its own addition, so its list may be incomplete.
     if !is_listed(peer.id) {
         return false;
     }
     for member in members.iter().filter(|member| !is_listed(member.id)) {
+        // Only a clear "not removed" is proof. A missing answer is not.
         if host.has_removed(peer, member.id, limit).await == Some(false) {
             log_other_history(host, peer, "it has never heard of a member of this cluster");
             return true;
@@ -135,27 +171,28 @@ fn log_other_history(host: &dyn Host, peer: &Peer, reason: &str) {
     );
 }
 
-/// `None` if the peer completes no linearizable read within `read_limit`, or does not answer.
+/// What `peer` lacks after a linearizable read. `None` if it completes none within `read_limit`, or does not
+/// answer.
 async fn gap_after_read(
     host: &dyn Host,
     peer: &Peer,
-    own: Own,
+    own: LocalState,
     read_limit: Duration,
-    patience: Patience,
+    timeouts: Timeouts,
 ) -> Option<Gap> {
     within(host, read_limit, host.gets_leader(peer)).await.filter(|has_read| *has_read)?;
-    gap(host, peer, own, patience.limit).await
+    gap(host, peer, own, timeouts.request).await
 }
 
-/// `None` if the peer does not answer.
-async fn gap(host: &dyn Host, peer: &Peer, own: Own, limit: Duration) -> Option<Gap> {
+/// What `peer` lacks now, which may be mere lag. `None` if the peer does not answer.
+async fn gap(host: &dyn Host, peer: &Peer, own: LocalState, limit: Duration) -> Option<Gap> {
     let in_log = async {
         // The position is read first, so the revision includes every entry up to it.
         let position = host.position_of(peer, limit).await;
         if let Some(own_revision) = own.revision {
             let revision = host.hash_of(peer, NO_RECORDS, Wait::Urgent(limit)).await.ok()?.revision;
             if own.exceeds_any_lag_of(revision, position) {
-                return Some(Gap::Writes);
+                return Some(Gap::RevisionBeyondLag);
             } else if revision < own_revision {
                 return Some(Gap::Revision);
             }
@@ -168,13 +205,17 @@ async fn gap(host: &dyn Host, peer: &Peer, own: Own, limit: Duration) -> Option<
     };
     let (listed, in_log) = join(host.members_of(peer, limit), in_log).await;
     let listed = listed?;
-    if in_log != Some(Gap::Writes) && own.has_served && has_served(&listed, host.id()) == Some(false) {
-        return Some(Gap::Publication { has_served: has_served(&listed, peer.id) == Some(true) });
+    // The strongest evidence is reported: a gap that needs no read, then the member list, then the log.
+    if in_log != Some(Gap::RevisionBeyondLag)
+        && own.has_served
+        && has_served(&listed, host.id()) == Some(false)
+    {
+        return Some(Gap::NeverSawServing { peer_has_served: has_served(&listed, peer.id) == Some(true) });
     }
     in_log
 }
 
-/// `None` if member `id` is not listed.
+/// Whether `members` show that member `id` has served; `None` if it is not listed.
 fn has_served(members: &[Peer], id: u64) -> Option<bool> {
     members.iter().find(|member| member.id == id).map(|member| member.has_served)
 }

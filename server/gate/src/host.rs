@@ -1,14 +1,22 @@
-//! What the gate asks of the member around it.
+//! The interface through which the integrity gate reaches the member's data, its peers, its files and its
+//! clock.
+//!
+//! The gate does no I/O itself. The server implements [`Host`] with real requests, and the simulation with
+//! simulated ones. An *official member* runs etcd and not oxetcd. It serves no writes while it hashes its
+//! store, which is why several types here describe what a request costs.
 
 use crate::{Refusal, Stop, Verdict};
 use futures::future::{BoxFuture, Either, select};
 use std::{pin::pin, time::Duration};
 
-/// A hash at this revision covers no record: the cheap way to learn a peer's current revision.
+/// A pseudo-revision whose hash covers no record. Requesting it is the cheap way to learn a peer's current
+/// revision.
 pub const NO_RECORDS: i64 = -1;
-/// A hash at this revision covers all records, and never comes from the cache of compactions.
+/// A pseudo-revision whose hash covers all records. The answer is never the cached hash of a compaction.
 pub const CURRENT: i64 = 0;
-/// An official member gets this many timeouts to tell its revision. If it has lost the hash of its last compaction in a restart, it scans.
+/// How many request timeouts an official member gets to report its revision. The revision comes with the
+/// cached hash of its last compaction, and if a restart has dropped that cache, the member has to scan its
+/// store.
 pub const REVISION_TIMEOUTS: u32 = 3;
 
 /// An entry of a member list.
@@ -24,16 +32,16 @@ pub struct Peer {
     pub has_served: bool,
 }
 
-/// What a hash costs a peer. Peers are asked in this order.
+/// How much a request for a hash would disturb the cluster. Peers are asked in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
-    /// It runs oxetcd.
+    /// The peer runs oxetcd, and keeps serving while it hashes.
     Ours,
-    /// It runs etcd, and does not lead.
+    /// The peer runs etcd and does not lead, so its scan stalls only itself.
     OfficialFollower,
-    /// It runs etcd, and may lead.
+    /// The peer runs etcd and may lead, so its scan may stall all writes.
     OfficialLeader,
-    /// It has not answered a probe within about a second.
+    /// The peer has not answered a probe within about a second.
     Silent,
 }
 
@@ -58,7 +66,8 @@ pub struct Sample {
 /// This member's hash.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnHash {
-    /// The hashes that a store with the same records may report, etcd's first.
+    /// The hashes that a store with the same records may report, etcd's first. There are several because
+    /// releases differ in details, such as whether they keep the marker record of `--bump-revision`.
     pub accepted: [u32; 4],
     /// As in [`Sample`].
     pub compact_revision: i64,
@@ -98,11 +107,14 @@ pub enum NoSample {
 /// How long to wait for a peer's hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// Up to this time.
+    /// Waits up to this time.
     AtMost(Duration),
-    /// As `AtMost`, for a caller that admits a peer which gives no answer. After half that time, it stops waiting for another official member.
+    /// Waits up to this time, while raft messages are held. Official members normally scan one at a time, but
+    /// this request queues behind another scan for only half the time, because a peer that gives no answer is
+    /// admitted unchecked.
     Urgent(Duration),
-    /// For as long as the peer answers probes. No fixed timeout fits, because a scan's time grows with the store.
+    /// Waits for as long as the peer answers probes. No fixed timeout fits, because a scan's time grows with
+    /// the store.
     WhileAlive,
 }
 
@@ -112,7 +124,7 @@ pub trait Host: Sync {
     fn id(&self) -> u64;
     /// The applied member list.
     fn members(&self) -> Vec<Peer>;
-    /// The other voters, and the number of all.
+    /// The voters other than this member, and the number of all voters, this member included if it votes.
     fn other_voters(&self) -> (Vec<Peer>, usize) {
         let mut peers = self.members();
         peers.retain(|peer| !peer.is_learner);
@@ -161,9 +173,9 @@ pub trait Host: Sync {
     /// As [`Host::catches_up`], but waits through elections, without a time limit.
     fn gets_leader<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;
 
-    /// Stores a refusal of the present data.
+    /// Stores `refusal` durably, with a [`Subject`](crate::Subject) that identifies the present log.
     fn store(&self, refusal: Refusal);
-    /// Removes those [of the data](Refusal::OF_DATA); `false` if that fails.
+    /// Deletes the stored refusals [of the data](Refusal::OF_DATA). Returns `false` if that fails.
     fn lift(&self) -> bool;
     /// Tells the operator that the member waits for a majority to lift `refusal`.
     fn report_waiting(&self, refusal: Refusal);

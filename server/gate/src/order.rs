@@ -1,10 +1,15 @@
-//! The order in which peers are asked for hashes. etcd serves no writes while it hashes, so official members come after ours, one at a
-//! time, and their leader last.
+//! Asks peers for hashes in the order that disturbs the cluster least.
+//!
+//! An *official member* runs etcd, which serves no writes while it hashes its store. Asking all of them at
+//! once could stall a quorum, and asking their leader stalls everybody. So the order is that of [`Rank`]: all
+//! oxetcd members at once, then official followers one at a time, then an official leader, and last the peers
+//! that did not answer a probe.
 
 use crate::{Host, Peer, Rank};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 
-/// Runs `query` for the `peers` up to the rank `last`, until the answers `suffice`.
+/// Runs `query` for each of the `peers` whose rank is at most `last`, and returns the answers. It stops as
+/// soon as `suffice` accepts the answers so far, so costly peers are often not asked at all.
 pub async fn collect<'a, T: Send>(
     host: &dyn Host,
     peers: &'a [Peer],
@@ -13,7 +18,8 @@ pub async fn collect<'a, T: Send>(
     suffice: &(dyn Fn(&[T]) -> bool + Sync),
 ) -> Vec<T> {
     let (mut answers, mut postponed) = (Vec::new(), Vec::new());
-    // Ours do not wait for the rank of a peer that hangs.
+    // Finding a peer's rank takes a probe. Each oxetcd member is asked as soon as its own probe returns, so
+    // that a peer that hangs does not delay it.
     let mut ours = FuturesUnordered::new();
     for peer in peers {
         let ask_if_ours = async move {
@@ -33,7 +39,8 @@ pub async fn collect<'a, T: Send>(
         }
     }
     postponed.sort_by_key(|(rank, peer)| (*rank, peer.id));
-    // Their timeouts must not add up. The host still makes one that proves to be official wait for its turn.
+    // Silent peers are asked together, or their timeouts would add up. If one of them turns out to be an
+    // official member, the host still lets only one such member scan at a time.
     let mut silent = FuturesUnordered::new();
     for (rank, peer) in postponed {
         if rank == Rank::Silent {

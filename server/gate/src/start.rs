@@ -1,11 +1,19 @@
-//! The check of a starting member against the voters.
+//! Compares a starting member's data with the voters', so that it does not serve damaged or foreign data.
 //!
-//! The first round compares hashes, and may find no peer to compare with: peers are down, behind, or have compacted. The second runs
-//! once the member has joined and before it serves. With linearizable reads on both sides, a lower revision is no longer lag but proof
-//! of another history. If no majority has confirmed the hash by then, rounds go on in the background.
+//! The check has three steps, and a [`StartCheck`] carries its progress from one to the next:
 //!
-//! A large store would take minutes to hash. Unless the check was requested by name, its member compares only revisions before it
-//! serves, and hashes in the background.
+//! 1. [`Gate::check_start`] compares hashes before the member joins. It needs no leader, but may find nobody
+//!    to compare with: peers can be down, lag, or have compacted at another revision.
+//! 2. [`Gate::check_joined`] runs after the member has joined and before it serves. Both sides now complete a
+//!    linearizable read first, so a peer's lower revision is no longer lag but proof of different data.
+//! 3. [`Gate::finish_check`] repeats step 2 while the member serves, until a majority has confirmed the data.
+//!
+//! A missing confirmation never keeps a member from serving; only a difference does. A large store would take
+//! minutes to hash. So unless the operator has enabled `InitialCorruptCheck` explicitly, its member compares
+//! only revisions before it serves, and hashes in step 3.
+//!
+//! A member may start with a stored [`Refusal`] from an earlier comparison. [`Gate::open`] then runs beside
+//! these steps, and keeps the member from joining until a majority agrees with it.
 
 use crate::{
     Gate, Host, Rank, Refusal, Stop, Verdict, Wait,
@@ -15,15 +23,15 @@ use crate::{
 use futures::FutureExt;
 use std::time::Duration;
 
-/// In the background the pause between two rounds doubles up to this, as a round may read all data.
+/// The limit up to which the pause between background rounds doubles. Each round may read the whole store.
 const MAX_PAUSE: Duration = Duration::from_secs(600);
 
-/// The progress of that check.
+/// What the startup check has established so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartCheck {
     /// No majority has confirmed the hash.
     Unconfirmed,
-    /// The hash is compared only once the member serves.
+    /// The store is large, so its hash is compared only once the member serves.
     Deferred,
     /// A majority has the same hash, so only revisions are left to compare.
     Hashed,
@@ -32,17 +40,20 @@ pub enum StartCheck {
 }
 
 impl Gate {
-    /// Runs the first round, which needs no leader. Call it when the committed entries are applied.
+    /// Runs step 1. Call it after the log's committed entries are applied, so that the store holds all its
+    /// writes.
     ///
     /// # Errors
     /// When a voter has other data and no majority has this member's.
     pub async fn check_start(&self, host: &dyn Host) -> Result<StartCheck, Stop> {
-        // A voter that lags can end a dispute, though it lacks the disputed records. That must only let this
-        // member into raft. The hashes are compared again once that voter has caught up.
+        // `Gate::open` is comparing already. It lets a lagging voter end a dispute, although that voter may
+        // lack the disputed records. `Unconfirmed` makes step 2 compare hashes again once the voter has
+        // caught up.
         if self.refusal() == Some(Refusal::Disputed) {
             return Ok(StartCheck::Unconfirmed);
         }
-        // With any other refusal, the member gets no leader until a majority has confirmed all its data.
+        // A store at revision 1 has no records to compare. With any other refusal, the member cannot join
+        // until `Gate::open` has had all its data confirmed, so a second check would add nothing.
         if !self.settings.is_enabled || host.revision() <= 1 || self.refusal().is_some() {
             return Ok(StartCheck::Finished);
         }
@@ -57,7 +68,7 @@ impl Gate {
         Ok(if verdict == Verdict::Confirmed { StartCheck::Hashed } else { StartCheck::Unconfirmed })
     }
 
-    /// Runs the second round, after the member has joined. [`Gate::finish_check`] does what is left.
+    /// Runs step 2. Unless the result is `Finished`, the host must pass it to [`Gate::finish_check`].
     ///
     /// # Errors
     /// When a majority has other data.
@@ -65,6 +76,8 @@ impl Gate {
         if check == StartCheck::Finished {
             return Ok(check);
         }
+        // The hash is already confirmed if the check is `Hashed`, and would take too long if it is
+        // `Deferred`.
         let compares_hashes = check == StartCheck::Unconfirmed;
         let verdict =
             self.check(Comparison { compares_hashes, ..self.comparison(host, Stage::Joined) }).await?;
@@ -73,6 +86,8 @@ impl Gate {
                 "no majority could be compared with; the initial corruption check will be repeated"
             );
         }
+        // For a deferred check, the majority has confirmed only the revision. The hash is still to be
+        // compared.
         Ok(if verdict == Verdict::Confirmed && check != StartCheck::Deferred {
             StartCheck::Finished
         } else {
@@ -80,28 +95,27 @@ impl Gate {
         })
     }
 
-    /// Repeats the second round while the member serves, until a majority has confirmed its data.
+    /// Runs step 3.
     ///
     /// # Errors
     /// When a majority has other data.
     pub async fn finish_check(&self, host: &dyn Host, check: StartCheck) -> Result<(), Stop> {
-        self.check_until_confirmed(host, check != StartCheck::Hashed).await
+        let compares_hashes = check != StartCheck::Hashed;
+        self.check_until_confirmed(Comparison { compares_hashes, ..self.background_comparison(host) }).await
     }
 
-    /// Asks the voters in the background, ever more rarely, until a majority has confirmed this member's data.
-    pub(crate) async fn check_until_confirmed(
-        &self,
-        host: &dyn Host,
-        compares_hashes: bool,
-    ) -> Result<(), Stop> {
-        let comparison = self.background_comparison(host, compares_hashes);
+    /// Repeats `comparison` in the background, with growing pauses, until a majority confirms this member's
+    /// data.
+    pub(crate) async fn check_until_confirmed(&self, comparison: Comparison<'_>) -> Result<(), Stop> {
+        let host = comparison.host;
         let mut pause = Round::PAUSE;
         loop {
             host.sleep(pause).await;
             match host.in_background(self.check(comparison).boxed()).await.transpose()? {
                 Some(Verdict::Confirmed) => break,
                 Some(_) => pause = MAX_PAUSE.min(pause * 2),
-                // It would hold back the next compaction too.
+                // The host gave up because the scan delayed a compaction for too long. Another attempt would
+                // delay the next compaction too, so the periodic corruption checks have to take over.
                 None => return Ok(()),
             }
         }
@@ -115,14 +129,18 @@ impl Gate {
     /// # Errors
     /// When a majority has other data.
     pub async fn check_again(&self, host: &dyn Host) -> Result<(), Stop> {
-        let check = self.check(self.background_comparison(host, true));
+        let check = self.check(self.background_comparison(host));
         host.in_background(check.boxed()).await.transpose().map(drop)
     }
 
-    /// Whether a majority that runs oxetcd confirms the hash, however long it takes to appear. Any difference is left to
-    /// [`Gate::finish_check`], which may make an official member scan.
+    /// Whether a majority confirms the hash without any member that runs etcd, which serves no writes while
+    /// it hashes. This waits for such a majority without a time limit, so the caller must set one.
+    ///
+    /// It stores no refusal. If a voter differs it returns `false`, and the caller goes on to
+    /// [`Gate::finish_check`], which asks all voters and acts on their verdict.
     pub async fn is_confirmed_by_ours(&self, host: &dyn Host) -> bool {
-        let (comparison, mut pause) = (self.background_comparison(host, true), Round::PAUSE);
+        let comparison = self.background_comparison(host);
+        let mut pause = Round::PAUSE;
         loop {
             let round = async {
                 let round = comparison.round(Rank::Ours).await;
@@ -137,7 +155,9 @@ impl Gate {
         }
     }
 
-    fn background_comparison<'a>(&self, host: &'a dyn Host, compares_hashes: bool) -> Comparison<'a> {
-        Comparison { compares_hashes, wait: Wait::WhileAlive, ..self.comparison(host, Stage::Joined) }
+    /// A comparison of hashes for a member that already serves. No client waits for it, so scans get no time
+    /// limit.
+    pub(crate) fn background_comparison<'a>(&self, host: &'a dyn Host) -> Comparison<'a> {
+        Comparison { wait: Wait::WhileAlive, ..self.comparison(host, Stage::Joined) }
     }
 }

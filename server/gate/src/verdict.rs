@@ -1,7 +1,13 @@
-//! What the voters' answers say about this member, and what it does about that.
+//! Turns the voters' answers into a verdict on this member's data, and the verdict into an action.
 //!
-//! The burden of proof depends on the past. An ordinary member goes on unless it is shown to differ: after a compaction nothing can
-//! be compared, and it must still catch up. A member that was refused stays out until a majority is shown to have the same data.
+//! Comparing with one peer gives an [`Outcome`]. Counting the outcomes of the voters gives a [`Verdict`]. The
+//! [`Action`] depends on the verdict and on the [`Stage`] at which the member asks. A *refusal* is a reason
+//! to stay out of the cluster that is stored on disk, so that it survives a restart.
+//!
+//! **The burden of proof shifts with a refusal.** An ordinary member goes on unless it is shown to differ:
+//! once its peers have compacted, no hash can be compared, and a member that was merely down must still be
+//! able to catch up. A refused member stays out until a majority is shown to have the same data. Otherwise it
+//! could get back in just by waiting until the evidence is compacted.
 
 use crate::Refusal;
 
@@ -10,7 +16,7 @@ use crate::Refusal;
 pub(crate) enum Outcome {
     /// The hashes at this member's revision are equal.
     SameHash,
-    /// No hashes were compared, and the peer has reached this member's revision.
+    /// No hashes were compared, and nothing shows that the peer lacks this member's revision.
     SameRevision,
     /// The peer lags, and the hashes at its revision are equal. It may lack the records that are in dispute.
     SamePrefix,
@@ -18,8 +24,9 @@ pub(crate) enum Outcome {
     OtherData,
     /// The peer's cluster lacks entries that this member has applied.
     OtherHistory,
-    /// The peer is behind, or has compacted.
+    /// The peer answered, but it lags or has compacted at another revision, so its hash proves nothing.
     Incomparable,
+    /// The peer did not answer in time, or this member could not take its own part in the comparison.
     NoAnswer,
 }
 
@@ -29,6 +36,7 @@ impl Outcome {
         matches!(self, Outcome::SameHash | Outcome::SameRevision | Outcome::SamePrefix)
     }
 
+    /// Whether the peer counts towards a majority against this member. A peer may neither agree nor differ.
     pub(crate) fn differs(self) -> bool {
         matches!(self, Outcome::OtherData | Outcome::OtherHistory)
     }
@@ -41,16 +49,17 @@ pub enum Verdict {
     Confirmed,
     /// No voter differs, but too few could be compared.
     Unconfirmed,
-    /// Some differ, and those not yet compared will decide.
+    /// Some voters differ, neither side has a majority, and some voters could not be compared.
     Disputed,
-    /// Half of the voters differ, and the other half agrees.
+    /// All voters were compared, and neither side has a majority.
     Tied,
     /// A majority has other data.
     Outvoted,
 }
 
 impl Verdict {
-    /// From the numbers of voters with the `same` data, this member included, and with `different` data.
+    /// Counts the voters with the `same` data, this member included if it votes, and those with `different`
+    /// data, out of all `voters`.
     pub fn of(same: usize, different: usize, voters: usize) -> Verdict {
         if same > voters / 2 {
             Verdict::Confirmed
@@ -69,20 +78,20 @@ impl Verdict {
 /// Why the member must exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// A voter has other data at its start, and no majority has this member's.
+    /// At startup a voter had other data, and no majority had this member's.
     NoMajority,
-    /// This refusal stands.
+    /// The member stays out because of this stored refusal.
     Refused(Refusal),
 }
 
 /// When the voters are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// At a start, perhaps without a leader.
+    /// At startup, before the member has joined. The cluster may have no leader.
     Starting,
-    /// After that, once this member reads linearizably.
+    /// After the member has joined, so that it and its peers can read linearizably.
     Joined,
-    /// While it holds the messages of a peer that differs, or of a leader that it does not know.
+    /// While the member holds back the raft messages of a peer whose data it has to compare first.
     Admitting,
     /// While it stays out of raft.
     Refused(Refusal),
@@ -93,40 +102,52 @@ pub(crate) enum Stage {
 pub(crate) enum Action {
     /// The member goes on.
     Proceed,
-    /// It asks again after a pause.
+    /// The member asks again after a pause.
     Repeat,
-    /// It goes on, and stops the cluster's writes.
+    /// The member goes on, and raises the CORRUPT alarm, which stops the cluster's writes.
     Alarm,
-    /// It stores [`Refusal::Disputed`], leaves raft, and asks again.
+    /// The member stores [`Refusal::Disputed`], stops taking part in raft, and keeps asking.
     Withdraw,
-    /// Its refusals end, and it goes on.
+    /// The member deletes its refusals of the data, and takes part in raft again.
     Lift,
-    /// It exits, after it has stored this refusal.
+    /// The member exits. It first stores the refusal, if one is given.
     Stop(Option<Refusal>),
 }
 
-/// Decides on a `verdict`, which is based on `outcomes`. A dispute `is_overdue` once the other voters have had time to start.
+/// Chooses the action for a `verdict`, which was counted from the other voters' `outcomes`. `is_overdue` is
+/// true once voters that are only starting have had time to answer. The first arm that matches applies.
 pub(crate) fn action(stage: Stage, verdict: Verdict, outcomes: &[Outcome], is_overdue: bool) -> Action {
     use {Stage::*, Verdict::*};
     match (stage, verdict) {
-        // A sole voter cannot overturn a refusal by itself.
+        // A majority lifts a refusal, but only if a peer was asked. A sole voter would otherwise confirm
+        // itself.
         (Refused(_), Confirmed) if !outcomes.is_empty() => Action::Lift,
-        // A lost write proves no damage, so it does not keep an operator from continuing with these data.
+        // A majority differs, which also settles an earlier dispute. If it only lacks writes, this member's
+        // data are not suspect, and the weaker refusal lets an operator recover the cluster from them.
         (Starting | Joined | Admitting | Refused(Refusal::Disputed), Outvoted) => {
             let may_be_damaged = outcomes.contains(&Outcome::OtherData);
             Action::Stop(Some(if may_be_damaged { Refusal::Outvoted } else { Refusal::OtherHistory }))
         }
+        // A silent voter may still complete a majority for this member, so it waits for that voter.
         (Refused(_), Unconfirmed | Disputed) if outcomes.contains(&Outcome::NoAnswer) => Action::Repeat,
+        // Asking again would change nothing. The refusal is already stored.
         (Refused(_), _) => Action::Stop(None),
+        // A member without a refusal needs no proof that it is right.
         (_, Confirmed | Unconfirmed) => Action::Proceed,
+        // The voters that would settle the dispute may be starting too.
         (Starting | Joined, Disputed) if !is_overdue => Action::Repeat,
-        // Either side may be the right one, and this member is already a part of the cluster.
+        // Either side may be the damaged one, and this member already takes part. The alarm stops writes
+        // until an operator has decided.
         (Joined, Disputed | Tied) => Action::Alarm,
-        // The others can go on without this member and compact the evidence away, so the burden of proof shifts now.
+        // The other voters may have a quorum without this member, and may compact the evidence away. The next
+        // comparison would then find no difference. So the dispute is stored now.
         (Starting, Disputed) => Action::Stop(Some(Refusal::Disputed)),
+        // The same holds for a running member, which waits for the silent voters instead of exiting.
         (Admitting, Disputed) => Action::Withdraw,
-        // In a tie they have no quorum without it, so the evidence stays.
+        // In a tie the other side has no quorum without this member, so it cannot compact. The evidence
+        // stays, and nothing has to be stored.
         (Starting, Tied) => Action::Stop(None),
+        // The member runs on. The caller drops the messages of the peer that differs.
         (Admitting, Tied) => Action::Proceed,
     }
 }

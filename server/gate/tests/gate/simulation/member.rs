@@ -126,7 +126,7 @@ impl World {
             self.refuses(id, Refusal::Wiped);
             return None;
         }
-        self.check_founding(id, memory);
+        self.check_bootstrap(id, memory);
         Some(bootstrap(&self.founders.iter().map(|id| (*id, Default::default())).collect::<Vec<_>>()))
     }
 

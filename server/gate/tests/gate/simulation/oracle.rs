@@ -104,11 +104,11 @@ impl World {
         }
     }
 
-    /// A wiped member founds nothing in silence, once it was told of its past.
-    pub(super) fn check_founding(&mut self, id: u64, memory: Memory) {
+    /// A wiped member bootstraps nothing in silence, once it was told of its past.
+    pub(super) fn check_bootstrap(&mut self, id: u64, memory: Memory) {
         let was_told = self.oracle.told_of_past.remove(&id);
         if memory == Memory::HasServed || was_told && memory == Memory::Silence {
-            self.fail(format!("{id} founds a cluster again"));
+            self.fail(format!("{id} bootstraps a cluster again"));
         }
     }
 

@@ -34,7 +34,7 @@ pub(super) fn run(seed: u64) -> Oracle {
     };
     let cluster = Cluster::new(random.number(), 3, founders, is_large);
     let mut story = Story { cluster, random };
-    story.found();
+    story.bootstrap();
     plot(&mut story);
     std::mem::take(&mut story.cluster.world().oracle)
 }

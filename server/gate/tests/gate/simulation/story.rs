@@ -1,4 +1,4 @@
-//! One run: a cluster is founded and used, some disks have an accident, the members return in any order, and then the faults end.
+//! One run: a cluster is bootstrapped and used, some disks have an accident, the members return in any order, and then the faults end.
 
 use super::{
     member::change,
@@ -37,11 +37,11 @@ pub(super) struct Story {
 pub(super) fn run(seed: u64) -> Oracle {
     let mut random = Random::new(seed);
     let size = random.pick(&[2, 3, 3, 3, 3, 5]).unwrap();
-    // Under kubeadm, the first member founds the cluster alone.
+    // Under kubeadm, the first member bootstraps the cluster alone.
     let founders = if random.chance(250) { 1 } else { size };
     let cluster = Cluster::new(random.number(), size, founders, random.chance(200));
     let mut story = Story { cluster, random };
-    story.found();
+    story.bootstrap();
     story.pass_some(8);
     let old_disks = story.copy_disks();
     story.pass_some(12);
@@ -64,7 +64,7 @@ pub(super) fn run(seed: u64) -> Oracle {
 }
 
 impl Story {
-    pub(super) fn found(&mut self) {
+    pub(super) fn bootstrap(&mut self) {
         let ids = self.cluster.world().ids();
         let founders = self.cluster.world().founders.clone();
         founders.iter().for_each(|id| self.cluster.world().kill(*id, 1000));
