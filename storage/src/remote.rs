@@ -70,7 +70,26 @@ impl Drop for Retrying {
 #[error(transparent)]
 struct Unavailable(Box<dyn std::error::Error + Send + Sync>);
 
+/// The start of the message of [`Error::lost_records`], by which such an error is recognized. `Error` is
+/// exhaustive and so cannot get a variant for it.
+const LOST_RECORDS: &str = "the database's records are not those that were written";
+
 impl Error {
+    /// The error of a [`Remote`] engine whose scan has found that records are missing from its database.
+    ///
+    /// It is not [`Error::Corrupt`], which would stop the member. The member could not start again, and its
+    /// cache may hold the last copy of other lost records.
+    #[doc(hidden)]
+    pub fn lost_records(engine: &'static str, detail: impl std::fmt::Display) -> Self {
+        Error::Engine { engine, message: format!("{LOST_RECORDS} {detail}") }
+    }
+
+    /// Whether it was made by [`Error::lost_records`]. Repeating the read does not help, on any member.
+    #[doc(hidden)]
+    pub fn is_lost_records(&self) -> bool {
+        matches!(self, Error::Engine { message, .. } if message.starts_with(LOST_RECORDS))
+    }
+
     /// The error of a [`Remote`] engine that cannot reach its records.
     pub fn unavailable(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         Error::Io(io::Error::new(io::ErrorKind::NotConnected, Unavailable(cause.into())))

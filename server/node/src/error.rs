@@ -256,6 +256,7 @@ impl Error {
             Compacted | FutureRevision | LeaseTtlTooLarge => ErrorKind::OutOfRange,
             NoSpace | V2StoreFull | SortTooLarge { .. } => ErrorKind::ResourceExhausted,
             Corrupt | RecordLost(_) => ErrorKind::DataLoss,
+            Snapshot(failure) if has_lost_records(failure) => ErrorKind::DataLoss,
             LeaseNotFound | MemberNotFound => ErrorKind::NotFound,
             LeaseExists | NotLeader | NotSupportedForLearner | BadLeaderTransferee => {
                 ErrorKind::FailedPrecondition
@@ -277,6 +278,11 @@ impl Error {
             UnexpectedResponse | Panicked => ErrorKind::Internal,
         }
     }
+}
+
+/// Whether a snapshot has failed because the shared database has lost records, so that a retry cannot succeed.
+fn has_lost_records(failure: &oxetcd_datadir::ExportFailure) -> bool {
+    matches!(failure, oxetcd_datadir::ExportFailure::Scan(cause) if cause.is_lost_records())
 }
 
 fn auth_kind(error: AuthError) -> ErrorKind {
@@ -371,6 +377,8 @@ impl From<StoreError> for Error {
             StoreError::LeaseNotFound => Error::LeaseNotFound,
             // The engine logs an outage once.
             StoreError::Storage(ref cause) if cause.is_unavailable() => Error::Storage(error),
+            // The engine has logged the loss.
+            StoreError::Storage(ref cause) if cause.is_lost_records() => Error::RecordLost(error),
             StoreError::Storage(_) | StoreError::Corrupt(_) => {
                 tracing::error!(%error, "storage failed");
                 Error::Storage(error)

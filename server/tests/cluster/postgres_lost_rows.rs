@@ -58,6 +58,18 @@ async fn lost_rows_fail_reads_and_watches_but_not_the_member() {
     }
     assert!(first_watch_response(&mut client, "/", after_loss).await.events().len() >= 5000);
 
+    // Scans report the loss as point reads do. Clients would retry `Unavailable` for ever.
+    let hash_error = client.hash_kv(0).await.expect_err("rows are lost");
+    let snapshot_error = async {
+        let mut snapshot = client.snapshot().await?;
+        while snapshot.message().await?.is_some() {}
+        Ok::<(), etcd_client::Error>(())
+    };
+    for error in [hash_error, snapshot_error.await.expect_err("rows are lost")] {
+        let etcd_client::Error::GRpcStatus(status) = error else { panic!("{error}") };
+        assert_eq!(status.code(), tonic::Code::DataLoss, "{status}");
+    }
+
     // The manual's recipe lists the keys, and reads each.
     let error = ask::get(&url, "/cold").await.expect_err("the row is lost");
     assert!(error.code() == tonic::Code::DataLoss && error.message().contains("is missing"), "{error}");

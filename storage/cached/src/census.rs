@@ -1,6 +1,8 @@
-//! Which records exist, in a few bytes, so that a scan of all of them can tell whether the database has lost any.
+//! A summary of which records exist, so that a scan of all of them can tell whether the database has lost
+//! any.
 //!
-//! A listing simply omits a lost row. A backup would then succeed with a key missing, at an older value, or back from deletion.
+//! A query simply omits a lost row. Without this check, a backup would succeed with a key that is missing,
+//! has an older value, or is back after its deletion.
 
 use crate::error::NAME;
 use oxetcd_api::Revision;
@@ -14,7 +16,8 @@ use std::{
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Census {
     count: u64,
-    /// A shard that goes back in time loses deletions too, whose rows could make up the count.
+    /// The XOR of the revisions' hashes. The count is not enough: a shard that goes back in time also loses
+    /// deletions, and the rows that return could make up for those that are lost.
     checksum: u64,
 }
 
@@ -29,7 +32,8 @@ impl Census {
         self.checksum ^= hash(revision);
     }
 
-    /// Logs the difference and returns it as an error, if a scan has not `found` the same records.
+    /// Compares the expected records with those that a scan has `found`. If they differ, logs and returns the
+    /// error.
     pub(crate) fn mismatch(self, found: Census) -> Option<Error> {
         if found == self {
             return None;
@@ -38,17 +42,13 @@ impl Census {
     }
 }
 
-/// Logs that a scan has found the wrong records, and returns the error for its caller.
-///
-/// The error is not `Corrupt`, which would stop the member. The member could not start again, and its cache
-/// may hold the last copy of lost rows.
+/// Logs that a scan has found the wrong records, and returns the error for its caller. The request fails with
+/// `DataLoss`, as a read of a single lost record does, and the member keeps running.
 pub(crate) fn report_loss(detail: Arguments<'_>) -> Error {
-    let message = format!(
-        "the database's records are not those that were written ({detail}): rows were changed by hand, or a \
-         shard has lost commits"
-    );
-    tracing::error!("{message}");
-    Error::Engine { engine: NAME, message }
+    let detail = format_args!("({detail}): rows were changed by hand, or a shard has lost commits");
+    let error = Error::lost_records(NAME, detail);
+    tracing::error!("{error}");
+    error
 }
 
 fn hash(revision: Revision) -> u64 {
