@@ -1,4 +1,11 @@
-//! The `Engine` implementation: tracks the current file and serialises writers.
+//! The LMDB engine, which tracks the current data file and serialises writers.
+//!
+//! An LMDB commit writes its pages, syncs them, and then writes a meta page that points to them. A synced
+//! commit also syncs that meta page. A buffered one leaves that to the next commit, so a power cut may undo
+//! it, but only as a whole.
+//!
+//! Data files are numbered, and each is called a *generation*. A defragmentation copies the records into the
+//! next generation while commits continue, replays those commits on the copy, and then switches to it.
 
 use crate::{
     Options,
@@ -7,7 +14,7 @@ use crate::{
     env::{Env, Usage},
     error::{NAME, engine, from_code},
     files::Dir,
-    long_keys,
+    long_keys, open,
     raw::{self, WriteTxn},
     reader::Reader,
     rest::Values,
@@ -34,7 +41,7 @@ pub struct Lmdb {
     writer: Mutex<Writer>,
     /// Signalled when the backlog is drained or the defragmentation is aborted.
     caught_up: Condvar,
-    /// Held while the file is copied: one copy at a time.
+    /// Held during a defragmentation, so that only one runs at a time.
     copying: Mutex<()>,
     /// Cached free bytes as of a commit, since computing them walks the free list.
     free: Mutex<Option<(Usage, u64)>>,
@@ -46,8 +53,9 @@ struct Writer {
     space: Space,
     /// The environment's current sync mode.
     durability: Durability,
-    /// A commit failed with an I/O error, so it is unknown what the disk holds of it and of the previous one. Another
-    /// commit could free pages that a power cut would bring back into use.
+    /// Whether a commit has failed with an I/O error. It is then unknown what the disk holds of that commit
+    /// and of the previous one. Another commit could overwrite pages that a power cut would bring back into
+    /// use.
     is_failed: bool,
     /// During a defragmentation: the commits since its view was taken.
     backlog: Option<DefragBacklog>,
@@ -59,12 +67,16 @@ impl Lmdb {
     /// # Errors
     /// [`Error::Locked`] while another engine, in any process, uses the directory; [`Error::Corrupt`] for a file that
     /// is not oxetcd's, has a newer format or is truncated.
-    /// It creates no database in a directory that holds another engine's.
+    /// It creates no database in a directory that holds another engine's. [`Error::Engine`] on macOS and
+    /// Apple's other systems, where LMDB cannot survive a power cut.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
+        open::check_os(std::env::consts::OS)?;
         let dir = Arc::new(Dir::lock(path.as_ref())?);
         let (generation, env) = match dir.current()? {
             Some(current) => {
                 let env = Env::open(dir.clone(), &dir.data_path(current.number), None, &options)?;
+                // Finish a defragmentation that a crash has interrupted. The old generation is removed only
+                // now that the new one has opened.
                 if let Some(replaced) = current.replaced {
                     drop(dir.remove(&dir.data_path(replaced)));
                 }
@@ -94,14 +106,6 @@ impl Lmdb {
         self.env.read().clone()
     }
 
-    /// Stops further commits if a sync has failed.
-    fn check_synced(&self, writer: &mut Writer, synced: Result<()>) -> Result<()> {
-        synced.inspect_err(|_| {
-            writer.is_failed = true;
-            self.dir.note_failure();
-        })
-    }
-
     /// Writes a compact copy of what `reader` sees in `old` to the temporary file of the next generation.
     fn copy_to_temporary(&self, old: &Env, reader: &Reader<'_>, generation: u64) -> Result<(Env, Writer)> {
         let path = self.dir.temporary_path(generation);
@@ -125,12 +129,15 @@ impl Lmdb {
             next.commit(&new, batch.ops(), demand, &self.options)
         };
         let mut writer = catch_up(&self.writer, &self.caught_up, repeat, || new.sync())?;
+        // Commits are blocked from here on. The copy was written without syncs, and must be durable before it
+        // gets its name.
         new.set_sync(true)?;
         new.sync()?;
         self.dir.copy_ownership(old.path(), generation)?;
         let path = self.dir.data_path(generation);
         let was_free = !path.exists();
-        // If the copy could not be removed again, the next open would prefer it, and lose later commits to the old file.
+        // A failed `publish` removes the copy again. If even that fails, the next open would prefer the copy,
+        // and lose later commits to the old file. So no more commits are allowed then.
         let published =
             self.dir.publish(generation).inspect_err(|_| writer.is_failed |= was_free && path.exists());
         new.renamed(published?);
@@ -160,7 +167,10 @@ impl Writer {
         Ok(())
     }
 
+    /// Writes `ops` in one transaction, and repeats it with a larger map if the map was too small.
     fn commit(&mut self, env: &Env, ops: &[Op], demand: Demand, options: &Options) -> Result<()> {
+        // On a nearly full disk, shrink the map to the allocated space. LMDB then refuses a batch that does
+        // not fit before it writes anything.
         let limit = self.space.limit(env, demand)?;
         if let Some(limit) = limit {
             env.remap(limit.min(options.map_limit_bytes()))?;
@@ -180,6 +190,7 @@ impl Writer {
         self.space.cover(env)
     }
 
+    /// Converts the error of a commit. LMDB reports a short write as `EIO`, which may only mean a full disk.
     fn explain(&self, env: &Env, code: Code, demand: Demand) -> Error {
         let is_exhausted = || self.space.is_exhausted(env, demand).unwrap_or(false);
         if code == Code::Other(libc::EIO) && is_exhausted() {
@@ -189,8 +200,9 @@ impl Writer {
     }
 }
 
-/// Whether a failed commit leaves everything since the last sync in an unknown state. A write rejected for lack of
-/// space does not, but running out of preallocated space counts as a disk failure.
+/// Whether a failed commit leaves everything since the last sync in an unknown state. The file size limit, a
+/// short write to a full disk and LMDB's own errors do not. Any other error of the system does, even
+/// `ENOSPC`, because a sync may have reported it.
 fn is_disk_failure(code: Code, error: &Error) -> bool {
     match code {
         Code::Other(libc::EFBIG) => false,
@@ -274,7 +286,10 @@ impl Engine for Lmdb {
         let env = self.env();
         if batch.is_empty() {
             let synced = if durability == Durability::Synced { env.sync() } else { Ok(()) };
-            return self.check_synced(&mut writer, synced);
+            return synced.inspect_err(|_| {
+                writer.is_failed = true;
+                self.dir.note_failure();
+            });
         }
         let demand = Demand::of(batch, env.page_bytes());
         let taken = writer.space.take(&env, demand, self.options.max_bytes);
@@ -285,9 +300,6 @@ impl Engine for Lmdb {
             self.dir.note_failure();
         }
         done?;
-        if durability == Durability::Synced {
-            self.check_synced(&mut writer, env.flush_drive_cache())?;
-        }
         if let Some(backlog) = &mut writer.backlog {
             backlog.note(batch);
         }
@@ -312,8 +324,9 @@ impl Engine for Lmdb {
     }
 
     fn defragment(&self) -> Result<()> {
-        let _one = self.copying.lock();
+        let _copying = self.copying.lock();
         let old = self.env();
+        // The reader and the backlog begin under one lock, so that each commit is in exactly one of them.
         let (reader, generation) = {
             let mut writer = self.writer.lock();
             let reader = old.read()?;

@@ -269,16 +269,7 @@ impl Env {
 
     /// Syncs all commits.
     pub(crate) fn sync(&self) -> Result<()> {
-        self.env.sync(true).map_err(|code| self.error(code))?;
-        self.flush_drive_cache()
-    }
-
-    /// Completes a sync on macOS, where LMDB's `fsync` stops at the drive's cache. `sync_data` uses `F_FULLFSYNC`.
-    pub(crate) fn flush_drive_cache(&self) -> Result<()> {
-        if cfg!(target_vendor = "apple") {
-            self.pages.file().sync_data().map_err(|error| from_io(&error, &self.path))?;
-        }
-        Ok(())
+        self.env.sync(true).map_err(|code| self.error(code))
     }
 
     /// How much of the file is used.

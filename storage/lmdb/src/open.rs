@@ -2,7 +2,7 @@
 
 use crate::{
     Options,
-    error::{from_code, from_io},
+    error::{engine, from_code, from_io},
     format::{FORMAT, FORMAT_KEY, FORMAT_TABLE, FORMAT_WITH_PIECES, GENERATION_KEY},
     os,
     pages::{Pages, Tree},
@@ -15,6 +15,21 @@ use std::{fs::File, os::unix::fs::FileExt, path::Path};
 
 /// Map sizes are multiples of this; any page size divides it.
 const MAP_STEP: u64 = 1 << 20;
+
+/// Refuses an operating system on which a power cut can corrupt an LMDB file. `os` is a value of
+/// [`std::env::consts::OS`].
+///
+/// LMDB calls `fsync` between a commit's data pages and its meta page. On Apple's systems that leaves the
+/// pages in the drive's cache, which may write them in any order, so the meta page can survive without them.
+/// Only `F_FULLFSYNC` would prevent that, and LMDB does all three steps in one call, with no way to add it.
+pub(crate) fn check_os(os: &str) -> Result<()> {
+    if ["macos", "ios", "tvos", "watchos", "visionos"].contains(&os) {
+        return Err(engine(format!(
+            "not supported on {os}, where a power cut can corrupt an LMDB database; use the bolt engine"
+        )));
+    }
+    Ok(())
+}
 
 /// `bytes` as a valid map size of at most `limit_bytes`.
 pub(crate) fn map_size(bytes: u64, limit_bytes: u64) -> u64 {
@@ -60,8 +75,8 @@ pub(crate) fn read_stamp(path: &Path) -> Result<Stamp> {
     }
 }
 
-/// One of the two alternating meta pages.
-struct Root {
+/// The fields of one of LMDB's two alternating meta pages.
+struct MetaPage {
     /// Number of the commit.
     commit: u64,
     /// Number of the last page ever used.
@@ -86,8 +101,8 @@ pub(crate) fn check_file(path: &Path) -> Result<()> {
         u32_at(&header, 40).filter(|bytes| bytes.is_power_of_two() && (4096..=65536).contains(bytes));
     let page_bytes = page_bytes.ok_or_else(|| failed(Code::Invalid))?;
     let pages = Pages::new(file, page_bytes as usize);
-    let roots = [read_root(&pages, 0).map_err(failed)?, read_root(&pages, 1).map_err(failed)?];
-    let newest = if roots[0].commit > roots[1].commit { &roots[0] } else { &roots[1] };
+    let metas = [read_meta(&pages, 0).map_err(failed)?, read_meta(&pages, 1).map_err(failed)?];
+    let newest = if metas[0].commit > metas[1].commit { &metas[0] } else { &metas[1] };
     // Reading beyond the end of the file through the map would kill the process with SIGBUS.
     let needed = newest.last_page.saturating_add(1).saturating_mul(page_bytes.into());
     if length < needed {
@@ -98,9 +113,10 @@ pub(crate) fn check_file(path: &Path) -> Result<()> {
     newest.trees.iter().try_for_each(check).map_err(failed)
 }
 
-/// Makes the page cache match the disk. After a failed sync the cache may hold pages that the disk lacks, such as the
-/// last meta page. Commits on top of those would free pages that the last durable commit needs. `has_failed` says that
-/// a commit is known to have failed.
+/// Makes the kernel's page cache match the disk. `has_failed` says that a commit is known to have failed.
+///
+/// After a failed sync, the cache may hold pages that the disk lacks, such as the last meta page. A commit on
+/// top of those would overwrite pages that the last durable commit needs.
 pub(crate) fn settle(path: &Path, has_failed: bool) -> Result<()> {
     let file = File::open(path).map_err(|error| from_io(&error, path))?;
     // An unreported write error is returned by the next sync. Reads then see the same as after a power cut.
@@ -118,7 +134,7 @@ fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
     bytes.get(at..)?.first_chunk().map(|word| u64::from_ne_bytes(*word))
 }
 
-fn read_root(pages: &Pages, number: u64) -> std::result::Result<Root, Code> {
+fn read_meta(pages: &Pages, number: u64) -> std::result::Result<MetaPage, Code> {
     let mut page = vec![0; pages.page_bytes()];
     pages.read(number, &mut page)?;
     // After the page's header: magic (4), version (4), address (8), map size (8), trees (48 each), last page (8),
@@ -129,14 +145,14 @@ fn read_root(pages: &Pages, number: u64) -> std::result::Result<Root, Code> {
         _ => return Err(Code::Invalid),
     }
     let tree = |at: usize| page.get(at..)?.first_chunk().copied();
-    let root = || {
-        Some(Root {
+    let meta = || {
+        Some(MetaPage {
             commit: u64_at(&page, 144)?,
             last_page: u64_at(&page, 136)?,
             trees: [tree(40)?, tree(88)?],
         })
     };
-    root().ok_or(Code::Corrupted)
+    meta().ok_or(Code::Corrupted)
 }
 
 /// Opens every table. In an empty file, creates them and writes the format version and `new_generation`.
@@ -175,4 +191,18 @@ pub(crate) fn open_tables(env: &Environment, path: &Path, new_generation: Option
     }
     txn.commit().map_err(failed)?;
     Ok(Dbis { parts, format })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lmdb_is_refused_where_fsync_does_not_order_writes() {
+        for os in ["macos", "ios"] {
+            let error = check_os(os).expect_err("a power cut could corrupt the file").to_string();
+            assert!(error.contains(os) && error.contains("use the bolt engine"), "{error}");
+        }
+        check_os("linux").expect("fdatasync flushes the drive");
+    }
 }
