@@ -1,19 +1,31 @@
-//! The write buffer: the open batch over an engine.
+//! The write buffer, which holds applied changes in memory until they are committed to the engine.
 //!
-//! Applying a log entry must not wait for the engine. So changes go into an in-memory layer, where they are readable at
-//! once, and a committer (a server thread, or the simulator) moves whole layers into the engine:
+//! An engine commit is slow, and applying a log entry must not wait for one. It need not wait, because the
+//! entry is already durable in the write-ahead log (WAL). After a crash, the member replays the WAL from the
+//! applied index that the engine has stored. That is correct only if the engine holds exactly the changes up
+//! to that index, which this module ensures.
+//!
+//! # Terms
+//! * A *step* ([`Step`]) is a group of writes that reaches the engine in one commit. A member writes the
+//!   changes of some entries, and the index of the last of them, in one step.
+//! * A *layer* is a sorted map of changes for each table. A change is a new value or a deletion.
+//! * The *open* layer receives all writes. A commit *seals* it between two steps: the layer becomes
+//!   immutable, and an empty one takes its place. Steps continue while the engine writes the sealed layer.
 //!
 //! ```text
 //!   writes -> [ open layer ] -> sealed layer -> engine
 //!   reads  ->   first          second           last
 //! ```
 //!
-//! A [`Step`] is the unit of atomicity: its writes reach the engine in one commit, so the applied index always matches
-//! the data. Readers check the layers *before* the engine. A layer is dropped only after its commit, so a record
-//! missing from the layers is in the engine.
+//! # Invariants
+//! * A layer contains only whole steps when it is sealed, so the stored applied index matches the data.
+//! * At most one layer is sealed, and layers are committed in the order in which they were sealed.
+//! * A layer is dropped only after its commit, and readers check the layers before the engine. A change that
+//!   a reader misses in the layers is therefore in the engine.
+//! * An aborted step ([`Step::fail`], or a panic) leaves a partial change in the open layer. That layer is
+//!   never sealed: all further commits fail, and the member recovers from its WAL.
 //!
-//! An aborted step ([`Step::fail`], or a panic) leaves a partial change, which must never reach the engine. All further
-//! commits fail, and the member recovers from its log.
+//! The lock order is `commit`, `step`, `layers`.
 
 mod step;
 
@@ -35,6 +47,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The changes of one table, by key. `None` is a deletion, which hides the key in the older layer and in the
+/// engine.
 type Map = SortedMap<Option<Bytes>>;
 
 /// Changes that the engine does not have yet.
@@ -48,7 +62,8 @@ impl Layer {
     /// The change of `key`, if this layer has one; the inner `None` is a deletion.
     fn get(&self, table: Table, key: &[u8]) -> Option<&Option<Bytes>> {
         let map = &self.tables[table.index()];
-        // Most reads are for old revisions, and a layer holds only new ones.
+        // Skip the search if the key precedes the whole layer. That is the common case: records are keyed by
+        // revision, most reads are for old revisions, and a layer holds mostly new ones.
         if key < &map.first_key()?[..] { None } else { map.get(key) }
     }
 
@@ -58,6 +73,7 @@ impl Layer {
         self.tables[table.index()].insert(key, value);
     }
 
+    /// The changes as a batch in key order. [`commit_in_pieces`] relies on that order.
     fn to_batch(&self) -> Batch {
         let ops = |table: Table| {
             let entries = self.tables[table.index()].iter();
@@ -69,13 +85,16 @@ impl Layer {
 
 #[derive(Default)]
 struct Layers {
+    /// The layer that steps write to.
     open: Layer,
+    /// The layer that is being committed, or whose commit has failed. It is older than `open`.
     sealed: Option<Arc<Layer>>,
-    /// How often the open layer was sealed.
+    /// The number of layers sealed so far. A scan uses it to notice that a commit has overtaken it.
     seals: u64,
 }
 
 impl Layers {
+    /// The newest change of `key`, if a layer has one; the inner `None` is a deletion.
     fn get(&self, table: Table, key: &[u8]) -> Option<&Option<Bytes>> {
         let sealed = || self.sealed.as_ref().and_then(|layer| layer.get(table, key));
         self.open.get(table, key).or_else(sealed)
@@ -96,17 +115,20 @@ pub struct Pending {
 pub struct Buffer {
     engine: Arc<dyn Engine>,
     layers: RwLock<Layers>,
-    /// Held by a step, and taken to seal the open layer, so that no step is split. It is never locked twice: a
-    /// reentrant mutex is used only because it knows its owner.
+    /// Each step holds this lock, and sealing takes it, so that no step is split between two layers. No
+    /// thread locks it twice. It is reentrant only because that type knows its owner, so that a thread which
+    /// would wait for itself gets an error instead of a deadlock.
     step: ReentrantMutex<()>,
-    /// Held for the whole of a commit: one at a time, in order.
+    /// Held during a whole commit, so that layers reach the engine one at a time and in order.
     commit: Mutex<()>,
     /// Whether the engine got a buffered commit after the last sync. It changes only under the lock `commit`.
     needs_sync: AtomicBool,
-    /// Why a step was aborted, if one was.
+    /// Why a step was aborted, if one was. Once this is set, no layer is sealed again.
     failure: OnceLock<String>,
+    /// See [`Buffer::observe_commits`].
     observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
-    /// See [`Buffer::prepare_compaction`].
+    /// Whether a compaction's deletions may be committed ahead of the rest of their layer. Set by
+    /// [`Buffer::prepare_compaction`].
     commits_in_pieces: AtomicBool,
 }
 
@@ -141,6 +163,8 @@ impl Buffer {
     /// # Errors
     /// As [`Engine::get`].
     pub fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>> {
+        // The layers must be checked first. In the other order, a commit between the two lookups could move
+        // the change from a layer to the engine, and both lookups would miss it.
         if let Some(change) = self.layers.read().get(table, key) {
             return Ok(change.clone());
         }
@@ -153,6 +177,7 @@ impl Buffer {
     /// # Errors
     /// As [`Engine::get`].
     pub fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
+        // Copy the pending changes with their positions in `keys`, so that no lock is held during the visits.
         let changes: Vec<(usize, Option<Bytes>)> = {
             let layers = self.layers.read();
             let change = |(at, key): (usize, &&[u8])| Some((at, layers.get(table, key)?.clone()));
@@ -161,11 +186,13 @@ impl Buffer {
         if changes.is_empty() {
             return self.engine.get_many(table, keys, visit);
         }
+        // The engine is asked for the remaining keys. `places[n]` is the position of `stored[n]` in `keys`.
         let mut changed = changes.iter().map(|(at, _)| *at).peekable();
         let (places, stored): (Vec<usize>, Vec<&[u8]>) =
             keys.iter().copied().enumerate().filter(|(at, _)| changed.next_if_eq(at).is_none()).unzip();
         let mut changes = changes.iter().peekable();
-        // Visits the changes that precede stored key number `number`, or all that are left.
+        // Visits the pending changes that precede `stored[number]` in `keys`, or all that are left if there
+        // is no such key. Calling it between the engine's results restores the order of `keys`.
         let mut visit_changes = |number: usize, visit: &mut VisitFound<'_>| {
             let end = places.get(number).copied().unwrap_or(keys.len());
             std::iter::from_fn(|| changes.next_if(|(at, _)| *at < end))
@@ -188,36 +215,47 @@ impl Buffer {
         if to.is_some_and(|to| to <= from) {
             return Ok(());
         }
-        while self.try_scan(table, from, to, visit)?.is_none() {}
+        while self.try_scan(table, from, to, visit)? == ScanAttempt::Overtaken {}
         Ok(())
     }
 
-    /// Scans, or returns `None` without visiting anything if a layer was sealed while the engine opened its view. The
-    /// engine could then be newer than the captured layers, and the result inconsistent.
+    /// Merges a snapshot of the layers with a scan of the engine.
+    ///
+    /// The layers are captured first, and the engine opens its view a moment later. If the captured sealed
+    /// layer is committed in between, no harm is done: its changes are merely seen twice. But a layer that is
+    /// sealed in between may hold writes that the captured open layer lacks. If the engine's view included
+    /// those, the older captured values would override some of them and not others, and the scan would show a
+    /// state that never existed. Such an attempt visits nothing, and must be repeated.
     fn try_scan(
         &self,
         table: Table,
         from: &[u8],
         to: Option<&[u8]>,
         visit: &mut Visit<'_>,
-    ) -> Result<Option<()>> {
+    ) -> Result<ScanAttempt> {
         let (view, seals) = {
             let layers = self.layers.read();
             (LayersView::new(&layers, table), layers.seals)
         };
         let mut changes = view.changes(from, to).peekable();
         if changes.peek().is_none() {
-            return self.engine.scan(table, from, to, visit).map(Some);
+            // There is nothing to merge, and the engine's view is consistent by itself.
+            return self.engine.scan(table, from, to, visit).map(|()| ScanAttempt::Finished);
         }
         let mut flow = ControlFlow::Continue(());
-        // Skip the check for a remote engine's records: opening its view may take longer than a commit every time, so
-        // retries might never end. Records are immutable, so a newer view is safe.
-        let mut is_mixed = (table == Table::Key && self.engine.remote().is_some()).then_some(false);
-        let mut check = || *is_mixed.get_or_insert_with(|| self.layers.read().seals != seals);
+        // The check is made once, at the engine's first callback, when its view is certainly open. Later
+        // commits cannot change that view, and visits that were made could not be taken back.
+        //
+        // The records of a remote engine are exempt. Opening its view may take longer than a commit every
+        // time, so the retries might never end. A record is never overwritten, so no captured value is stale.
+        let mut verdict = (table == Table::Key && self.engine.remote().is_some()).then_some(false);
+        let mut is_overtaken = || *verdict.get_or_insert_with(|| self.layers.read().seals != seals);
         self.engine.scan(table, from, to, &mut |key, value| {
-            if check() {
+            if is_overtaken() {
                 return ControlFlow::Break(());
             }
+            // Visit the pending keys that sort before the engine's key. Then a pending change of that key
+            // replaces or hides the engine's value.
             flow = visit_before(&mut changes, Some(key), visit);
             if flow.is_continue() {
                 flow = match changes.next_if(|(changed, _)| *changed == key) {
@@ -228,13 +266,15 @@ impl Buffer {
             }
             flow
         })?;
-        if check() {
-            return Ok(None);
+        // If the engine has no key in the range, this is the first check.
+        if is_overtaken() {
+            return Ok(ScanAttempt::Overtaken);
         }
         if flow.is_continue() {
+            // Visit the pending keys that follow the engine's last key.
             let _ = visit_before(&mut changes, None, visit);
         }
-        Ok(Some(()))
+        Ok(ScanAttempt::Finished)
     }
 
     /// The size of the uncommitted changes.
@@ -253,12 +293,15 @@ impl Buffer {
     /// and pending; the caller stops the member, whose log still has them.
     pub fn commit(&self, durability: Durability) -> Result<bool> {
         self.check_outside_step("a commit")?;
-        let _one = self.commit.lock();
+        let _committing = self.commit.lock();
         self.commit_locked(durability)
     }
 
-    /// Commits the marker of a scheduled compaction. From now on the engine may get deletions of records
-    /// [in pieces](commit_in_pieces), so the caller must call this before the first batch of every later compaction too.
+    /// Commits the pending changes, which must include the marker that a compaction is scheduled. From now
+    /// on, the engine may commit deletions of records [in pieces](commit_in_pieces), ahead of their step.
+    ///
+    /// A crash between two pieces leaves a partial compaction, which startup completes only if it finds the
+    /// marker. Pieces stay allowed, so call this before the first deletion of every later compaction too.
     ///
     /// # Errors
     /// As [`Buffer::commit`].
@@ -269,15 +312,19 @@ impl Buffer {
         Ok(())
     }
 
+    /// Commits both layers, the older one first. The caller holds the lock `commit`.
     fn commit_locked(&self, durability: Durability) -> Result<bool> {
-        // A layer whose commit failed is retried first, on its own. Later steps are in the open layer.
-        let is_left = self.commit_sealed(durability)?;
+        // A layer that is still sealed is one whose commit has failed, for example on a full disk. It is
+        // retried on its own, and even after a step was aborted, because it holds only whole steps.
+        let has_retried = self.commit_sealed(durability)?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("beforeStartDBTxn");
         self.seal()?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("afterStartDBTxn");
-        let has_committed = self.commit_sealed(durability)? || is_left;
+        let has_committed = self.commit_sealed(durability)? || has_retried;
+        // If there was nothing to commit, the engine may still hold earlier commits that are not synced. The
+        // caller may release its WAL once this returns, so those must be synced now.
         if durability == Durability::Synced && self.needs_sync.load(Ordering::Relaxed) {
             self.engine.sync()?;
             self.needs_sync.store(false, Ordering::Relaxed);
@@ -285,6 +332,8 @@ impl Buffer {
         Ok(has_committed)
     }
 
+    /// Commits the sealed layer and then drops it. Returns whether there was one. After an error the layer
+    /// stays sealed, so its changes remain readable.
     fn commit_sealed(&self, durability: Durability) -> Result<bool> {
         let Some(sealed) = self.layers.read().sealed.clone() else { return Ok(false) };
         let timer = self.observer.get().map(|observer| (observer, Instant::now()));
@@ -295,13 +344,15 @@ impl Buffer {
         } else {
             self.engine.commit(&sealed.to_batch(), durability)?;
         }
+        // A synced commit makes all earlier commits durable too.
         self.needs_sync.store(durability == Durability::Buffered, Ordering::Relaxed);
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("afterCommit");
         if let Some((observer, began)) = timer {
             observer(began.elapsed());
         }
-        // Dropped after the lock is released, because freeing a large layer is slow.
+        // The engine has the changes now, so readers no longer need the layer. Freeing a large layer is slow,
+        // so the binding keeps it alive until the lock is released.
         let done = self.layers.write().sealed.take();
         assert!(done.is_some_and(|done| Arc::ptr_eq(&done, &sealed)), "only the committed layer is dropped");
         Ok(true)
@@ -309,7 +360,9 @@ impl Buffer {
 
     /// Seals the open layer between two steps. No layer may be sealed already.
     fn seal(&self) -> Result<()> {
-        let _turn = self.step.lock();
+        // Wait for the current step to end. An aborted step sets `failure` before it releases this lock, so
+        // the check below cannot miss a partial change.
+        let _between_steps = self.step.lock();
         if let Some(cause) = self.failure.get() {
             return Err(Error::Engine { engine: "write buffer", message: cause.clone() });
         }
@@ -329,7 +382,9 @@ impl Buffer {
     /// As [`Engine::commit`] and [`Engine::checkpoint`].
     pub fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
         self.check_outside_step("a commit")?;
-        let _one = self.commit.lock();
+        // The lock is held until the view is open. Otherwise the view could fall between two pieces of
+        // another thread's commit.
+        let _committing = self.commit.lock();
         self.commit_locked(Durability::Buffered)?;
         self.engine.checkpoint()
     }
@@ -354,7 +409,17 @@ impl Buffer {
     }
 }
 
-/// A table of both layers at one moment.
+/// The outcome of [`Buffer::try_scan`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ScanAttempt {
+    /// The scan has reached the end of its range, or the visitor has stopped it.
+    Finished,
+    /// A layer was sealed while the engine opened its view. Nothing was visited.
+    Overtaken,
+}
+
+/// A snapshot of one table in both layers. The maps are copy-on-write, so taking it is cheap, and later steps
+/// do not change it.
 struct LayersView {
     open: Map,
     sealed: Map,
@@ -369,7 +434,7 @@ impl LayersView {
         LayersView { open: layers.open.tables[table.index()].clone(), sealed: sealed.unwrap_or_default() }
     }
 
-    /// Changes of an interval in order, the newest of each key.
+    /// The changes from `from` up to `to` in key order. If both layers change a key, the open layer wins.
     fn changes<'m>(&'m self, from: &[u8], to: Option<&'m [u8]>) -> impl Iterator<Item = Change<'m>> {
         let mut open = self.open.range(from, to).peekable();
         let mut sealed = self.sealed.range(from, to).peekable();

@@ -1,10 +1,12 @@
 //! The commits made during a defragmentation, which are replayed on its copy.
 //!
-//! A defragmentation copies one view, then replays the backlog in ever shorter rounds, until the rest is small enough
-//! to block commits for.
+//! A defragmentation copies one view of the database while commits continue on the original. Each of those
+//! commits is added to the *backlog*. The defragmentation then replays the backlog on the copy in rounds.
+//! Each round replays what was committed during the previous one, so the rounds normally get shorter. Commits
+//! are blocked only for the last round, after which the copy equals the original.
 //!
-//! The newest batches are in memory, and older ones in a spool file. Without a directory for that, or without room on its
-//! disk, commits wait once the memory is full, until the backlog is drained.
+//! The newest batches are in memory, and older ones in a spool file. If there is no directory for that file,
+//! or no room on its disk, commits wait whenever the memory limit is reached, until the next round begins.
 
 use crate::{Batch, Op, Result, defrag_spool::DefragSpool};
 use oxetcd_limits::{CodePath, Limit};
@@ -39,7 +41,8 @@ impl DefragBacklog {
         DefragBacklog { spool_dir: Some(dir.into()), ..DefragBacklog::default() }
     }
 
-    /// Adds a batch that was committed.
+    /// Adds a batch that was committed. The caller must still hold the writer lock of that commit, so that
+    /// batches are added in commit order, and none is missed by the last round.
     pub fn note(&mut self, batch: &Batch) {
         let of_op = |op: &Op| op.key.len() + op.value.as_ref().map_or(0, |value| value.len());
         self.bytes += batch.ops().iter().map(of_op).sum::<usize>();
@@ -98,13 +101,17 @@ pub fn catch_up<'w, W: AsMut<Option<DefragBacklog>>>(
     loop {
         rounds += 1;
         let mut held = writer.lock();
+        // Take the backlog and start a new one under the same lock, so that each commit is in exactly one
+        // round.
         let missed = held.as_mut().take().unwrap_or_default();
         *held.as_mut() =
             Some(DefragBacklog { spool_dir: missed.spool_dir.clone(), ..DefragBacklog::default() });
         let is_last = missed.is_small() || rounds == ROUNDS_MAX;
         CodePath::DefragInRounds.taken_if(!is_last);
+        // Keep the lock for the last round only. During the others, commits continue into the new backlog.
         let held = is_last.then_some(held);
         caught_up.notify_all();
+        // The spool holds the older batches, so it is replayed first.
         if let Some(spool) = missed.spool {
             CodePath::DefragSpooled.taken();
             spool.replay(&mut repeat)?;

@@ -146,7 +146,7 @@ pub trait Engine: Send + Sync + 'static {
         None
     }
 
-    /// `Some` if the engine can vouch for a cache of the key index.
+    /// `Some` if the engine can store the token that ties a cache of the key index to its data.
     #[doc(hidden)]
     fn resumable(&self) -> Option<&dyn Resumable> {
         None
@@ -183,21 +183,25 @@ pub trait FileCopy {
     fn write(&self, out: &mut dyn Write) -> Result<io::Result<()>>;
 }
 
-/// An engine that can vouch for a cache of the key index, and open without reading its records.
+/// An engine that lets a member start from a cache of the key index, without reading all records.
 ///
-/// The engine stores a token with each commit. Any other writer of its files erases the token, or makes it invalid.
+/// A *token* is a random number that identifies a state of the cache. The engine stores it with each commit.
+/// Any other program that writes the engine's files erases or invalidates the token, so a member that finds
+/// its token knows that the cache still describes these records.
 pub trait Resumable {
     /// The token of the newest commit.
     fn token(&self) -> Option<u128>;
 
-    /// Makes all commits durable, and then the token.
+    /// Makes all commits durable, and then stores `token` durably. In the other order, a power cut could
+    /// leave a token whose cache lists records that the engine lacks.
     ///
     /// # Errors
     /// As [`Engine::commit`].
     fn set_token(&self, token: Option<u128>) -> Result<()>;
 
-    /// Does what opening has left out: checks all records, and finds the free pages. `visit` gets the records that the key table had
-    /// at opening, in any order. Returns whether it has seen them all; after a break, the next call begins anew.
+    /// Does the work that opening has skipped: checks all records, and finds the free pages. `visit` gets the
+    /// records that the key table had at opening, in any order. Returns whether `visit` has seen them all. If
+    /// it breaks, the next call starts from the beginning.
     ///
     /// # Errors
     /// As [`Engine::get`].

@@ -1,4 +1,7 @@
-//! Engine errors. Each stops the member, unless [`Error::is_unavailable`]: working around a failed read or write would let members diverge.
+//! The errors of an engine.
+//!
+//! An error stops the member, because working around a failed read or write would let members diverge. The
+//! exceptions are the reads of a remote engine that is unreachable, or whose database has lost records.
 
 use std::io;
 

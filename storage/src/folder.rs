@@ -1,4 +1,4 @@
-//! Checks of a folder before an engine creates a database in it.
+//! Checks on an engine's directory: that a new database hides no other, and that an open one is still there.
 
 use crate::{
     Error, Result,
@@ -28,10 +28,12 @@ pub fn names(dir: &Path) -> Result<Vec<String>> {
     Ok(entries.iter().filter_map(|entry| entry.file_name().into_string().ok()).collect())
 }
 
-/// Checks that no other engine has a database in `dir`: a program that changed its engine would silently start empty.
+/// Checks that no other engine has a database in `dir`. Otherwise a program whose engine setting has changed
+/// would silently start empty.
 ///
 /// # Errors
-/// When one has, or that cannot be ruled out because `dir` or a file in it cannot be read.
+/// When another engine has a database there, or when that cannot be ruled out because `dir` or a file in it
+/// cannot be read.
 pub fn refuse_other_engines(engine: &'static str, dir: &Path) -> Result<()> {
     let others = ["lmdb", "sled", "rocksdb", "bolt"].into_iter().filter(|other| *other != engine);
     for name in names(dir)? {
@@ -76,7 +78,7 @@ fn is_bolt(path: &Path) -> io::Result<bool> {
 /// Checks that nothing is at `path`, which a new database would replace.
 ///
 /// # Errors
-/// When something is; I/O errors.
+/// When something is at `path`, and I/O errors.
 pub fn refuse_existing(engine: &'static str, path: &Path) -> Result<()> {
     if if_exists(path.symlink_metadata()).map_err(|error| from_io(&error, path))?.is_none() {
         return Ok(());
@@ -89,7 +91,7 @@ pub fn refuse_existing(engine: &'static str, path: &Path) -> Result<()> {
 /// Checks that the open database at `path` still exists.
 ///
 /// # Errors
-/// When it does not. If that cannot be determined, it passes.
+/// When the path is missing. If that cannot be determined, the check passes.
 pub fn check_present(path: &Path) -> Result<()> {
     if matches!(path.try_exists(), Ok(false)) { Err(lost(path)) } else { Ok(()) }
 }
@@ -97,7 +99,7 @@ pub fn check_present(path: &Path) -> Result<()> {
 /// Checks that `path` still leads to the `open` file, and not to nothing or to a copy.
 ///
 /// # Errors
-/// When it does not. If that cannot be determined, it passes.
+/// When the path is missing or leads to another file. If that cannot be determined, the check passes.
 #[doc(hidden)]
 pub fn check_same_file(path: &Path, open: &File) -> Result<()> {
     match (fs::metadata(path), open.metadata()) {

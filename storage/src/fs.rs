@@ -1,7 +1,7 @@
 //! File system helpers for engines: the directory lock, preallocation and page cache control.
 //!
-//! The last two need Linux. Elsewhere they do nothing: a full disk is then noticed by the write itself, and data that a
-//! failed sync has lost may stay readable from the page cache.
+//! The last two need Linux, and do nothing elsewhere. A full disk is then noticed by the write itself, and
+//! data that a failed sync has lost may stay readable from the page cache.
 
 use crate::{Error, Result, inherit_owner};
 use rustix::fs::{FlockOperation, flock};

@@ -1,14 +1,18 @@
-//! Finds the current one among an engine's numbered databases, in a folder that may hold a user's files too.
+//! Finds the current database in a directory that may hold several, and a user's files too.
 //!
-//! A defragmentation writes generation N + 1 and then removes N, so a crash can leave both. A name does not tell that
-//! from a backup such as `db.20260101`. Each generation is therefore stamped with its number when it is created:
+//! LMDB and sled number their databases, and each one is called a *generation*. A defragmentation writes
+//! generation N + 1 and then removes N, so a crash can leave both. By its name alone, N + 1 cannot be told
+//! from a user's backup such as `db.20260101`, and opening the wrong one would lose writes. So each
+//! generation stores the number under which it was created, its *stamp*. The rules are:
 //!
-//! * **A copy** has a stamp that differs from its name. It is opened only if it is alone, as a restored backup.
-//! * **A predecessor** is removed only if its direct successor has its own stamp, and is [marked](mark_replacing) as
-//!   replacing it. Without the marker, either could be a backup under its original name.
-//! * **Earlier releases wrote no stamps.** Of two consecutive generations without one, the higher is current unless the
-//!   lower was written later. Both stay.
-//! * **Anything else is in doubt**, and the open fails.
+//! * **A copy** has a stamp that differs from its name. It is opened only if it is alone, because it is then
+//!   a restored backup.
+//! * **A predecessor** is removed only if its direct successor has the right stamp, and is
+//!   [marked](mark_replacing) as replacing it. Without the marker, either could be a backup under its
+//!   original name.
+//! * **Earlier releases wrote no stamps.** Of two consecutive generations without a stamp, the higher one is
+//!   current, provided that the lower one was not written later. Neither is removed.
+//! * **In any other case** the open fails, and the user has to move the other files away.
 
 #[allow(deprecated)]
 pub use crate::deprecated::current;
@@ -40,7 +44,8 @@ pub struct Current {
     pub replaced: Option<u64>,
 }
 
-/// Parses the number between `prefix` and `suffix`, if an engine could have written it: not `0`, `007` or `+7`.
+/// Parses the number between `prefix` and `suffix`. Returns `None` for a spelling that no engine writes, such
+/// as `0`, `007` or `+7`.
 pub fn number(name: &str, prefix: &str, suffix: &str) -> Option<u64> {
     let digits = name.strip_prefix(prefix)?.strip_suffix(suffix)?;
     digits
@@ -52,7 +57,8 @@ pub fn number(name: &str, prefix: &str, suffix: &str) -> Option<u64> {
 /// Chooses among the complete generations `numbers`; `None` if there are none.
 ///
 /// # Errors
-/// [`Error::Corrupt`] in doubt; the errors of `stamp`. A generation that could not be read may be the current one.
+/// [`Error::Corrupt`] if the rules do not identify one generation. The errors of `stamp` are passed on,
+/// because a generation that could not be read may be the current one.
 pub fn find_current(
     mut numbers: Vec<u64>,
     path: impl Fn(u64) -> PathBuf,
@@ -71,7 +77,8 @@ pub fn find_current(
     })
 }
 
-/// Durably records that the generation at the absolute path `successor` replaces the previous one, before it is complete.
+/// Durably records that the generation at the absolute path `successor` replaces the previous one. Call it
+/// before the successor gets its final name, so that no crash leaves both without the marker.
 ///
 /// # Errors
 /// I/O errors.
@@ -80,7 +87,8 @@ pub fn mark_replacing(successor: &Path) -> Result<()> {
     File::create(&marker).and_then(|_| sync_parent(&marker)).map_err(|error| from_io(&error, &marker))
 }
 
-/// Removes the marker of [`mark_replacing`], once either generation is gone. After a failure, the next open does that.
+/// Removes the marker of [`mark_replacing`]. Call it once either generation is gone. If it fails, the next
+/// open removes the marker.
 pub fn unmark_replacing(successor: &Path) {
     let marker = marker(successor);
     // Sync the directory first, or a power cut could bring back both generations without the marker.
@@ -99,15 +107,19 @@ fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
-/// Applies the module's rules to generations in ascending order.
+/// Applies the module's rules to generations in ascending order. Returns `None` if they are ambiguous.
 fn choose(mut found: Vec<(u64, Stamp)>) -> Option<Current> {
+    // Ignore copies.
     found.retain(|(number, stamp)| !matches!(stamp, Stamp::Number(original) if original != number));
+    // Start at the lowest stamped generation, if there is one. Each higher generation must then be the direct
+    // successor of the one before it, or else it is unknown which of them has the latest writes.
     let first_stamped = found.iter().position(|(_, stamp)| matches!(stamp, Stamp::Number(_)));
     let (&(mut current, mut current_stamp), higher) = found[first_stamped.unwrap_or(0)..].split_first()?;
     for &(number, stamp) in higher {
         let is_next = number == current + 1;
         let may_succeed = match (current_stamp, stamp) {
-            // Only the next number could be a successor that was damaged.
+            // An unreadable file could be a damaged successor only if it has the next number. Any other is
+            // taken for an unrelated file.
             (_, Stamp::Unreadable) if !is_next => continue,
             (_, Stamp::Number(_)) | (Stamp::Unreadable, Stamp::Missing(_)) => true,
             (Stamp::Missing(lower), Stamp::Missing(higher)) => lower <= higher,
@@ -118,6 +130,7 @@ fn choose(mut found: Vec<(u64, Stamp)>) -> Option<Current> {
         }
         (current, current_stamp) = (number, stamp);
     }
+    // The predecessor is removed only if it is readable, and a stamp proves that it was replaced.
     let predecessor =
         found.iter().find(|(number, stamp)| number + 1 == current && *stamp != Stamp::Unreadable);
     let replaced = predecessor.filter(|_| first_stamped.is_some()).map(|(number, _)| *number);

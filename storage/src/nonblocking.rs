@@ -4,9 +4,10 @@
 //! by reading its files through [`FileReads`]. The mode belongs to the thread, so [`Engine`](crate::Engine) needs no second set of
 //! methods, and other engines just block.
 //!
-//! Linux tells a miss of the page cache by `RWF_NOWAIT`. Where that is not supported (NFS, ZFS, FUSE, other systems), treating every
-//! read as a miss would slow cached reads severalfold. There a read blocks, and a slow one fails those after it. So the thread
-//! waits for the disk once at most, not once for each record.
+//! On Linux, a read with `RWF_NOWAIT` fails if the data is not in the page cache. Some file systems (NFS,
+//! ZFS, FUSE) and other operating systems lack that. Treating every read there as a miss would slow cached
+//! reads severalfold. So the read blocks instead, and if it was slow, the following reads fail. The thread
+//! then waits for the disk at most once, and not once for each record.
 
 use std::{
     cell::Cell,
@@ -17,7 +18,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A read that takes longer is taken to have waited for the disk. A cached page takes about a microsecond.
+/// A read that takes longer than this is assumed to have waited for the disk. A cached page takes about a
+/// microsecond.
 const SLOW_READ: Duration = Duration::from_micros(100);
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,7 @@
-//! Owners and modes of files that replace others, also when root runs a tool on a member's data.
+//! Preserves the owner and mode of a file when another file replaces it.
+//!
+//! Root often runs a tool on a member's data. If the new files belonged to root, the member could not open
+//! them.
 
 use std::{
     collections::BTreeMap,

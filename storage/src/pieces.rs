@@ -1,8 +1,9 @@
-//! Commits a compaction's deletions in pieces, so that making room needs little of it.
+//! Commits a compaction's deletions in pieces, so that a compaction can free space on a disk that is full.
 //!
-//! A tree copies each page that it deletes from, and frees the old page only afterwards. Engines keep a small reserve for that, which a
-//! batch of scattered deletions exceeds. In pieces it fits, because each piece reuses the pages that the previous one has freed.
-//! An engine may also divide the batch by itself, where the copied pages would take too much memory.
+//! A copy-on-write tree copies each page that it deletes from, and frees the old page only after the commit.
+//! Engines keep a small reserve of space for that, which a large batch of scattered deletions exceeds. Smaller
+//! pieces fit, because each piece reuses the pages that the previous one has freed. An engine may also divide
+//! such a batch by itself, if the copied pages would take too much memory.
 
 use crate::{Batch, Error, Op, Result, Table};
 
@@ -22,6 +23,7 @@ pub fn is_compacted(op: &Op) -> bool {
 /// # Errors
 /// Those of `commit`. Some of the deletions may be committed then.
 pub fn commit_in_pieces(batch: &Batch, commit: &dyn Fn(&Batch) -> Result<()>) -> Result<()> {
+    // A batch with fewer than two deletions cannot be divided, which ends the recursion.
     if batch.ops().iter().filter(|op| is_compacted(op)).nth(1).is_none() {
         return commit(batch);
     }
@@ -29,6 +31,7 @@ pub fn commit_in_pieces(batch: &Batch, commit: &dyn Fn(&Batch) -> Result<()>) ->
     if !matches!(outcome, Err(Error::Full(_))) {
         return outcome;
     }
+    // The engine may have committed some deletions before it failed. Repeating them is harmless.
     let (mut older, rest): (Vec<_>, Vec<_>) = batch.ops().iter().cloned().partition(is_compacted);
     let newer = older.split_off(older.len() / 2);
     commit_in_pieces(&older.into_iter().collect(), commit)?;

@@ -1,4 +1,8 @@
-//! How far an engine's log is known to have been synced, which tells damage at its end from a torn write.
+//! Records how far an engine's own log is known to be synced.
+//!
+//! A log that ends in an incomplete record may have been torn by a power cut, which is harmless, or it may be
+//! damaged. The two look alike. But a power cut cannot lose what was synced, so a log that ends before the
+//! recorded position is damaged, and opening it would lose commits without notice.
 
 use crate::{
     Error, Result,
@@ -10,7 +14,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// A file with a position and its complement. Raising it is not synced: any older position is a lower bound too.
+/// A file that holds a log position and its bitwise complement, which serves as a checksum.
+///
+/// Raising the mark is not synced. After a power cut the file may hold an older position, which is still a
+/// valid lower bound.
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct SyncedMark {
@@ -29,8 +36,11 @@ impl SyncedMark {
         Ok(SyncedMark { file: file.map_err(|error| from_io(&error, &path))?, path })
     }
 
-    /// Fails with `damage` if a recovery in `dir` has not reached the mark. A missing or damaged mark is no bound; one that
-    /// cannot be read is an error.
+    /// Checks that the log in `dir`, which was recovered up to position `recovered`, reaches the mark. A
+    /// missing or damaged mark sets no bound.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] with the text of `damage` if the log ends before the mark, and I/O errors.
     pub fn check(dir: &Path, recovered: u64, damage: impl FnOnce() -> String) -> Result<()> {
         let path = dir.join(Self::NAME);
         let bytes = if_exists(fs::read(&path)).map_err(|error| from_io(&error, &path))?.unwrap_or_default();

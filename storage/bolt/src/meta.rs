@@ -1,7 +1,12 @@
-//! Meta pages: the root page and the high-water mark.
+//! Meta pages, which say where a commit's tree is.
 //!
-//! bbolt commits by writing one of two alternating meta pages after the pages that it points to. At least one is always
-//! intact, and the valid one with the higher transaction id is current.
+//! Pages 0 and 1 of the file are meta pages. A commit first writes its data pages, and then overwrites the
+//! older of the two. A crash can tear only that one, so at least one is always intact. The one with a valid
+//! checksum and the higher transaction id is current.
+//!
+//! After bbolt's fields, our engine adds a *signature*, and optionally a [`Stamp`]. bbolt ignores both and
+//! erases them with its next commit. So their presence proves that etcd has not written the file since we
+//! did.
 
 use crate::{
     Error, ReadAt, Result,
@@ -26,7 +31,7 @@ const STAMP_SUM_AT: usize = STAMP_AT + 24;
 /// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
-    /// Names the cache.
+    /// Identifies the state of the index cache that describes this commit.
     pub(crate) token: u128,
     /// The number of pages outside the commit's tree, which makes the quota exact before the free pages are
     /// found.

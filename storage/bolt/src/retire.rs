@@ -1,9 +1,10 @@
-//! Closing a database file that another one has replaced.
+//! Closes a database file that a rename has replaced.
 //!
-//! Programs that read the old file, a backup for one, keep it intact. A program that has it open for *writing* is bbolt
-//! waiting for the lock: it opens first and never looks at the name again. Given the stale file, etcd would write into
-//! an unlinked one, and `etcdutl defrag` would rename a copy of it over the live database. Only then are the meta pages
-//! zeroed, as any commit would overwrite them, so that the waiter fails with `invalid database`.
+//! Another program may still have the old file open. A reader, such as a backup, must find it intact. But a
+//! program that has it open for *writing* is bbolt waiting for our lock: bbolt opens the file first, and
+//! never checks the name again. If it got the stale file, etcd would write to a file without a name, and
+//! `etcdutl defrag` would rename a copy of stale data over the live database. So if there is such a waiter,
+//! the meta pages are zeroed, and the waiter fails with `invalid database`.
 
 use nix::fcntl::{Flock, FlockArg};
 use oxetcd_storage::{UnlinkedFile, is_open_for_writing};
@@ -18,9 +19,10 @@ use std::{
     time::Duration,
 };
 
-/// The largest page of any machine: both metas lie within two of them.
+/// The largest page size of any machine. Both meta pages lie within twice this length.
 const PAGE_BYTES_MAX: usize = 64 << 10;
-/// A child between `fork` and `exec` shares our own descriptor, and looks like a waiter for a moment.
+/// How often to look for a waiter. Between `fork` and `exec`, a child process shares our descriptor, and
+/// looks like a waiter for a moment.
 const CHECKS: usize = 10;
 const CHECK_PAUSE: Duration = Duration::from_millis(10);
 
@@ -30,7 +32,8 @@ pub(crate) fn close(lock: Flock<File>) -> io::Result<()> {
     if !cfg!(target_os = "linux") || lock.metadata()?.nlink() > 0 {
         return Ok(());
     }
-    // We must drop our own write access before that of others can be detected. The shared lock blocks the waiter.
+    // Our own write access must end before that of others can be detected. The shared lock keeps the waiter
+    // blocked meanwhile.
     let read_only = reopen(&lock, false)?;
     lock.relock(FlockArg::LockSharedNonblock)?;
     let shared = Flock::lock(read_only, FlockArg::LockSharedNonblock).map_err(|(_, errno)| errno)?;

@@ -1,7 +1,9 @@
-//! Detects at a start that records were lost, by comparing their total length with [`Progress::record_bytes`].
+//! Detects lost records at startup, by comparing their total length with [`Progress::record_bytes`].
 //!
-//! That sum includes the records of an unfinished flush, so those are measured and subtracted. A later insert can only
-//! hide a loss. No deletion runs, because this member is registered and has finished no compaction.
+//! The database updates that total with each insert and deletion. Startup scans the records up to the flushed
+//! revision, but the total also includes the newer records of an unfinished flush, so those are measured and
+//! subtracted. A concurrent insert lowers the expected length, so it can hide a loss but cannot cause a false
+//! alarm. No deletion runs meanwhile, because this member is registered and has finished no compaction.
 
 use crate::{Error, Progress, RecordStore, format, shared::Shared};
 use oxetcd_api::Revision;
@@ -9,7 +11,8 @@ use oxetcd_datastore::StoreError;
 use std::time::Instant;
 
 const PAGE_RECORDS: usize = 4096;
-/// A commit over several shards becomes visible shard by shard, so a shortfall must last for this many retry intervals.
+/// A commit over several shards becomes visible shard by shard. So a shortfall counts only if it is still
+/// there after this many retry intervals.
 const SETTLE_INTERVALS: u32 = 10;
 
 /// The expected result of the first scan.
@@ -21,7 +24,7 @@ pub(crate) struct Audit {
 }
 
 impl Audit {
-    /// `progress` must have been read before this call.
+    /// Computes the expected length. `progress` must have been read before this call.
     pub(crate) fn new(store: &dyn RecordStore, progress: Progress) -> Result<Audit, StoreError> {
         let (mut from, mut bytes) = (Revision::new(progress.revision + 1, 0), progress.record_bytes);
         loop {

@@ -1,4 +1,7 @@
-//! The engine's interface.
+//! The cached engine, which makes a database that all members share look like a local engine.
+//!
+//! A commit changes only this member's memory. The leader's background thread later *flushes* the same
+//! changes to the database. Records that are no longer in memory are read from there.
 
 use crate::{
     Error, Options, Reader, RecordStore,
@@ -98,7 +101,7 @@ impl CachedEngine {
         self.shared.control.lock().heartbeat_time
     }
 
-    /// For how long this member has tried in vain to write to the database.
+    /// For how long this member's heartbeats have gone unconfirmed by the database.
     #[doc(hidden)]
     pub fn outage(&self) -> Duration {
         self.shared.control.lock().unconfirmed_since.map_or(Duration::ZERO, |since| since.elapsed())
@@ -142,6 +145,8 @@ impl CachedEngine {
         visit: &mut dyn FnMut(usize, Option<Bytes>) -> ControlFlow<()>,
     ) -> Result<()> {
         let mut visit = |at: usize, data: Option<Data>| {
+            // Records are stored by revision, but a tombstone's key has an extra byte. A record matches only
+            // the form of the key that it was written with.
             let is_tombstone = keys[at].len() > Revision::default().to_bytes().len();
             visit(at, data.filter(|data| data.tombstone == is_tombstone).map(|data| data.bytes))
         };
@@ -199,6 +204,7 @@ impl Engine for CachedEngine {
 
     fn commit(&self, batch: &Batch, _durability: Durability) -> Result<()> {
         let shared = &self.shared;
+        // Unflushed changes cannot be evicted. Wait for a flush if they take too much memory.
         shared.changed.wait_while(&mut shared.control.lock(), |control| {
             !control.is_closed && shared.local.read().backlog_bytes() > shared.options.backlog_bytes
         });
@@ -231,9 +237,11 @@ impl Engine for CachedEngine {
 
 impl Remote for CachedEngine {
     fn scan_metadata(&self, visit: &mut VisitMetadata<'_>) -> Result<()> {
-        // A start can take minutes, and should not begin again for one lost connection.
+        // Startup can take minutes, and should not begin again because of one lost connection.
         retrying(|| {
             let newest_main = self.shared.local.read().newest_main;
+            // The first scan also builds the summaries that later scans are checked against. They are valid
+            // only if the scan is complete, and no record was committed since the engine was opened.
             let mut audit = self.audit.lock().take().filter(|audit| audit.revision == newest_main);
             let (mut found_bytes, mut usage) = (0, self.shared.local.read().usage.part());
             let mut census = Census::default();

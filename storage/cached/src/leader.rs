@@ -1,8 +1,16 @@
-//! The leader's work: flushing, deleting what no reader needs, and expiring silent or stalled readers.
+//! The leader's work on the database: flushing, deleting what no member needs, and expiring members.
 //!
-//! Every write can be repeated and is fenced by the term, so nothing here needs to know whether a failed one took effect.
-//! But a failover to an asynchronous standby may lose confirmed pieces and no entry of the log, so that the cluster rightly goes on.
-//! Work in progress is therefore [checked](Leader::rewind_lost_pieces) after any failure.
+//! * A *flush* inserts the new records in pieces, and then stores the other tables and the log index in one
+//!   transaction. Only that last step makes the records count as stored.
+//! * A *reader* is a member's registration. It says which log entries and records the member still needs. The
+//!   leader deletes only what no reader needs, and *expires* a reader that would hold that up for ever.
+//!
+//! Every write can be repeated, so nothing here needs to know whether a failed one took effect. Every write
+//! is also *fenced*: the database rejects it if there is a newer term.
+//!
+//! A failover to an asynchronous standby may lose confirmed pieces without losing any log entry, and the
+//! cluster then rightly continues. So after any failure, the work in progress is
+//! [checked](Leader::rewind_lost_pieces).
 
 use crate::{Fence, Flush, Progress, Reader, Record, Status, format, shared::Shared};
 use hashbrown::HashMap;
@@ -79,8 +87,9 @@ impl Leader {
         self.needs_check = true;
     }
 
-    /// After a failure, restarts a flush or a deletion whose last piece the database has lost. Finishing it would mark records as
-    /// stored that are missing, or as deleted that remain. A database loses only its newest commits, so one record proves all pieces.
+    /// After a failure, restarts a flush or a deletion whose last piece the database has lost. Finishing it
+    /// instead would mark missing records as stored, or remaining ones as deleted. A database loses only its
+    /// newest commits, so if the last piece has survived, all earlier ones have.
     fn rewind_lost_pieces(&mut self) -> Result<(), StoreError> {
         if !self.needs_check {
             return Ok(());
@@ -101,7 +110,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Does a piece of each kind of work. `is_new`: `status` has just been read.
+    /// Does one piece of each kind of work. `is_new` says that `status` comes from a heartbeat that has just
+    /// returned; the work that is done once for each heartbeat runs only then.
     pub(crate) fn step(&mut self, status: &Status, is_new: bool) -> Result<Outcome, StoreError> {
         let mut results = Vec::new();
         if is_new {
@@ -120,7 +130,8 @@ impl Leader {
         results.into_iter().try_fold(Outcome::Idle, |outcome, result| Ok(outcome.max(result?)))
     }
 
-    /// Inserts the next piece of records, or after the last one stores the state.
+    /// Inserts the next piece of records, or after the last one stores the state. A new flush begins only if
+    /// it `is_due`, or if much is unflushed.
     pub(crate) fn flush(&mut self, is_due: bool) -> Result<Outcome, StoreError> {
         self.rewind_lost_pieces()?;
         let shared = &self.shared;
@@ -167,12 +178,16 @@ impl Leader {
         Ok(Outcome::Busy)
     }
 
+    /// Deletes the next piece of the oldest compaction's records. A final call with an empty piece marks the
+    /// compaction as deleted.
     fn delete_records(&mut self, readers: &[Reader]) -> Result<Outcome, StoreError> {
         self.rewind_lost_pieces()?;
         let shared = &self.shared;
         let local = shared.local.read();
         let (known, oldest) = (local.flushed, local.removed.oldest().cloned());
         drop(local);
+        // The compaction must be flushed, or a starting member would load a state that still needs its
+        // records. And every running member must have finished it, and have no older view open.
         let Some(oldest) = oldest.filter(|oldest| {
             oldest.index <= known.index && readers.iter().all(|reader| reader.compacted >= oldest.revision)
         }) else {
@@ -198,6 +213,7 @@ impl Leader {
         Ok(Outcome::Busy)
     }
 
+    /// Deletes the log entries that are flushed, and that every reader has applied.
     fn delete_log(&mut self, status: &Status) -> Result<Outcome, StoreError> {
         // A member that registers later starts from this flushed index or a newer one.
         let through =
@@ -211,9 +227,11 @@ impl Leader {
         Ok(Outcome::Idle)
     }
 
+    /// Removes the readers that have been silent or stalled for the whole timeout.
     fn expire(&mut self, Status { progress, readers }: &Status) -> Result<Outcome, StoreError> {
         let options = &self.shared.options;
-        // A longer gap was an outage, or a pause of this process. Neither counts against the others.
+        // A long gap between two observations was an outage, or a pause of this process. Neither is the other
+        // members' fault, so it counts as two heartbeat intervals at most.
         let gap = std::mem::replace(&mut self.observed_at, Instant::now()).elapsed();
         let gap = gap.min(2 * options.heartbeat_interval());
         let compaction = self.shared.local.read().removed.oldest().map(|oldest| oldest.revision);

@@ -1,4 +1,10 @@
-//! A member's in-memory state, and how it relates to the database. No I/O.
+//! A member's in-memory state, and how it relates to the database. This module does no I/O.
+//!
+//! The *small tables* are all tables but that of the records. They are kept in memory completely. Of the
+//! records, the newest are kept in order in `recent`, and some older ones in a cache.
+//!
+//! A *flush* is the leader's write of its state to the database. Every member tracks what is not flushed yet,
+//! and evicts none of it, so that any member can take over as the leader.
 
 use crate::{
     Flush, Progress,
@@ -34,11 +40,14 @@ struct Change {
     index: u64,
 }
 
-/// Invariant: the database has every record up to `stored_main` that a view needs, and `recent` every later one.
-/// `stored_main` is at most `flushed.revision` and `newest_main`.
+/// A member's state as of its last commit.
+///
+/// Invariant: the database has every record up to `stored_main` that a view needs, and `recent` has every
+/// later one. `stored_main` is at most `flushed.revision` and `newest_main`.
 pub(crate) struct Local {
     /// All tables but that of the records.
     pub(crate) tables: Memory,
+    /// The last unflushed change of each key of the small tables.
     changes: HashMap<(Table, Bytes), Change>,
     change_bytes: usize,
     recent: VecDeque<Recent>,
@@ -57,7 +66,9 @@ pub(crate) struct Local {
     pub(crate) commits: u64,
     /// The applied index of the last commit.
     pub(crate) index: u64,
+    /// The highest main revision that this member has committed.
     pub(crate) newest_main: i64,
+    /// The main revision up to which records may have left `recent`, and must be read from the database.
     pub(crate) stored_main: i64,
     /// The last compaction that this member has finished.
     pub(crate) compacted: i64,
@@ -98,6 +109,7 @@ impl Local {
 
     /// Applies all of `batch`, or nothing.
     pub(crate) fn commit(&mut self, batch: &Batch) -> Result<()> {
+        // Validate the whole batch before anything is changed.
         let (mut tables, mut records) = (Vec::new(), Vec::with_capacity(batch.ops().len()));
         let (mut index, mut compacted) = (self.index, self.compacted);
         let mut last = Revision::new(self.newest_main, i64::MAX);

@@ -1,7 +1,8 @@
-//! Starts from the flushed state.
+//! Loads a member's state from the database at startup.
 //!
-//! Registering comes first. From then on the leader deletes neither records nor batches of the log until this member
-//! reports that it has passed them, so what it loads stays valid for as long as loading takes.
+//! The member first registers as a reader. From then on, the leader deletes neither records nor log entries
+//! until this member reports that it has passed them. So what it loads stays valid for as long as loading
+//! takes.
 
 use crate::{
     Error, Options, RecordStore, Stored,
@@ -51,6 +52,7 @@ pub(crate) fn retry<T>(pause: Duration, call: impl Fn() -> Result<T, StoreError>
     }
 }
 
+/// Builds the in-memory state from the stored tables.
 fn local(Stored { progress, state, last_deleted }: Stored, options: &Options) -> Result<Local, Error> {
     let (mut batch, mut index, mut compaction) = (Batch::new(), 0, None);
     for (table, key, value) in state {

@@ -82,6 +82,7 @@ impl Shared {
         let (revisions, len_max) = next_group(slots, group_bytes);
         let fetched = self.call(|store| store.fetch(&revisions, len_max))?;
         if fetched.len() < revisions.len() {
+            // A missing row is really absent only if the leader was still keeping this member's records.
             self.check_registered()?;
         }
         let fetched: HashMap<_, _> = fetched.into_iter().map(|record| (record.revision, record)).collect();

@@ -1,4 +1,8 @@
-//! The records that this member has compacted, and that the database may still have.
+//! Tracks the records that this member has compacted, and that the database may still have.
+//!
+//! The leader deletes a compaction's records only when every member has finished that compaction. Until then,
+//! this member *hides* them from its reads, except from views that were opened before they were removed. Once
+//! the database has deleted them, they are *forgotten*.
 
 use oxetcd_api::Revision;
 use std::{

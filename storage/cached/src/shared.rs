@@ -85,7 +85,8 @@ impl Shared {
         }
     }
 
-    /// Takes in the response to a heartbeat.
+    /// Processes the response to a heartbeat. It fails if the database has lost commits that this member has
+    /// seen, or if this member is no longer registered.
     pub(crate) fn accept(&self, Status { progress, readers }: &Status) -> Result<(), Error> {
         let known = self.local.read().flushed;
         if progress.index < known.index

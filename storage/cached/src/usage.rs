@@ -1,13 +1,15 @@
 //! The bytes of the records that this member has not compacted, which is what the quota limits.
 //!
-//! The database holds more for as long as any member's snapshot needs it. That must not count, as a local engine's old
-//! pages do not: nothing that a client can do would free it. Tombstones are left out, because the index lacks their length.
+//! The database keeps compacted records for as long as any member's snapshot needs them. Those must not
+//! count, just as a local engine's old pages do not, because nothing that a client can do would free them.
+//! Tombstones are left out too: a compaction takes the lengths of what it removes from the key index, which
+//! has none for them.
 
 /// A count that depends only on this member's own commits and compactions.
 #[derive(Default)]
 pub(crate) struct Usage {
     bytes: u64,
-    /// The compaction that the start runs again, if there is one.
+    /// The unfinished compaction that startup runs again, if there is one.
     resumed: Option<i64>,
     /// The part of `bytes` that this compaction may still remove.
     doubtful_bytes: u64,

@@ -1,4 +1,9 @@
-//! A consistent view of the records: those of the database up to some revision, then the newest ones from memory.
+//! A consistent view of the records, which reads older ones from the database and the newest from memory.
+//!
+//! The database is shared by all members, so it does not hold exactly this member's records. It may have
+//! newer ones, which the view excludes by revision. It may also have some that this member has compacted,
+//! which the view hides. Records are immutable, and the leader deletes none that an open view needs, so a
+//! scan can read them page by page without a database transaction.
 
 use crate::{
     Listed,
@@ -29,9 +34,14 @@ type VisitRecord<'a> = dyn FnMut(Revision, &Data, usize) -> ControlFlow<()> + 'a
 /// The records as of one commit. While it exists, the database deletes none of them.
 pub(crate) struct View {
     shared: Arc<Shared>,
+    /// The number of this member's last commit when the view was opened. Later compactions hide nothing from
+    /// it.
     commit: u64,
+    /// The highest main revision in the view.
     newest_main: i64,
+    /// The last compaction that had finished. The view holds back the deletions of all later ones.
     compacted: i64,
+    /// The summary of the records that a scan of the whole view must find.
     census: Option<Census>,
 }
 
@@ -39,7 +49,8 @@ pub(crate) struct View {
 struct Cursor {
     next: Revision,
     last_main: i64,
-    /// How many main revisions the next list spans. Each shard returns up to a whole page, so it is kept narrow.
+    /// How many main revisions the next query spans. Each shard returns up to a whole page of rows, so the
+    /// window is kept as narrow as the density of the records allows.
     window: i64,
     with_values: bool,
 }
@@ -90,6 +101,7 @@ impl View {
             found.add(revision);
             let key = revision.to_tombstone_bytes();
             let flow = visit(&key[..key.len() - usize::from(!data.tombstone)], &data.bytes, len);
+            // A scan that its visitor has stopped cannot be compared with the census.
             expected.take_if(|_| flow.is_break());
             flow
         };
@@ -97,6 +109,7 @@ impl View {
         expected.and_then(|expected| expected.mismatch(found)).map_or(Ok(()), Err)
     }
 
+    /// Visits the next page of records, from the database or from memory, and advances the cursor.
     fn page(&self, cursor: &mut Cursor, visit: &mut VisitRecord<'_>) -> Result<ControlFlow<()>> {
         let local = self.shared.local.read();
         if cursor.next.main <= local.stored_main {
@@ -119,6 +132,8 @@ impl View {
         Ok(page.iter().try_for_each(|(revision, data)| visit(*revision, data, data.bytes.len())))
     }
 
+    /// Visits the next page of records that the database holds. `stored_main` and `generation` were read
+    /// together, before the query.
     fn stored_page(
         &self,
         cursor: &mut Cursor,
@@ -135,9 +150,13 @@ impl View {
         let last_main = from.main.saturating_add(cursor.window - 1).min(cursor.last_main).min(stored_main);
         let mut listed = shared.call(|store| store.list(from, last_main, limit))?;
         CodePath::DatastoreInPages.taken_if(listed.len() == limit);
+        // If this member's registration has expired, the leader may have deleted rows that the list should
+        // have.
         shared.check_registered()?;
         let local = shared.local.read();
         if local.removed.generation != generation {
+            // Compacted records were deleted and forgotten during the query. The list may still contain them,
+            // and nothing would hide them any more. The cursor has not moved, so the page is read again.
             return Ok(ControlFlow::Continue(()));
         }
         cursor.advance(&listed, last_main, limit);
@@ -145,6 +164,8 @@ impl View {
         // The records before a lost one are still visited, because the visitor may need no more.
         listed.retain(|record| lost.is_none_or(|lost| record.revision < lost));
         listed.retain(|record| !local.removed.hides(record.revision, self.commit));
+        // Take each record from memory if possible. Otherwise fetch it, unless the list already has all that
+        // is needed.
         let slot = |record: &Listed| match local.get(record.revision, false) {
             Some(data) => Slot::Found(data.clone()),
             None if cursor.with_values && record.len > record.meta.len() => {
@@ -186,7 +207,8 @@ fn first_lost(history: &History, listed: &[Listed], range: Range<Revision>) -> O
 }
 
 impl Cursor {
-    /// Moves past a list that was read up to `last_main`, and fits the window to the density of the records.
+    /// Moves past a list that was requested up to `last_main`. A full list narrows the window to the
+    /// revisions that it spanned, and a short one widens it.
     fn advance(&mut self, listed: &[Listed], last_main: i64, limit: usize) {
         match listed.last() {
             Some(last) if listed.len() >= limit => {

@@ -97,7 +97,8 @@ impl Worker {
     }
 
     fn step(&mut self) -> Result<Outcome, Error> {
-        // After a failure this may be another server. If it has lost a flush, the next one would hide that from a later heartbeat.
+        // After a failure, the connection may lead to another server, so a heartbeat must come first. It
+        // detects a lost flush, which the next flush would hide by raising the flushed index again.
         let is_new = self.is_failing || self.until_heartbeat().is_zero();
         if is_new {
             self.heartbeat()?;
@@ -121,7 +122,7 @@ impl Worker {
         let began = Instant::now();
         let status = self.shared.store.heartbeat(reader);
         let is_transient = |error: &StoreError| error.severity == Severity::Transient;
-        // One lost connection is no outage.
+        // A single lost connection is not an outage. Only a second failure in a row makes reads fail fast.
         let is_unreachable = self.is_failing && status.as_ref().is_err_and(is_transient);
         self.shared.update(|control| control.is_unreachable = is_unreachable);
         let status = status?;
@@ -132,7 +133,8 @@ impl Worker {
         Ok(())
     }
 
-    /// A failure stops no other work, because deleting is what frees space.
+    /// Runs the requested probe for disk space. A failure does not stop the other work, because that includes
+    /// the deletions which free space.
     fn probe_space(&mut self) {
         let wanted = self.shared.control.lock().probe_bytes;
         let Some(bytes) = wanted.filter(|_| Instant::now() >= self.next_probe) else { return };
@@ -154,7 +156,7 @@ impl Worker {
         }
     }
 
-    /// The last calls of a clean stop. Neither is needed for safety.
+    /// Flushes and unregisters at a clean shutdown. Neither is needed for safety.
     fn finish(&mut self) -> Result<(), Error> {
         if let Some(leader) = self.leader.as_mut().filter(|_| !self.is_failing) {
             while leader.flush(true).is_ok_and(|outcome| outcome == Outcome::Busy) {}

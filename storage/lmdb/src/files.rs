@@ -45,8 +45,8 @@ impl Dir {
         Ok(Dir { path: lock.path().to_owned(), _lock: lock })
     }
 
-    /// Records for the next open that a commit failed. The marker is not synced: it warns of stale data in the page
-    /// cache, and need not outlive that.
+    /// Records for the next open that a commit has failed. The marker warns of stale data in the kernel's
+    /// page cache. A power cut clears that cache, so the marker needs no sync.
     pub(crate) fn note_failure(&self) {
         // If even this fails, the file system has to be remounted, which clears its page cache.
         let _ = File::create(self.path.join(FAILED));

@@ -46,15 +46,15 @@ pub(crate) fn spare_bytes(total_bytes: u64) -> u64 {
 pub(crate) struct Demand {
     /// Estimated bytes of the pages that it writes.
     pub(crate) bytes: u64,
-    /// Whether it deletes and is small.
-    frees_space: bool,
+    /// Whether the batch may use the reserve, because it deletes and writes little.
+    may_use_reserve: bool,
     deletions: u64,
 }
 
 impl Demand {
     /// The demand of `batch`.
     pub(crate) fn of(batch: &Batch, page_bytes: u64) -> Self {
-        let mut demand = Demand { bytes: 0, frees_space: false, deletions: 0 };
+        let mut demand = Demand { bytes: 0, may_use_reserve: false, deletions: 0 };
         for op in batch.ops() {
             let Some(value) = &op.value else {
                 demand.deletions += 1;
@@ -64,15 +64,15 @@ impl Demand {
             // Large values use overflow pages.
             demand.bytes += if bytes > page_bytes / 2 { bytes.next_multiple_of(page_bytes) } else { bytes };
         }
-        demand.frees_space = batch.may_use_reserve() && demand.bytes <= SMALL_BYTES;
+        demand.may_use_reserve = batch.may_use_reserve() && demand.bytes <= SMALL_BYTES;
         // Allow for partly filled pages and for branches.
         demand.bytes += demand.bytes / 8 + 16 * page_bytes;
         demand
     }
 
     /// How much of the reserve this batch must leave.
-    fn leaves(self, spare_bytes: u64) -> u64 {
-        if self.frees_space { 0 } else { spare_bytes }
+    fn reserve_to_keep(self, spare_bytes: u64) -> u64 {
+        if self.may_use_reserve { 0 } else { spare_bytes }
     }
 }
 
@@ -100,11 +100,11 @@ impl Space {
     pub(crate) fn take(&mut self, env: &Env, demand: Demand, max_bytes: Option<u64>) -> Result<()> {
         let total = env.usage()?.total_bytes;
         let spare = spare_bytes(max_bytes.unwrap_or(total));
-        let leaves = demand.leaves(spare);
-        let end = total + demand.bytes + leaves;
+        let kept = demand.reserve_to_keep(spare);
+        let end = total + demand.bytes + kept;
         // Pages that are free already need no new space.
         let fits_with = |allocated: u64| {
-            env.free_bytes(env.oldest_view()).map(|free| demand.bytes + leaves <= free + allocated)
+            env.free_bytes(env.oldest_view()).map(|free| demand.bytes + kept <= free + allocated)
         };
         if max_bytes.is_some_and(|max| end > max.saturating_add(spare)) && !fits_with(0)? {
             let limit = max_bytes.unwrap_or_default();
@@ -116,12 +116,13 @@ impl Space {
         if end <= self.reserved_bytes || self.reserve_ahead(total + demand.bytes + spare).is_ok() {
             return Ok(());
         }
-        if leaves > 0 && fits_with(self.reserved_bytes.saturating_sub(total))? {
+        // The disk is nearly full. The batch may still fit into free pages and the space that is allocated.
+        if kept > 0 && fits_with(self.reserved_bytes.saturating_sub(total))? {
             return Ok(());
         }
         match self.reserve(end) {
-            // Deletions are attempted regardless.
-            Err(error) if leaves > 0 => Err(from_io(&error, env.path())),
+            // Only an ordinary batch is refused here. Deletions are attempted regardless.
+            Err(error) if kept > 0 => Err(from_io(&error, env.path())),
             _ => Ok(()),
         }
     }

@@ -9,7 +9,7 @@ use std::{io, net::IpAddr, sync::Arc};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_postgres::CancelToken;
 
-/// Where a session is.
+/// The server that a session is on.
 pub(crate) struct Target {
     pub(crate) host: Host,
     pub(crate) address: Option<IpAddr>,

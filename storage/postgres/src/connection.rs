@@ -1,4 +1,6 @@
-//! One connection. It has no task of its own: the caller's future does its I/O, so dropping a call closes the socket.
+//! One connection to the database.
+//!
+//! It has no task of its own. The caller's future does its I/O, so dropping a call closes the socket.
 
 use crate::{
     cancel::Target,
@@ -32,8 +34,8 @@ pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 const CANCEL_PAUSES: [Duration; 3] =
     [Duration::from_millis(500), Duration::from_millis(500), Duration::from_secs(4)];
 
-/// Tests that no pooler is in between: the two settings then come from this client's startup message. A pooler opens
-/// sessions itself, and applies the settings with `SET`.
+/// Tests that no connection pooler is in between. Without one, these two settings come from this client's
+/// startup message. A pooler opens its sessions itself, and applies the settings with `SET`.
 const IS_DIRECT: &str = "SELECT bool_and(source = 'client') FROM pg_settings WHERE name IN ('application_name', 'client_encoding')";
 
 /// Changes settings for the whole session, except those that the URL's `options` have chosen.
@@ -119,8 +121,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Has the server give up a silent connection as soon as this side does. By default it keeps the session for two hours, so
-    /// a few outages of the network would use up the role's connections. A pooler's sessions are not ours to change.
+    /// Asks the server to drop a silent connection as soon as this side does. By default the server keeps the
+    /// session for two hours, so a few network outages would use up the role's connections. Behind a pooler
+    /// this does nothing, because its sessions are shared with other clients.
     pub(crate) async fn request_keepalives(&mut self, settings: &Settings) -> Result<()> {
         if !self.is_direct || self.target.host.is_unix() {
             return Ok(());
@@ -197,7 +200,8 @@ impl Connection {
 
     /// Cancels the running statements, and closes the connection when they have ended. Gives up on a silent server.
     ///
-    /// Behind a pooler it only closes: PgBouncer 1.18 crashes if the sender of a request leaves while it forwards that.
+    /// Behind a pooler it only closes the connection, because PgBouncer 1.18 crashes if the sender of a
+    /// cancel request disconnects while that request is being forwarded.
     pub(crate) async fn cancel(self) {
         let Connection { client, mut driver, statements, target, is_direct: true } = self else { return };
         let token = client.cancel_token();

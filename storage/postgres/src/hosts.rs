@@ -1,8 +1,12 @@
 //! Finds the primary among the addresses of a URL's hosts.
 //!
-//! An old primary accepts connections and looks writable, and a frozen address answers nothing. So after any failure all
-//! addresses are tried at once, and the newest timeline wins: a promotion starts a new one. But a standby may be promoted
-//! while its primary goes on. An older timeline therefore wins if its log is not behind and it still commits.
+//! After a failover, an old primary may still accept connections and look writable, and a frozen address
+//! answers nothing. So after any failure all addresses are tried at once. Each promotion starts a new WAL
+//! *timeline*, and the server with the newest one normally wins.
+//!
+//! But a standby may be promoted by mistake while its primary keeps running, and following it would lose the
+//! primary's later commits. So a server on an older timeline wins if its log is not behind, and it still
+//! commits.
 
 use crate::{
     connection::Connection,
@@ -74,12 +78,13 @@ impl Hosts {
         (state.generation, state.is_suspect)
     }
 
-    /// Has the next call look at every address.
+    /// Makes the next call look at every address.
     pub(crate) fn suspect(&self) {
         self.state.lock().is_suspect = true;
     }
 
-    /// A call of `generation` has failed. If its connection broke, the others are retired too.
+    /// Records that a call on a connection of `generation` has failed. If that connection broke, the others
+    /// of its generation are retired too.
     pub(crate) fn failed(&self, generation: u64, is_broken: bool) {
         let mut state = self.state.lock();
         if state.generation == generation {
@@ -88,12 +93,13 @@ impl Hosts {
         }
     }
 
-    /// The primary has confirmed a write.
+    /// Records that the primary has confirmed a write.
     pub(crate) fn committed(&self) {
         self.state.lock().searches = 0;
     }
 
-    /// [`Uplink::send`], which may take minutes. So it also ends if another call has found a new primary meanwhile.
+    /// Runs [`Uplink::send`]. That may take minutes, so it is abandoned if another call finds a new primary
+    /// meanwhile.
     pub(crate) async fn upload<T, F: Future<Output = Result<T>>>(
         &self,
         bytes: usize,
@@ -127,7 +133,8 @@ impl Hosts {
         if state.primary != before.primary
             && state.primary.is_some_and(|newer| newer.timeline > server.timeline)
         {
-            // Another call has found a better server meanwhile. This connection is used once.
+            // Another call has found a better server meanwhile. An outdated generation ensures that this
+            // connection is used only once.
             return Ok((connection, before.generation.wrapping_sub(1)));
         }
         if state.primary.replace(server).is_some_and(|old| old != server) {
@@ -138,13 +145,16 @@ impl Hosts {
         Ok((connection, state.generation))
     }
 
+    /// Resolves and tries all addresses concurrently. A known primary that is not suspect gets a head start,
+    /// and is used at once if it answers first. Otherwise the first writable server starts a grace period,
+    /// after which the best one that has answered is chosen.
     async fn search(
         &self,
         State { primary, is_suspect, searches, .. }: State,
     ) -> Result<(Connection, Server)> {
         let trusted = primary.filter(|_| !is_suspect).map(|primary| primary.address);
         let (mut lookups, mut attempts) = (FuturesUnordered::new(), FuturesUnordered::new());
-        // Resolves all names now: the resolver may be slow at a failover.
+        // All names are resolved right away, because the resolver may be slow during a failover.
         for (at, host) in self.settings.hosts.iter().enumerate() {
             let addresses = host.addresses();
             lookups.push(async move { (at, addresses.await) });
@@ -195,7 +205,7 @@ impl Hosts {
                 },
             }
         }
-        // A stable message, whichever address failed first.
+        // Sort the failures, so that the message does not depend on which address failed first.
         failures.sort_by(|one, other| one.0.cmp(&other.0));
         writable.sort_by_key(|(_, server)| rank(server));
         let newest = writable.pop().ok_or(Error::Connect(failures))?;
@@ -215,7 +225,8 @@ impl Hosts {
         {
             let least = beat(&mut newest.0, &schema).await;
             if beat(&mut connection, &schema).await.is_some_and(|beat| Some(beat) >= least)
-                // In a task, so that the commit is cancelled even if this call is abandoned.
+                // The commit runs in a task, so that it is cancelled on the server even if this call is
+                // abandoned.
                 && let Ok(Some(connection)) = tokio::spawn(commit(connection, schema.clone())).await
             {
                 tracing::error!(
@@ -247,7 +258,8 @@ impl Hosts {
     }
 }
 
-/// The head's beat, which counts all writes to the log.
+/// Reads the head's beat, a counter of the writes to the log. Of two servers, the one with the lower beat is
+/// behind.
 async fn beat(connection: &mut Connection, schema: &Schema) -> Option<i64> {
     let rows =
         connection.query_within(RIVAL_TIMEOUT, &schema.sql("SELECT beat FROM {s}.head"), &[]).await.ok()?;

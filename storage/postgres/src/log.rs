@@ -1,7 +1,12 @@
-//! [`LogStore`]: every call is one statement and one round trip, so a client holds no lock while it is paused.
+//! The replicated log in PostgreSQL, as an implementation of [`LogStore`].
 //!
-//! Every result starts with the columns of the table `cluster`, and a write changes nothing if those are another
-//! cluster's.
+//! Table `log` has one row for each batch of entries. Table `head` has a single row, with the term, the
+//! leader, the end of the log, and the *beat*, a counter that each claim, append and resignation raises. A
+//! write is a conditional update of that row, so the database itself orders competing leaders.
+//!
+//! Every call is one statement and one round trip, so a client that is paused between calls holds no lock.
+//! Every result starts with the columns of table `cluster`, and a write changes nothing if those belong to
+//! another cluster. In the statements, `{s}` stands for the schema.
 
 use crate::{
     connection::{Parameters, SILENCE_TIMEOUT},
@@ -17,7 +22,8 @@ use oxetcd_datastore::{Batch, Claim, Evidence, Head, Leader, LogStore, Position,
 use std::{sync::Arc, time::Duration};
 use tokio_postgres::{Row, types::Type};
 
-/// With a default isolation above `READ COMMITTED`, concurrent updates of the head fail instead of waiting.
+/// How often a statement is tried. If the database's default isolation is above `READ COMMITTED`, concurrent
+/// updates of the head fail instead of waiting.
 const MAX_ATTEMPTS: usize = 50;
 
 /// One connection for each lane.
@@ -28,11 +34,16 @@ const PAGE_ROWS: usize = 1000;
 const HEAD_COLUMNS: &str =
     "term, leader_id, leader_urls, leader_timeout_ms, beat, last_index, last_hash, halted";
 
+/// Starts a new term. It succeeds only if the term and the beat are still those that the candidate has seen,
+/// so at most one candidate wins, and none while the leader is still writing.
 const CLAIM: &str = "\
     claimed AS (UPDATE {s}.head \
         SET term = term + 1, beat = beat + 1, leader_id = $3, leader_urls = $4, leader_timeout_ms = $5 \
         WHERE (SELECT ours FROM guard) AND term = $1 AND beat = $2 AND halted IS NULL RETURNING *)";
 
+/// Moves the end of the log, if the term is still the leader's and the log ends where the batch begins. It
+/// also succeeds if the log already ends with this batch, so that an append whose response was lost can be
+/// repeated.
 const APPEND: &str = "\
     moved AS (UPDATE {s}.head SET last_index = $4, last_hash = $5, beat = beat + 1 \
         WHERE (SELECT ours FROM guard) AND term = $1 AND halted IS NULL \
@@ -59,7 +70,7 @@ const HALT_IF_BEHIND: &str = "\
                 FROM {s}.log WHERE log.last_index > $3 ORDER BY log.last_index LIMIT 1)) \
         RETURNING halted)";
 
-/// The batches that start within the first 4 MiB. `octet_length` does not read the data.
+/// Reads the batches that start within the first 4 MiB. `octet_length` does not read the data.
 const READ: &str = "\
     SELECT oxetcd_format, id, term, previous_index, previous_hash, last_index, last_hash, data \
     FROM {s}.cluster LEFT JOIN ( \
@@ -84,7 +95,8 @@ pub(crate) struct Log {
 impl Log {
     pub(crate) fn new(hosts: Arc<Hosts>, schema: Schema) -> Log {
         let id = schema.cluster_id.cast_signed();
-        // The update depends on `guard`, so the settings are in force before it waits for a lock.
+        // `guard` checks the cluster's identity and applies the write settings. The update depends on it, so
+        // those settings are in force before the update waits for a lock.
         let write = |parameter_count, changes: &str, result: &str| {
             Prepared::new(parameter_count, |is_meant| {
                 schema.sql(&format!(
@@ -137,7 +149,8 @@ impl Log {
                 }
             }
         };
-        // A cancelled wait for a synchronous standby reports success. The warning's text depends on the locale.
+        // If its wait for a synchronous standby is cancelled, a commit reports success with only a warning.
+        // The warning is recognized by its source file, because its text depends on the locale.
         if let Some(warning) =
             connection.warnings().iter().find(|warning| warning.file() == Some("syncrep.c"))
         {
@@ -148,7 +161,8 @@ impl Log {
         Ok(rows)
     }
 
-    /// Not prepared: a plan made for an empty log would scan a long one.
+    /// Reads a page of batches. The statement is not prepared, because a plan that was made for an empty log
+    /// would scan all of a long one.
     async fn read_page(&self, after: u64, through: u64, limit: usize) -> Result<Vec<Row>> {
         let [after, through, limit] =
             [after, through, limit as u64].map(|number| i64::try_from(number).unwrap_or(i64::MAX));

@@ -58,7 +58,7 @@ impl Pool {
         Ok(Pooled { pool: self, held: Some((open, permit)) })
     }
 
-    /// Opens a connection, or else makes do with one that is open.
+    /// Opens a new connection. If that fails, falls back to one that is already open.
     async fn connect(&self, replaces_idle: bool) -> Result<Open> {
         let slot = self.stock.slot();
         let error = match self.hosts.connect().await {
@@ -76,7 +76,7 @@ impl Pool {
         self.hosts.stocks.refused();
         let open = self.stock.wait(|| self.generation()).await;
         if open.is_none() {
-            // The caller's next attempt gets their place.
+            // Close other pools' spare connections, so that the caller's next attempt is admitted.
             self.hosts.stocks.close_spare(self.generation());
         }
         open.ok_or(error)

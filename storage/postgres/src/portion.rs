@@ -1,4 +1,5 @@
-//! How many rows one statement takes. A statement that has timed out would time out again at the same size.
+//! Adapts the number of rows in one statement, because a statement that has timed out would time out again at
+//! the same size.
 
 use crate::error::{Error, Result};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,7 +14,8 @@ impl Default for Portion {
 }
 
 impl Portion {
-    /// Runs `call` with a size of at most `wanted`, and smaller ones while the server cancels it. Returns the last size too.
+    /// Runs `call` with a size of at most `wanted`, and repeats it with smaller sizes while the server
+    /// cancels it at a time limit. Returns the size that succeeded, and its result.
     pub(crate) async fn run<T, F: Future<Output = Result<T>>>(
         &self,
         wanted: usize,
@@ -31,7 +33,8 @@ impl Portion {
                 }
                 Err(error) if size > 1 && (error.is_time_limit() || matches!(error, Error::Timeout(_))) => {
                     self.0.store(size.div_ceil(4), Ordering::Relaxed);
-                    // A silent server may be gone, which the caller must learn within seconds.
+                    // A silent server may be gone. The caller must learn that within seconds, so do not retry
+                    // here.
                     if !error.is_time_limit() {
                         return Err(error);
                     }

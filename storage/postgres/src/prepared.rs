@@ -1,7 +1,8 @@
-//! A statement that is planned once per session. Planning takes most of a small statement's time.
+//! A statement that is planned once per session, because planning takes most of a small statement's time.
 //!
-//! The driver numbers its prepared statements, so behind a pooler a session may lack the name, or have it for another member's
-//! statement. Each therefore compares a parameter with a random token in its text, and does nothing if they differ.
+//! The driver names its prepared statements by a counter. A connection pooler may switch sessions, so the
+//! name may be unknown to the session, or may mean another member's statement. Each statement therefore
+//! compares a parameter with a random token in its own text, and does nothing if they differ.
 
 use crate::{
     connection::{Connection, Parameters},

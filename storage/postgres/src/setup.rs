@@ -9,13 +9,14 @@ use std::time::Duration;
 use tokio_postgres::{error::SqlState, types::Type};
 
 const TABLES: [&str; 7] = ["cluster", "head", "log", "progress", "readers", "records", "state"];
-/// Citus creates every shard in turn.
+/// The time limit for creating the tables. It is long, because Citus creates the shards one by one.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Creates the schema. `IF NOT EXISTS` would not help: it needs the `CREATE` privilege even if the schema exists.
 const CREATE_SCHEMA: &str = "CREATE SCHEMA {s};";
 
-/// Name, whether it is logged, whether the role may use it, and whether it marks the schema as ours.
+/// Lists each table's name, whether it is logged, whether the role may use it, and whether it marks the
+/// schema as ours.
 const LIST_TABLES: &str = "\
     SELECT relname::text, relpersistence = 'p', \
         has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT') \
@@ -34,7 +35,7 @@ const PRIVILEGES: &str = "\
 const MISSING_BYTES: &str = "\
     WITH stored AS MATERIALIZED (SELECT coalesce(sum(octet_length(data)), 0)::bigint AS bytes FROM {s}.records) \
     SELECT greatest(record_bytes - bytes, 0) FROM {s}.progress, stored";
-/// A commit over several shards becomes visible shard by shard.
+/// The pause between two measurements. A commit over several shards becomes visible shard by shard.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 const DURABILITY: &str = "\
@@ -172,7 +173,8 @@ pub(crate) async fn create(connection: &mut Connection, name: &str) -> Result<()
     }
 }
 
-/// One message and so one transaction, which a paused client cannot hold open.
+/// Builds the SQL that creates the tables. It is sent as one message and so forms one transaction, which a
+/// paused client cannot hold open.
 fn creation(name: &str, schema_exists: bool, has_citus: bool) -> String {
     let schema = Schema::named(name);
     let mut sql = format!("SELECT {WRITE_SETTINGS};");

@@ -1,7 +1,7 @@
-//! A pool's open connections, and how pools share them when the server admits no more.
+//! A pool's open connections, and how the pools share connections when the server admits no more.
 //!
-//! A member works with one connection in each pool. So a pool that is refused another lets its calls take turns on those that it
-//! has. If it has none, the other pools close those that they can spare.
+//! A member can work with a single connection in each pool. So when the server refuses a pool another one,
+//! the pool's calls queue for those that it has. If it has none, the other pools close their spare ones.
 
 use crate::connection::{Connection, SILENCE_TIMEOUT};
 use parking_lot::Mutex;
@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-/// For how long after a refusal no pool asks for an additional connection.
+/// For how long after the server has refused a connection no pool asks for an additional one.
 const CROWDED_TIME: Duration = Duration::from_secs(2);
 
 /// The connections of one pool.
@@ -109,7 +109,7 @@ impl Stocks {
         *self.refused_at.lock() = Some(Instant::now());
     }
 
-    /// Whether that has happened recently.
+    /// Whether the server has recently refused a connection because of its limit.
     pub(crate) fn is_crowded(&self) -> bool {
         self.refused_at.lock().is_some_and(|at| at.elapsed() < CROWDED_TIME)
     }

@@ -1,8 +1,9 @@
-//! How long the server may be silent after a large statement.
+//! Estimates how long the server may stay silent after a large statement was sent.
 //!
-//! A connection times out on silence, but the kernel and proxies accept megabytes at once. On a slow link the statement then
-//! travels unseen, and would time out at every attempt. So it gets extra time, by an estimate of the link's rate. The estimate
-//! starts high, so that a frozen server is still left soon, and falls with each attempt that runs out of time.
+//! A connection times out after a period of silence. But the kernel and proxies accept megabytes at once, so
+//! on a slow link a statement may still be in transit long after it was written. It would then time out at
+//! every attempt. So it gets extra time, based on an estimate of the link's rate. The estimate starts high,
+//! so that a frozen server is still abandoned soon, and falls with each attempt that times out.
 
 use crate::{
     connection::SILENCE_TIMEOUT,
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 /// The bounds of the estimate, in bytes per second.
 const MAX_RATE: u64 = 1 << 20;
 const MIN_RATE: u64 = 4 << 10;
-/// The time of a smaller statement says nothing of the link.
+/// The duration of a smaller statement says nothing about the link's rate.
 const MIN_SAMPLE_BYTES: u64 = 32 << 10;
 
 /// The estimated rate towards the database, in bytes per second.
@@ -40,7 +41,7 @@ impl Uplink {
         let result =
             call(SILENCE_TIMEOUT + Duration::from_secs(bytes / self.0.load(Ordering::Relaxed))).await;
         if bytes >= MIN_SAMPLE_BYTES && matches!(result, Ok(_) | Err(Error::Timeout(_))) {
-            // Half of the rate that was reached, or missed: other statements share the link.
+            // Use half of the measured rate, because other statements share the link.
             let rate = bytes as f64 / began.elapsed().as_secs_f64() / 2.0;
             self.0.store((rate as u64).clamp(MIN_RATE, MAX_RATE), Ordering::Relaxed);
         }

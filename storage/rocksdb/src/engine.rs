@@ -1,4 +1,8 @@
-//! The `Engine` implementation.
+//! The RocksDB engine.
+//!
+//! All tables share one column family, in which each key is prefixed with its table's number. A commit is one
+//! RocksDB write batch. It also updates two records of our own: the total size of all records, and the token
+//! of the index cache.
 
 use crate::{
     MemberOptions, Options,
@@ -76,8 +80,10 @@ impl RocksDb {
     pub fn open_for_member(path: &Path, options: Options, member: MemberOptions) -> Result<Self> {
         let dir = Dir::lock(path)?;
         let path = dir.database(|path| open::open(path, &options, 0, true).map(drop))?;
+        // This must precede the real open, whose recovery would delete whatever follows damage in the WAL.
         open::check(&path, &options)?;
         files::raise_format(&path)?;
+        // The token is valid only if the previous open wrote it, and opening creates a new session.
         let previous = Session::latest(&path)?.filter(|_| member.keeps_token);
         let db = open::open(&path, &options, member.extra_files, false)?;
         let token = previous.map_or(Ok(None), |previous| previous.read_token(&db))?;
@@ -98,7 +104,8 @@ impl RocksDb {
         Ok(engine)
     }
 
-    /// Writes `batch`, and the token with it. Every write must go through here.
+    /// Writes `batch`, and the token with it. Every write must use this method, because any other would
+    /// invalidate the token.
     fn write(&self, writer: &Writer, batch: &Batch, durability: Durability) -> Result<()> {
         let shared = &self.shared;
         let (mut changes, live_bytes) = self.encode(batch)?;
@@ -284,8 +291,9 @@ impl Resumable for RocksDb {
         self.writer.lock().token
     }
 
-    /// One synced write suffices: the WAL is replayed in order, so the token cannot outlast an earlier commit. Without a token, the
-    /// write still takes a sequence number, which voids the stored one. Its few bytes fit in the reserve for deletions.
+    /// Stores the token with one synced write. That is enough, because the WAL is replayed in order, so the
+    /// token cannot survive a crash without the earlier commits. For `None`, the write still takes a sequence
+    /// number, which invalidates the stored token. Its few bytes fit into the reserve for deletions.
     fn set_token(&self, token: Option<u128>) -> Result<()> {
         let mut writer = self.writer.lock();
         writer.token = token;

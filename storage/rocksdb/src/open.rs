@@ -1,8 +1,11 @@
 //! Opens a database: RocksDB's settings, and a check that comes before its recovery.
 //!
-//! RocksDB takes damage in its WAL, or at the end of its manifest, for a crash: it opens with what precedes it, and deletes
-//! the rest. So the database is first opened read-only, and refused if it lacks a commit that is known to have been synced.
-//! RocksDB notices a missing WAL file only if its successor is of the same open, so the manifest also gets a checksum at each open.
+//! RocksDB takes damage in its WAL, or at the end of its manifest, for the effect of a crash. It opens with
+//! the data before the damage, and deletes the rest. So the database is first opened read-only, which deletes
+//! nothing, and is refused if it lacks a commit that is known to have been synced.
+//!
+//! That check alone could miss a damaged manifest, because RocksDB notices a missing WAL file only if the
+//! next one was written during the same open. So each open also stores a checksum of the manifest.
 
 use crate::{
     Options,

@@ -1,11 +1,18 @@
 //! The size of the database, and the part of it that the quota counts.
 //!
-//! The bytes in use are the smaller of two upper bounds: the live records, uncompressed, and the current files, with the
-//! removed records that no compaction has dropped yet. Their share of the files is not estimated: it is next to nothing
-//! if they compressed well or resembled a live neighbour, and a figure that is too low rises at a defragmentation, into NOSPACE.
+//! The bytes in use are the smaller of two upper bounds:
 //!
-//! The exception is what was removed while a checkpoint was open, which not even a defragmentation can drop. So that a
-//! backup raises no alarm, these records are taken to compress like the rest, and are subtracted.
+//! * The size of the live records, uncompressed.
+//! * The size of the current files, which includes the removed records that no RocksDB compaction has dropped
+//!   yet.
+//!
+//! The removed records' share of the files is not estimated and subtracted. It is close to zero if they
+//! compressed well or resembled a live neighbour. The estimate would then be too low, and a defragmentation
+//! would raise it, possibly into the NOSPACE alarm.
+//!
+//! The exception is what was removed while a checkpoint was open, which not even a defragmentation can drop.
+//! A backup must not raise the alarm, so those records are assumed to compress like the rest, and are
+//! subtracted.
 
 use crate::shared::Shared;
 use oxetcd_storage::{Result, Size};
@@ -32,9 +39,11 @@ pub(crate) struct Pinned {
 }
 
 impl Pinned {
-    /// Returns how many of the `removed_bytes` that RocksDB now holds are pinned. Once no checkpoint is open, whatever it drops is
-    /// taken to be pinned records: otherwise later removals would inherit their exception. They still can, until they are dropped
-    /// themselves, if the records of one checkpoint are dropped while the next is open.
+    /// Returns how many of the `removed_bytes` that RocksDB now holds are pinned.
+    ///
+    /// Once no checkpoint is open, whatever RocksDB drops is assumed to be pinned records. Otherwise records
+    /// that are removed later would be counted as pinned in their place. That can still happen for a while,
+    /// if the records of one checkpoint are dropped while the next is open.
     fn among(&mut self, removed_bytes: u64, has_checkpoint: bool) -> u64 {
         let dropped_bytes = if has_checkpoint { 0 } else { self.removed_bytes.saturating_sub(removed_bytes) };
         *self = Pinned { bytes: self.bytes.saturating_sub(dropped_bytes).min(removed_bytes), removed_bytes };
@@ -42,7 +51,7 @@ impl Pinned {
     }
 }
 
-/// Whether a checkpoint is open. Only those share the database with the engine.
+/// Whether a checkpoint is open. Besides the engine, only checkpoints hold a reference to `shared`.
 pub(crate) fn has_checkpoint(shared: &Arc<Shared>) -> bool {
     Arc::strong_count(shared) > 1
 }
@@ -80,8 +89,10 @@ struct CurrentFiles {
 }
 
 impl CurrentFiles {
-    /// Reads no file. RocksDB knows the compression of the files that it has written, and at first of only 20 that it found at the open. The others count as
-    /// uncompressed, which overstates the live share. A guess from the sample could understate it severalfold, and void the quota.
+    /// Measures the files without reading any. RocksDB knows the compression ratio of the files that it has
+    /// written, but at first of only 20 of those that it found at opening. The others count as uncompressed,
+    /// which overstates the bytes in use. Extrapolating from the 20 could understate them severalfold, and
+    /// defeat the quota.
     fn of(shared: &Shared) -> Result<Self> {
         let mut levels = BTreeMap::<i32, u64>::new();
         let (mut entries, mut unknown_bytes) = (0, 0);

@@ -1,16 +1,19 @@
 //! The token that ties a member's index cache to this database.
 //!
-//! A member that finds the token reads only the newer records. If another program had compacted or changed older ones, the member
-//! would serve deleted keys or miss existing ones. On bolt every other writer overwrites the token. Here it is a record, which
-//! other writers keep. So the record also says in which state it was written, and counts only while the database is in that state:
+//! The token is a random number that the cache and the database both store. A member that finds it reads only
+//! the records that are newer than the cache. If another program had compacted or changed older ones, the
+//! member would serve deleted keys, or miss existing ones.
+//!
+//! On bolt, every other writer overwrites the token. Here it is a record, which other writers keep. So the
+//! record also says in which state of the database it was written, and is valid only in that state:
 //!
 //! * **The sequence number.** RocksDB numbers each change. The record is the last change of each of our batches, and holds its own
 //!   number. After any later write the database's number is higher. It falls again only if a crash loses that write.
 //! * **The number of the open.** Ingesting and deleting whole files takes no sequence number. But each open for writing makes a file
 //!   `OPTIONS-N` with a higher number, and the record holds that of the open which wrote it.
 //!
-//! Both numbers only grow, so a record that is stale stays so, and need not be deleted. An open that keeps the token writes the
-//! record again at once. A crash before that costs a full scan.
+//! A stale record therefore stays stale, and need not be deleted. An open that keeps the token writes the
+//! record again at once. A crash before that write costs a full scan at the next startup.
 
 use crate::error::from_rocksdb;
 use oxetcd_storage::{Result, folder};

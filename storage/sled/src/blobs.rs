@@ -1,9 +1,10 @@
 //! The size of sled's blobs: the pages above 128 KiB, each of which has a file. Only very long keys, and
 //! values that were stored in format 2, make such pages.
 //!
-//! sled does not track it, and its `size_on_disk` asks every file. Here each batch continues one walk through the directory,
-//! by a few files and in proportion to its own size. The sum of the last whole walk is reported, so a large store's lags
-//! by some percent. The quota does not depend on it, and the check for disk space asks the device.
+//! sled does not track that size, and its `size_on_disk` reads the metadata of every file. So each batch here
+//! continues a walk through the directory by a few files, in proportion to the batch's size. The result of
+//! the last complete walk is reported, which for a large store lags by a few percent. That is harmless: the
+//! quota does not depend on it, and the check for disk space asks the file system.
 
 use oxetcd_storage::Op;
 use parking_lot::Mutex;

@@ -1,9 +1,9 @@
 //! Makes sled reclaim the space of its log as fast as commits use it up.
 //!
-//! sled frees a sparse segment by moving its remaining pages elsewhere. It moves one page whenever it consolidates
-//! another, which is too slow, and leaves the rest to a thread that runs twice a second. Under steady writes the
-//! backlog would exceed the data. sled has no call that works it off, but it consolidates a page at every tenth
-//! write, so overwriting a tiny record does.
+//! sled frees a sparse segment of its log by moving the remaining pages elsewhere. It moves one page whenever
+//! it consolidates another, and leaves the rest to a thread that runs twice a second. That is too slow: under
+//! steady writes, the sparse segments would outgrow the data. sled has no call to speed it up. But it
+//! consolidates a page at every tenth write, so overwriting a tiny record many times has that effect.
 
 use oxetcd_storage::Op;
 use sled::{Db, Result, Tree};

@@ -1,6 +1,11 @@
-//! Clean shutdown tracking: sled's files are trusted only if a clean close has synced them and created the file
-//! `closed`. It holds a checksum of them and one of the journal, so that whichever is damaged is rebuilt from the other.
-//! Earlier releases left it empty.
+//! Decides at open whether to trust sled's files, the journal, or both.
+//!
+//! sled does not sync its files reliably, so they are valid only after a clean close. That close syncs them,
+//! and then creates the file `closed`. Each open removes that file again, before sled writes anything. So
+//! after a crash it is missing, and sled's files are rebuilt from the journal.
+//!
+//! `closed` holds a checksum of sled's files and one of the journal, so that whichever is damaged can be
+//! rebuilt from the other. Earlier releases left the file empty.
 
 use crate::{
     error::from_io,
@@ -23,7 +28,8 @@ pub(crate) enum Found {
     Both,
     /// sled's files have to be built from the journal, which is empty for a new database.
     Journal,
-    /// Format 1, or a damaged journal: it has to be written from sled's files.
+    /// The journal has to be written from sled's files, because it is damaged, or the database is of format 1
+    /// and has none.
     Sled,
 }
 
@@ -42,9 +48,12 @@ pub(crate) fn prepare(path: &Path) -> Result<Found> {
         _ if !journal.try_exists().map_err(failed)? => {
             return Err(Error::Corrupt(format!("{}: is missing", journal.display())));
         }
+        // Check the whole journal before sled's files are removed. They may be all that an operator has left.
         Found::Journal => Journal::open(journal)?.replay(|_| Ok(()))?,
         Found::Both => {}
     }
+    // The removal must be durable before sled changes its files, or a power cut could leave them marked as
+    // clean.
     match fs::remove_file(path.join(CLOSED)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
         _ => File::open(path).and_then(|dir| dir.sync_all()).map_err(failed)?,

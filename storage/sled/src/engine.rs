@@ -1,4 +1,8 @@
-//! The `Engine` implementation: tracks the current database and serialises writers.
+//! The sled engine, which tracks the current database and serialises writers.
+//!
+//! Databases are numbered, and each is called a *generation*. A defragmentation copies the records into the
+//! next generation while commits continue, replays those commits on the copy, and then switches to it. Every
+//! commit syncs the journal, even a buffered one.
 
 use crate::{
     Options, copy,
@@ -24,7 +28,7 @@ pub struct Sled {
     writer: Mutex<Writer>,
     /// Signalled when the backlog is drained or the defragmentation is aborted.
     caught_up: Condvar,
-    /// Held while the database is copied: one copy at a time.
+    /// Held during a defragmentation, so that only one runs at a time.
     copying: Mutex<()>,
 }
 
@@ -55,7 +59,9 @@ impl Sled {
         let dir = Arc::new(Dir::lock(path.as_ref())?);
         let (generation, store) = match dir.current()? {
             Some(current) => {
-                let store = Store::open(dir.clone(), &dir.db_path(current.number), false, &options)?;
+                let store = Store::open(dir.clone(), &dir.db_path(current.number), &options)?;
+                // Finish a defragmentation that a crash has interrupted. The old generation is removed only
+                // now that the new one has opened.
                 if let Some(replaced) = current.replaced {
                     dir.retire(replaced);
                     dir.abort(replaced);
@@ -66,7 +72,7 @@ impl Sled {
             }
             None => {
                 let path = dir.make(1)?;
-                let store = Store::open(dir.clone(), &path, true, &options)?;
+                let store = Store::create(dir.clone(), &path, &options)?;
                 dir.finish(1)?;
                 (1, store)
             }
@@ -89,7 +95,7 @@ impl Sled {
     /// Replaces `old` with a copy of what `view` sees.
     fn replace(&self, old: &Store, view: View, generation: u64) -> Result<()> {
         let path = self.dir.make(generation)?;
-        let new = Store::open(self.dir.clone(), &path, true, &self.options)?;
+        let new = Store::create(self.dir.clone(), &path, &self.options)?;
         copy::copy(old, &view, &new)?;
         // Releases the view's undo entries.
         drop(view);
@@ -98,10 +104,12 @@ impl Sled {
             new.apply(batch.ops())
         };
         let mut writer = catch_up(&self.writer, &self.caught_up, repeat, || new.flush())?;
+        // Commits are blocked from here on. The copy must be durable before it is marked as complete.
         new.flush()?;
         new.mark_synced();
         if let Err(error) = self.dir.finish(generation) {
-            // The next open may prefer the copy, which would lose later commits to the old database.
+            // If the copy is marked as complete all the same, the next open would prefer it, and lose later
+            // commits to the old database. So no more commits are allowed then.
             writer.is_failed = self.dir.is_complete(generation);
             return Err(error);
         }
@@ -184,7 +192,8 @@ impl Engine for Sled {
     }
 
     fn defragment(&self) -> Result<()> {
-        let _one = self.copying.lock();
+        let _copying = self.copying.lock();
+        // The view and the backlog begin under one lock, so that each commit is in exactly one of them.
         let (old, view, generation) = {
             let mut writer = self.writer.lock();
             if writer.is_failed {

@@ -126,8 +126,9 @@ impl Dir {
         }
     }
 
-    /// Marks a replaced generation as a leftover, for the next open to remove. Otherwise only its direct successor
-    /// would prove it obsolete, and open readers may keep it on disk for longer than that successor.
+    /// Marks a replaced generation as a leftover, for the next open to remove. Without the marker, only its
+    /// direct successor would prove it obsolete. But open readers may keep it on disk until that successor
+    /// has been replaced too.
     pub(crate) fn retire(&self, generation: u64) {
         let path = self.db_path(generation);
         // A failure loses no data: at worst, the open after a crash cannot tell which generation is current.

@@ -67,7 +67,8 @@ impl Journal {
     }
 
     pub(crate) fn sync(&mut self) -> Result<()> {
-        // Some kernels fail reads of data that a failed sync has lost, which would stop the next replay.
+        // If the sync fails, cut off what it should have written. Some kernels fail reads of data that a
+        // failed sync has lost, which would stop the next replay.
         let cut_off = |_: &io::Error| drop(self.file.set_len(self.synced_bytes.min(self.bytes)));
         self.named(self.file.sync_data().inspect_err(cut_off))?;
         self.synced_bytes = self.bytes;
@@ -81,7 +82,9 @@ impl Journal {
             apply(&ops)?;
             at = end;
         }
-        // A batch is appended only when the one before it is durable.
+        // The frame at `at` is invalid, or the file ends there. A batch is appended only when the one before
+        // it is durable, so a crash can tear only the last frame. A valid frame after it therefore proves
+        // damage, and so does an end before the synced mark.
         if self.named(self.has_frame_after(at))? {
             return Err(Error::Corrupt(format!("{}: damaged at byte {at}", self.path.display())));
         }
@@ -90,7 +93,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Searches byte by byte, because the length of a damaged frame says nothing.
+    /// Whether any valid frame begins after offset `damaged`. It tries every offset, because the length in a
+    /// damaged frame cannot be trusted.
     fn has_frame_after(&self, damaged: u64) -> io::Result<bool> {
         const START_BYTES: usize = HEADER_BYTES + CHANGE_HEADER_BYTES;
         for begin in (damaged + 1..self.bytes).step_by(WINDOW_BYTES) {
@@ -123,11 +127,12 @@ impl Journal {
         }
         let temporary = new.path;
         *self = Journal { path: self.path.clone(), ..new };
-        // An SMB client removes an open target, and then fails. The target is closed now.
+        // An SMB client removes an open target and then fails the rename. The old journal is closed now, so a
+        // second attempt can succeed.
         let finished = renamed
             .or_else(|_| fs::rename(&temporary, &self.path))
             .and_then(|()| File::open(self.path.with_file_name("."))?.sync_all());
-        // Never `Error::Full`, which tells the caller that the old journal is intact.
+        // The error is never `Error::Full`, which would tell the caller that the old journal is intact.
         finished.map_err(|error| {
             let (temporary, path) = (temporary.display(), self.path.display());
             Error::Io(io::Error::other(format!("cannot durably rename {temporary} to {path}: {error}")))
@@ -172,7 +177,7 @@ fn may_begin_frame(mut start: &[u8]) -> bool {
         && length <= u64::from(u32::MAX)
 }
 
-/// Covers the length too, so that a run of zeros is not a valid frame.
+/// The checksum of a frame. It covers the length too, so that a run of zeros is not a valid frame.
 fn checksum(changes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&(changes.len() as u64).to_le_bytes()), changes)
 }

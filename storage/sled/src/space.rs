@@ -29,9 +29,10 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
     let deletes = batch.may_use_reserve() && written <= 64 << 10;
     let needs = if deletes { needs } else { needs + SPARE_BYTES };
     let path = store.path();
-    // A sum that lags would pass the limit, or refuse the very batches that renew it.
+    // The engine's size limit needs the exact size. A lagging one could let the files pass the limit, or
+    // refuse the very batches that would update it.
     let size = if max_bytes.is_some() { store.exact_size_bytes() } else { store.size_bytes() }?;
-    // The limit is the engine's own, so the reserve can lie beyond it.
+    // The limit is the engine's own and not the disk's, so the reserve for deletions can lie beyond it.
     if max_bytes.is_some_and(|max| size + written > if deletes { max + SPARE_BYTES } else { max }) {
         let limit = max_bytes.unwrap_or_default();
         return Err(Error::Full(format!("{}: the limit of {limit} bytes is reached", path.display())));
@@ -41,7 +42,8 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
         Some(limit) => space.min(limit.saturating_sub(size)),
         None => space,
     };
-    // The lookups are only worth their time on a tight disk.
+    // Removing long values takes space too. Measuring that costs a lookup for each key, so it is done only if
+    // the result could matter.
     let is_tight = (needs..needs + REMOVAL_BYTES_MAX).contains(&space);
     let removal_bytes = if is_tight { store.removed_piece_bytes(batch.ops())? } else { 0 };
     let needs = needs + removal_bytes.min(REMOVAL_BYTES_MAX);

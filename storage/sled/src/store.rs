@@ -1,4 +1,9 @@
-//! One open sled database: the tables of one generation.
+//! One open sled database, which holds all tables of one generation.
+//!
+//! sled 0.34 has neither reliable durability nor snapshots, so this type adds both. Each batch is first
+//! appended to the *journal*, from which sled's files are rebuilt after a crash. The *undo log* keeps the old
+//! values that open views need. All tables share one sled tree, in which each key is prefixed with its
+//! table's number. Keys that begin with 0xfd or above are our own bookkeeping.
 
 use crate::{
     Options,
@@ -28,7 +33,7 @@ use std::{
 
 /// How long a check of the journal's file waits for a writer. A rewrite takes longer than a health check may.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
-/// A sentinel record, because sled treats unreadable files as empty.
+/// A record that every database has. sled treats unreadable files as empty, which its absence reveals.
 const MARK: &[u8] = &[0xff, b'm', b'a', b'r', b'k'];
 /// Key of the total size of all keys and values, which sled does not track.
 const LIVE: &[u8] = &[0xff, b'l', b'i', b'v', b'e'];
@@ -50,8 +55,8 @@ pub(crate) struct Store {
     cleaner: Cleaner,
     db: Db,
     undo: Arc<Undo>,
-    /// Write-locked while a batch is applied, so that views start, and records are read, before or after it.
-    gate: RwLock<()>,
+    /// Write-locked while a batch is applied, so that no read or new view sees only a part of it.
+    batch_lock: RwLock<()>,
     /// Cached value of the record [`LIVE`].
     live: AtomicU64,
     path: PathBuf,
@@ -83,10 +88,24 @@ pub(crate) fn full_key(table: Table, key: &[u8]) -> Vec<u8> {
 }
 
 impl Store {
-    /// Opens the database at `path`; `is_new` if there is none yet.
-    pub(crate) fn open(dir: Arc<Dir>, path: &Path, is_new: bool, options: &Options) -> Result<Self> {
+    /// Creates a database in the new directory `path`.
+    pub(crate) fn create(dir: Arc<Dir>, path: &Path, options: &Options) -> Result<Self> {
+        Store::load(dir, path, Found::Journal, options)
+    }
+
+    /// Opens the existing database at `path`, and recovers it if necessary.
+    pub(crate) fn open(dir: Arc<Dir>, path: &Path, options: &Options) -> Result<Self> {
+        let found = durable::prepare(path)?;
+        let store = Store::load(dir, path, found, options)?;
+        // A store that was rebuilt from the journal stays dirty until its first commit. If there is none, the
+        // next open replays the journal again, which an operator may have repaired meanwhile.
+        store.is_dirty.store(found == Found::Journal, Ordering::Relaxed);
+        Ok(store)
+    }
+
+    /// Opens sled and the journal, and rebuilds whichever of them is not valid from the other.
+    fn load(dir: Arc<Dir>, path: &Path, found: Found, options: &Options) -> Result<Self> {
         let failed = |error| from_sled(error, path);
-        let found = if is_new { Found::Journal } else { durable::prepare(path)? };
         let (db, live) = catch(path, || {
             let db = open_with_retries(path, options)?;
             if found == Found::Journal {
@@ -102,7 +121,7 @@ impl Store {
             cleaner: catch(path, || Cleaner::open(&db).map_err(failed))?,
             db,
             undo: Arc::default(),
-            gate: RwLock::new(()),
+            batch_lock: RwLock::new(()),
             live: AtomicU64::new(live),
             path: path.to_owned(),
             blobs: Blobs::measure(path.join("blobs")).map_err(|error| from_io(&error, path))?,
@@ -126,9 +145,6 @@ impl Store {
         }
         store.flush()?;
         store.mark_synced();
-        // A store rebuilt from the journal stays dirty until its first commit. The next open then replays the journal
-        // again, which an operator may have repaired meanwhile.
-        store.is_dirty.store(found == Found::Journal && !is_new, Ordering::Relaxed);
         Ok(store)
     }
 
@@ -142,20 +158,23 @@ impl Store {
         let rewritten = self.rewrite_journal();
         self.rewritten_bytes.store(self.journal.lock().bytes(), Ordering::Relaxed);
         match rewritten {
-            // The old journal is intact, and deletions must remain possible.
+            // The old journal is intact. A full disk must not fail the commit, or deletions would become
+            // impossible.
             Err(Error::Full(_)) => Ok(()),
             done => done,
         }
     }
 
     fn rewrite_journal(&self) -> Result<()> {
+        // The new journal is shorter, so the old mark would make it look truncated after a crash.
         self.synced.clear()?;
         self.journal.lock().rewrite(|new| self.each_chunk(&self.view(), |chunk| new.append(chunk.ops())))?;
         self.mark_synced();
         Ok(())
     }
 
-    /// From now on a recovery fails instead of losing flushed data.
+    /// Records the journal's length as synced. From now on, a recovery that ends before it fails instead of
+    /// silently losing commits.
     pub(crate) fn mark_synced(&self) {
         self.synced.raise(self.journal.lock().bytes());
     }
@@ -165,7 +184,8 @@ impl Store {
         &self.path
     }
 
-    /// Checks that the open journal is the file at its path; while it is busy, only that there is one.
+    /// Checks that the open journal is the file at its path. While a writer holds the journal, it checks only
+    /// that the path exists.
     pub(crate) fn check_journal(&self) -> Result<()> {
         let path = self.path.join(JOURNAL);
         match self.journal.try_lock_for(CHECK_TIMEOUT) {
@@ -185,7 +205,7 @@ impl Store {
 
     /// The value of `key`.
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<IVec>> {
-        let _gate = self.gate.read();
+        let _between_batches = self.batch_lock.read();
         values::get(&self.db, &full_key(table, key)).map_err(|error| self.failed(error))
     }
 
@@ -197,7 +217,7 @@ impl Store {
 
     /// Opens a view of the current state. Waits while a batch is applied.
     pub(crate) fn view(&self) -> View {
-        let _gate = self.gate.read();
+        let _between_batches = self.batch_lock.read();
         self.undo.view()
     }
 
@@ -209,8 +229,9 @@ impl Store {
         self.apply_to_sled(ops)
     }
 
-    /// Applies the changes one by one. A batch of sled's would keep it from reusing any space until its end, and its
-    /// atomicity is not needed: the gate excludes readers, and a recovery uses only the journal.
+    /// Applies the changes one by one. A sled batch would keep sled from reusing any space until the batch
+    /// ends. Its atomicity is not needed, because `batch_lock` excludes readers, and a recovery uses only the
+    /// journal.
     fn apply_to_sled(&self, ops: &[Op]) -> Result<()> {
         let failed = |error| self.failed(error);
         let changes: BTreeMap<Vec<u8>, Option<&[u8]>> =
@@ -218,7 +239,7 @@ impl Store {
         if changes.values().flatten().any(|value| values::is_long(value)) {
             self.allow_pieces()?;
         }
-        let gate = self.gate.write();
+        let applying = self.batch_lock.write();
         let mut old_values = Vec::new();
         if self.undo.has_views() {
             for key in changes.keys() {
@@ -235,7 +256,7 @@ impl Store {
         }
         self.db.insert(LIVE, &live.to_be_bytes()).map_err(failed)?;
         self.live.store(live, Ordering::Relaxed);
-        drop(gate);
+        drop(applying);
         self.blobs.follow(ops);
         self.cleaner.follow(ops).map_err(failed)
     }
@@ -257,7 +278,8 @@ impl Store {
         Ok(())
     }
 
-    /// Visits a range as `view` sees it.
+    /// Visits a range as `view` sees it. It walks sled's current records, and substitutes the undo log's old
+    /// value for each key that has changed since the view was opened, including keys that are deleted now.
     pub(crate) fn scan(
         &self,
         view: &View,
@@ -271,18 +293,19 @@ impl Store {
         let mut records = self.db.range::<&[u8], _>((Bound::Included(&from[..]), Bound::Excluded(&to[..])));
         let mut last = Bound::Included(IVec::from(from));
         loop {
-            let gate = self.gate.read();
+            let between_batches = self.batch_lock.read();
             let record = records.next().transpose().map_err(|error| self.failed(error))?;
             let after = last.as_ref().map(|key| &key[..]);
             let found = record.as_ref().map(|(key, _)| &key[..]);
             let changed = view.changed(after, found, table as u8);
-            // The pieces of a changed record belong to a later value, or are gone.
+            // If the record has changed since the view, its pieces belong to a later value or are gone. The
+            // undo log has the whole old value.
             let is_changed = changed.last().is_some_and(|(key, _)| Some(&key[..]) == found);
             let unchanged = record.as_ref().filter(|_| !is_changed);
             let value = unchanged.map(|(key, stored)| values::assemble(&self.db, key, stored.clone()));
             let value = value.transpose().map_err(|error| self.failed(error))?;
             // The visitor may take long, and may itself read.
-            drop(gate);
+            drop(between_batches);
             for (key, old) in changed.into_iter().take_while(|(key, _)| key[..] < to[..]) {
                 if old.is_some_and(|old| visit(&key[1..], &old).is_break()) {
                     return Ok(());
@@ -354,6 +377,7 @@ fn open_with_retries(path: &Path, options: &Options) -> Result<Db> {
 
 impl Drop for Store {
     fn drop(&mut self) {
+        // The fields do this work when they are dropped, after sled's handle.
         if self.is_replaced.load(Ordering::Acquire) {
             self.cleanup.0 = Some(self.path.clone());
         } else if !self.is_dirty.load(Ordering::Relaxed) && self.db.flush().is_ok() {

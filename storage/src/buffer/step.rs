@@ -1,4 +1,9 @@
 //! Steps: groups of writes that reach the engine in one commit.
+//!
+//! A step writes straight into the buffer's open layer, and holds the lock that a commit needs in order to
+//! seal that layer. So a step is atomic across a crash, but it is not a transaction: other threads see its
+//! writes at once, and it cannot be rolled back. A step that cannot finish instead makes all later commits
+//! fail. The member then stops, and applies the same log entries again at startup.
 
 use super::Buffer;
 use crate::{Error, Result, Table, remote::Retrying};
@@ -13,7 +18,7 @@ impl Buffer {
     /// When this thread has an open step already.
     pub fn begin(&self) -> Step<'_> {
         assert!(!self.step.is_owned_by_current_thread(), "steps do not nest: drop the open step first");
-        Step { buffer: self, _turn: self.step.lock(), _retrying: Retrying::begin() }
+        Step { buffer: self, _lock: self.step.lock(), _retrying: Retrying::begin() }
     }
 
     /// Checks that this thread has no open step, before an operation that waits for the open step to end. `work` names
@@ -33,7 +38,10 @@ impl Buffer {
 /// One atomic group of writes; see [`Buffer::begin`]. Its writes are readable at once, also by others.
 pub struct Step<'a> {
     buffer: &'a Buffer,
-    _turn: ReentrantMutexGuard<'a, ()>,
+    /// Keeps commits from sealing the open layer, and other steps from starting.
+    _lock: ReentrantMutexGuard<'a, ()>,
+    /// Makes this thread's reads of a remote engine wait through an outage. A log entry must not fail on one
+    /// member while it succeeds on the others.
     _retrying: Retrying,
 }
 
@@ -46,6 +54,7 @@ impl Step<'_> {
     /// Aborts this step: neither its writes nor any later ones reach the engine, and commits fail with `cause`. A step
     /// dropped during a panic is aborted automatically.
     pub fn fail(&self, cause: impl std::fmt::Display) {
+        // Only the first cause is kept, because later failures are likely to follow from it.
         let _ = self
             .buffer
             .failure
@@ -65,6 +74,7 @@ impl Step<'_> {
 
 impl Drop for Step<'_> {
     fn drop(&mut self) {
+        // This runs before the fields are dropped, so the failure is recorded while the lock is still held.
         if std::thread::panicking() {
             self.fail("a panic");
         }

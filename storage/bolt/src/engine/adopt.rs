@@ -49,13 +49,14 @@ impl Bolt {
                 name.sync()?;
                 return Ok(Bolt::over(store, name));
             }
-            // A symbolic link leads to another file system.
+            // The path is a symbolic link to another file system. Copy the file there, and adopt the copy.
             Err(error) if error.kind() == ErrorKind::CrossesDevices => {
                 let temporary = name.temporary(&store.file.locked)?;
                 let copied = dense::copy(from, &temporary).map_err(|error| failed(error.into()));
                 let adopted = copied.and_then(|()| Bolt::adopt(&temporary, name.path()));
                 adopted.inspect_err(|_| drop(fs::remove_file(&temporary)))?
             }
+            // The path is a mount point, which no rename can replace.
             Err(error) if error.kind() == ErrorKind::ResourceBusy => {
                 let target = Bolt::open(name.path()).map_err(|cause| match cause {
                     Error::Locked(_) => Error::Locked(format!("{error}, or start again to copy into it")),
@@ -71,10 +72,12 @@ impl Bolt {
     }
 }
 
-/// Replaces the records of `target` with those of `source`.
+/// Replaces the records of `target` with those of `source`, in many commits. Table `meta` is replaced last
+/// and in one commit, because its applied index declares the copy complete.
 fn overwrite(target: &Bolt, source: &Bolt) -> Result<()> {
     for table in Table::ALL.into_iter().filter(|table| *table != Table::Meta).chain([Table::Meta]) {
         let (mut batch, mut bytes) = (Batch::new(), 0);
+        // Delete the table's old records, and then put the new ones.
         for (engine, is_deletion) in [(target, true), (source, false)] {
             let mut committed = Ok(());
             engine.scan(table, b"", None, &mut |key, value| {

@@ -47,8 +47,8 @@ impl Cache {
         }
     }
 
-    /// Halves the capacity until it is within `bytes`. No lookup may run meanwhile: it could leave a page in a slot where a later
-    /// eviction does not look.
+    /// Halves the capacity until it is within `bytes`. No lookup may run meanwhile, because it could leave a
+    /// page in a slot where a later eviction does not look.
     pub(super) fn limit(&self, bytes: u64) {
         let excess = (BRANCH_BYTES + LEAF_BYTES + OUTLINE_BYTES).div_ceil(bytes.max(1));
         self.halvings.store(excess.next_power_of_two().ilog2(), Ordering::Relaxed);

@@ -1,8 +1,10 @@
 //! Read-ahead for lookups of many keys.
 //!
-//! Records are stored by revision, so those of a range lie all over the file. If they are not in the page cache, each is one or two
-//! waits for a disk that could serve dozens at once. The branches name their leaves, so those can be announced. But a hint costs as
-//! much as reading a cached page, so hints are given only after a read has waited.
+//! Records are stored by revision, so those of a key range lie all over the file. If they are not in the
+//! kernel's page cache, each lookup waits once or twice for a disk that could serve dozens of reads at once.
+//! The branches list the leaves, so the next leaves can be *announced*: the kernel is asked to read them
+//! ahead. But such a hint costs as much as reading a cached page, so hints are given only after a read has
+//! waited.
 
 use super::lookup::Lookup;
 use crate::{LockedFile, ReadAt, prefetch::Prefetch};
@@ -12,8 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A read that takes longer is taken to have waited. Cached pages take a few microseconds, and no disk is as fast as this. A wrong
-/// guess costs one window of hints.
+/// A read that takes longer than this is assumed to have waited for the disk. Cached pages take a few
+/// microseconds, and no disk is this fast. A wrong guess costs one round of hints.
 const WAIT: Duration = Duration::from_micros(25);
 
 /// A file that notes whether a read has waited for the disk.
@@ -47,7 +49,8 @@ pub(super) struct ColdReads<'a> {
     prefetch: Prefetch,
     /// The number of keys that follow the last announced one.
     unannounced: usize,
-    /// The longest run that was known then. Branches do not store lengths, so longer leaves were announced only in part.
+    /// The most overflow pages that a leaf was known to have at the last hint. Branches do not store the
+    /// lengths of leaves, so longer leaves were announced only in part.
     assumed_overflow: u32,
 }
 

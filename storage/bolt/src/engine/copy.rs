@@ -1,15 +1,17 @@
-//! A snapshot as a copy of the file's pages: one sequential pass, where rebuilding the tree takes two in key order.
+//! Exports a snapshot by copying the file's pages. That takes one sequential pass, while rebuilding the tree
+//! from its records takes two passes in key order.
 //!
-//! Free pages are left out, so the others get new ids. A stream cannot go back, so each page follows those that it points to, or
-//! their ids are known by then:
+//! Free pages are left out, so the other pages get new ids, and each branch must be rewritten with the new
+//! ids of its children. The output is a stream, which cannot be patched later. So the leaves of the key
+//! table, which point to nothing, are sent first, and all ids are assigned before any branch is sent:
 //!
 //! ```text
 //!   meta pages | leaves of the key table, in the file's order | all other pages | root
 //! ```
 //!
-//! The meta pages need the length and the root's id in advance. Both follow from the number of pages in use, which the engine counts.
-//! They are new, so the copy has neither this file's signature nor its token. The unused end of a page is sent as zeros, because it may
-//! hold deleted records.
+//! The meta pages need the file's length and the root's id in advance. Both follow from the number of pages
+//! in use, which the engine counts. The meta pages are written afresh, so the copy has neither this file's
+//! signature nor its token. The unused end of a page is sent as zeros, because it may hold deleted records.
 
 use super::{error::failed, sweep::Sweep};
 use crate::{
@@ -34,7 +36,7 @@ const ID_BYTES: usize = 8;
 
 /// A planned copy of one commit.
 pub(super) struct PageCopy<'a> {
-    /// That of the copy.
+    /// The meta page of the copy.
     meta: Meta,
     sweep: Sweep<'a>,
     /// The tree of buckets, which is one leaf.
@@ -52,7 +54,8 @@ impl Ids {
 }
 
 impl<'a> PageCopy<'a> {
-    /// `None` if the buckets are not exactly a member's tables, listed in one leaf.
+    /// Plans the copy. Returns `None` if the buckets are not exactly a member's tables, listed in one leaf;
+    /// the caller then rebuilds the file from its records.
     pub(super) fn plan(reader: Reader<&'a LockedFile>, unused_pages: u64) -> Result<Option<Self>> {
         let old = *reader.meta();
         let mut tables = Table::ALL.map(|table| table.name().as_bytes());
@@ -75,7 +78,8 @@ impl FileCopy for PageCopy<'_> {
     fn write(&self, out: &mut dyn Write) -> oxetcd_storage::Result<io::Result<()>> {
         let mut out = Output { out: BufWriter::with_capacity(WRITE_BYTES, out), position: 0 };
         let written = self.write_pages(&mut out);
-        // Dropping it would write again, to a receiver that has just timed out.
+        // Discard the buffer. Dropping the writer would flush it, and wait again for a receiver that has just
+        // timed out.
         drop(out.out.into_parts());
         match written {
             Ok(()) => Ok(Ok(())),
@@ -107,6 +111,7 @@ impl PageCopy<'_> {
         let mut allocate = |page: u64, length: u64| {
             ids.push((page, next_id));
             next_id += length;
+            // The trees have more pages than the engine has counted, so some of its free pages are in use.
             if next_id > self.meta.root {
                 return Err(Error::Page { page, problem: "both free and in use" });
             }
@@ -116,6 +121,7 @@ impl PageCopy<'_> {
             let id = allocate(page.id(), run_pages(page))?;
             self.write_page(out, id, page.as_bytes())
         };
+        // First pass: send the leaves of the key table, and list the other pages.
         let swept = self.sweep.run(|page, has_records| {
             if has_records {
                 return copy_leaf(page).map_or_else(ControlFlow::Break, ControlFlow::Continue);
@@ -130,6 +136,7 @@ impl PageCopy<'_> {
         ids.sort_unstable();
         let ids = Ids(ids);
 
+        // Second pass: all new ids are known, so the other pages can be sent.
         let swept = self.sweep.run_without_records(|page| {
             let copied = if page.id() == self.root.id() { Ok(()) } else { self.copy_other(out, page, &ids) };
             copied.map_or_else(ControlFlow::Break, ControlFlow::Continue)

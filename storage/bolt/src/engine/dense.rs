@@ -44,7 +44,8 @@ pub(super) fn copy(from: &Path, path: &Path) -> io::Result<()> {
     file.sync_all()
 }
 
-/// A leftover is unlinked, not truncated: it may be open elsewhere, or be a link.
+/// Creates an empty file. A leftover at `path` is unlinked and not truncated, because it may be open
+/// elsewhere, or be a link to another file.
 fn create(path: &Path) -> io::Result<File> {
     let _ = fs::remove_file(path);
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)

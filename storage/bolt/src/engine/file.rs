@@ -31,8 +31,10 @@ pub(super) struct DbFile {
 impl DbFile {
     /// Opens the file and returns its newest durable commit.
     ///
-    /// The previous process may have been killed before a sync, or its sync may have failed. After a failure the page
-    /// cache can hold pages that never reached the disk: a meta page, or pages beyond the last commit.
+    /// The previous process may have been killed before a sync, so the file is synced first. Or its sync may
+    /// have failed, and the kernel's page cache may then hold pages that never reached the disk: a meta page,
+    /// or pages beyond the last commit. Both ranges are evicted, so that reads show what is on the disk.
+    /// Building on a meta page that only the cache has would overwrite pages of the last durable tree.
     pub(super) fn open(locked: LockedFile) -> Result<(DbFile, Meta)> {
         sync(locked.file())?;
         evict(locked.file(), 0, FOLIO_BYTES);
@@ -41,8 +43,8 @@ impl DbFile {
         Ok((DbFile { locked, cache: Cache::new(meta.page_bytes) }, meta))
     }
 
-    /// Page `id` of a commit that the caller holds a view of. A leaf of records may come as an outline.
-    /// `source` reads this file.
+    /// Page `id`, from the cache or from `source`, which reads this file. The caller must hold a view that
+    /// contains the page. Of a leaf with long values, only the keys may be loaded.
     pub(super) fn page(
         &self,
         source: &impl ReadAt,
@@ -67,9 +69,12 @@ impl DbFile {
         let capacity = all_bytes.sum::<usize>().min(WRITE_BYTES);
         let (mut begin, mut waiting) = (0, Vec::with_capacity(capacity));
         for (&id, page) in pages {
+            // The page is being reused, so a cached copy is stale. No reader can cache it again meanwhile,
+            // because a page is free only when it is in no reader's tree.
             self.cache.evict(id);
             let offset = id * page_bytes;
-            // Whole pages only: the kernel would first read a partial one.
+            // Pages are padded to their full size, because the kernel would have to read a partly written
+            // one.
             let whole_bytes = page.len() - page.len() % page_bytes as usize;
             let (direct, rest) = page.split_at(if whole_bytes >= UNBUFFERED_BYTES { whole_bytes } else { 0 });
             let is_full = waiting.len() + rest.len() > WRITE_BYTES;
@@ -90,10 +95,13 @@ impl DbFile {
     }
 }
 
+/// Syncs the file. After a failure it evicts the file from the kernel's page cache, which may hold pages that
+/// are marked as written but are not on the disk.
 fn sync(file: &File) -> io::Result<()> {
     file.sync_data().inspect_err(|_| evict(file, 0, 0))
 }
 
+/// Evicts a range of the file from the kernel's page cache. A `length` of 0 means up to the end.
 fn evict(file: &File, offset: u64, length: u64) {
     // Not every file system supports it.
     let _ = oxetcd_storage::fs::drop_page_cache(file, offset, length);

@@ -1,8 +1,11 @@
-//! The free list, as runs of consecutive pages, which large values need.
+//! The free list: the pages that a commit may overwrite.
+//!
+//! A node that is larger than a page needs consecutive pages, so the list holds *runs* of them, and merges
+//! adjacent runs. Allocation takes the shortest run that fits, which keeps the long ones for long values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Runs of free pages. No two of them touch.
+/// Runs of free pages. No two runs overlap or are adjacent.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FreePages {
     /// Length of a run by its first page.
@@ -10,7 +13,9 @@ pub(super) struct FreePages {
     /// (length, first page) of each run, for best-fit allocation.
     by_length: BTreeSet<(u64, u64)>,
     pages: u64,
-    /// The first run that was added although a part of it was free. Such a run is ignored.
+    /// The first page of the first run that was added although a part of it was free already. Such a run is
+    /// ignored, so that no page is allocated twice. A damaged file can cause this, so it is not asserted: the
+    /// next commit reports it as an error.
     pub(super) freed_twice: Option<u64>,
 }
 
@@ -33,7 +38,7 @@ impl FreePages {
             .is_some_and(|(start, its_length)| start + its_length > first)
     }
 
-    /// Adds a run that is not free yet.
+    /// Adds a run, and merges it with its neighbours. See `freed_twice` for a run that is free already.
     pub(super) fn add(&mut self, mut first: u64, mut length: u64) {
         if length == 0 {
             return;
@@ -64,6 +69,7 @@ impl FreePages {
 
     /// Allocates `length` consecutive pages; `None` if no run is long enough.
     pub(super) fn take(&mut self, length: u64) -> Option<u64> {
+        assert!(length > 0, "a node takes at least one page");
         let &(found, first) = self.by_length.range((length, 0)..).next()?;
         self.remove(first, found);
         if found > length {

@@ -1,9 +1,24 @@
 //! The bolt storage engine, which works directly on etcd's database file.
 //!
-//! * [`store`](self::store::Store) writes commits in place, one at a time.
-//! * [`view`](self::view::View) reads one commit and never waits for the writer.
-//! * Defragmentation writes a compact copy beside the file, replays concurrent commits on it, and renames it over the
-//!   original. It also restores a file that was removed or replaced while open.
+//! The file is a copy-on-write B+ tree. This module connects its one writer with its readers:
+//!
+//! * The [`Store`](self::store::Store) is the writer. It writes one commit at a time to unused pages.
+//! * After each commit, the engine *publishes* the new tree, so that later readers see it.
+//! * A [`View`](self::view::View) is a reader of one published commit. It never waits for the writer, and the
+//!   pages of its tree are not reused while it exists.
+//!
+//! # Defragmentation
+//! 1. Under the writer lock, it opens a view and starts a *backlog*, which collects all later batches.
+//! 2. It writes the view's records to a new file without free pages, while commits continue.
+//! 3. It replays the backlog on that copy, the last part under the writer lock, and syncs the copy.
+//! 4. Still under the lock, it renames the copy over the original, syncs the directory, and switches to the
+//!    copy. Open views go on reading the old file.
+//!
+//! A crash before the rename leaves the original, which has every commit. No commit goes to the copy alone
+//! before the rename is durable. The same procedure restores a file that another program has removed or
+//! replaced while it was open.
+//!
+//! The lock order is `copying`, `writer`, `current`.
 
 mod adopt;
 mod cache;
@@ -49,34 +64,37 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
-use store::Store;
+use store::{CommitOptions, Store};
 use view::{Published, View};
 
 /// Maximum size of a batch that may use the space reserved for deletions.
 const SMALL_BYTES: usize = 64 << 10;
-/// Maximum deletions replayed on a copy per commit. Each may rewrite a page, and the old pages are freed only
-/// afterwards, so that a small file could double.
+/// Maximum deletions replayed on a copy per commit. Each deletion may rewrite a page, and the old pages are
+/// freed only after the commit, so without this limit a small file could double in size.
 const CATCH_UP_DELETIONS: usize = 500;
 /// Maximum bytes replayed on a copy per commit, because the backlog may not fit into memory.
 const CATCH_UP_BYTES: usize = 8 << 20;
 
 /// The engine over one database file.
 pub struct Bolt {
+    /// The file's path, and the logic that replaces the file there.
     name: Arc<Name>,
-    /// Replaced by defragmentation; existing readers keep the old one.
+    /// The newest commit, for readers. A defragmentation replaces it, and existing readers keep the old one.
     current: RwLock<Arc<Published>>,
     writer: Mutex<Writer>,
     /// Signalled when the backlog is drained or the defragmentation is aborted.
     caught_up: Condvar,
-    /// Held while the file is copied: one copy at a time.
+    /// Held during a defragmentation, so that only one runs at a time.
     copying: Mutex<()>,
-    /// The last attempt to restore an unlinked file has failed.
+    /// Whether the last attempt to restore an unlinked file has failed.
     is_restore_failing: AtomicBool,
     cache_limit_bytes: u64,
-    /// After [`Bolt::resume`]: the first commit, until its pages are checked.
+    /// After [`Bolt::resume`]: a view of the commit at opening. It keeps that commit's pages from being
+    /// reused until [`Resumable::finish_open`] has checked them and found the free ones.
     unswept: Mutex<Option<View>>,
 }
 
+/// The state that the writer lock protects.
 struct Writer {
     store: Store,
     /// During a defragmentation: the commits since its view was taken.
@@ -102,7 +120,10 @@ impl Bolt {
 
     fn open_with(path: PathBuf, open: fn(LockedFile) -> crate::Result<Store>) -> Result<Self> {
         let failed = |error| error::failed_at(&path, error);
+        // A database that still has the name of a pending rename must not be taken for a missing one.
         Name::recover(&path)?;
+        // A new database is about to be created. It would hide another engine's data, or overwrite a
+        // temporary copy that is the only one left.
         if !path.metadata().is_ok_and(|file| file.len() > 0)
             && let Some(dir) = std::path::absolute(&path)?.parent().filter(|dir| dir.is_dir())
         {
@@ -113,14 +134,17 @@ impl Bolt {
         let name = Name::new(&path)?;
         let temporary = name.temporary(&locked)?;
         if locked.total_bytes()? == 0 {
+            // Write the empty database under a temporary name, so that a crash cannot leave half of one.
             let made = dense::write(&temporary, None).map_err(failed)?;
             name.replace(&temporary, &made, &locked)?;
             std::mem::replace(&mut locked, made).set_retired();
             name.finish_rename(&locked)?;
         } else {
-            // A killed defragmentation leaves its copy behind, or a name that is not durable yet.
+            // Remove the copy that a killed defragmentation may have left behind.
             let _ = fs::remove_file(temporary);
         }
+        // The previous process may have been killed between a rename and its sync. Commits to this file would
+        // be lost if a power cut undid that rename.
         name.sync()?;
         Ok(Bolt::over(open(locked).map_err(failed)?, name))
     }
@@ -159,7 +183,8 @@ impl Bolt {
         self.current.read().view()
     }
 
-    /// Copies `view` to `temporary`, replays later commits, and switches to the copy.
+    /// Performs steps 2 to 4 of a defragmentation: copies `view` to `temporary`, replays the backlog, and
+    /// switches to the copy.
     fn replace(&self, view: View, temporary: &Path) -> Result<()> {
         let is_ours = view.reader().is_last_commit_ours().map_err(failed)?;
         #[cfg(feature = "failpoints")]
@@ -167,28 +192,37 @@ impl Bolt {
         let copy = dense::write(temporary, Some(&view.reader())).map_err(failed)?;
         #[cfg(feature = "failpoints")]
         fail_at("defragdbFail")?;
+        // From here on, commits to the original may reuse the view's pages.
         drop(view);
         let store = Store::open(copy).map_err(failed)?;
         store.file.cache.limit(self.cache_limit_bytes);
+        // A signed meta page tells startup that etcd has not written the file since we did. The copy must
+        // give the same answer as the original, so it is signed only if the original was.
         if is_ours {
             store.write_meta(store.meta())?;
         }
-        // Batches are merged: with one commit per batch the copy could never catch up.
+        // The backlog's batches are merged into larger commits. With one commit per batch, the copy would be
+        // no faster than the original, and could never catch up.
         let file = store.file.clone();
-        let copy = RefCell::new(CatchUp { store, missed: Vec::new(), deletions: 0, bytes: 0 });
+        let copy = RefCell::new(DefragCopy { store, missed: Vec::new(), deletions: 0, bytes: 0 });
         let flush = || copy.borrow_mut().flush();
         let mut writer =
             catch_up(&self.writer, &self.caught_up, |batch| copy.borrow_mut().repeat(batch), flush)?;
+        // Commits are blocked from here on, so this makes the copy complete and durable.
         flush()?;
+        // A commit that has failed is not in the backlog, although a part of it may be in the original.
+        // Switching to the copy would also clear that failure, and let commits continue.
         writer.store.check_usable().map_err(failed)?;
         // The copy has the same records, so the cache of their index stays valid.
         copy.borrow_mut().store.set_token(writer.store.token()).map_err(failed)?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("defragBeforeRename");
         if !self.name.replace(temporary, &file.locked, &writer.store.file.locked)? {
+            // Another engine has taken over the path with newer data, which this copy must not replace.
             return Ok(());
         }
-        // After an error the path may refer to either file.
+        // If the sync fails, a power cut may leave either file at the path. A further commit could go to the
+        // wrong one, so none is allowed.
         self.name.sync().inspect_err(|_| writer.store.is_failed = true)?;
         let store = copy.into_inner().store;
         *self.current.write() = Published::new(&store);
@@ -199,6 +233,7 @@ impl Bolt {
         Ok(())
     }
 
+    /// Repeats the rename of a defragmented copy, if an earlier attempt has failed.
     fn finish_rename(&self) -> std::io::Result<()> {
         if !self.name.is_pending() {
             return Ok(());
@@ -206,10 +241,12 @@ impl Bolt {
         self.name.finish_rename(&self.writer.lock().store.file.locked)
     }
 
-    /// Rewrites the file if another program removed, moved or replaced it: the open file is then the only good copy,
-    /// and the next start would not find it. For the same reason a failure must not stop the member.
+    /// Rewrites the file if another program has removed, moved or replaced it. The open file is then the only
+    /// good copy, and the next startup would not find it. For the same reason, a failure here is only logged:
+    /// stopping the member would lose that copy.
     fn restore_if_unlinked(&self) {
-        // It fails while readers have the old file open. The data has a name meanwhile, and the first failure was logged.
+        // A pending rename fails while readers have the old file open. That can be ignored, because the data
+        // has another name meanwhile, and the first failure was logged.
         let _ = self.finish_rename();
         if self.name.is_pending() {
             return;
@@ -233,14 +270,16 @@ impl Bolt {
 }
 
 /// A defragmented copy, and the changes not yet committed to it.
-struct CatchUp {
+struct DefragCopy {
     store: Store,
     missed: Vec<Op>,
+    /// The number of deletions in `missed`, and the memory that `missed` takes.
     deletions: usize,
     bytes: usize,
 }
 
-impl CatchUp {
+impl DefragCopy {
+    /// Adds a batch of the backlog, and commits the collected changes once there are enough.
     fn repeat(&mut self, batch: &Batch) -> Result<()> {
         self.missed.extend_from_slice(batch.ops());
         self.deletions += batch.ops().iter().filter(|op| op.value.is_none()).count();
@@ -250,12 +289,15 @@ impl CatchUp {
         if CodePath::DefragReplayCommitted.taken_if(is_full) { self.flush() } else { Ok(()) }
     }
 
+    /// Commits the collected changes to the copy, and syncs it.
     fn flush(&mut self) -> Result<()> {
         self.deletions = 0;
         self.bytes = 0;
         let mut edits = Edits::of(&self.missed.drain(..).collect())?.in_any_pieces();
+        // The copy has no readers, and is discarded if this fails, so it needs no reserve for deletions.
+        let options = CommitOptions { may_use_reserve: true, durability: Durability::Buffered };
         while !edits.is_empty() {
-            self.store.commit(&mut edits, &[], true, false).map_err(failed)?;
+            self.store.commit(&mut edits, &[], options).map_err(failed)?;
         }
         self.store.sync().map_err(failed)
     }
@@ -280,11 +322,13 @@ impl Engine for Bolt {
 
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()> {
         let mut edits = Edits::of(batch)?;
-        // A synced commit allows the WAL to be trimmed, so it is worth another attempt.
+        // Restoring copies the whole file, so after a failure it is not tried at every commit. But a synced
+        // commit allows the WAL to be trimmed, so it is worth another attempt.
         if durability == Durability::Synced || !self.is_restore_failing.load(Ordering::Relaxed) {
             self.restore_if_unlinked();
         }
         let mut writer = self.writer.lock();
+        // A running defragmentation has to keep this batch too. Wait until its backlog has room.
         while writer.backlog.as_ref().is_some_and(DefragBacklog::is_full) {
             self.caught_up.wait(&mut writer);
         }
@@ -293,26 +337,33 @@ impl Engine for Bolt {
             return if is_synced { writer.store.sync().map_err(failed) } else { Ok(()) };
         }
         let current = self.current.read().clone();
-        let frees_space = batch.may_use_reserve() && bytes(batch) <= SMALL_BYTES;
+        let may_use_reserve = batch.may_use_reserve() && bytes(batch) <= SMALL_BYTES;
+        let options = CommitOptions { may_use_reserve, durability };
+        // One pass normally commits all edits. The loop repeats if the store has committed only a piece of a
+        // compaction, or if the disk was full and there is something else to try.
         while !edits.is_empty() {
-            match writer.store.commit(&mut edits, &current.views(), frees_space, is_synced).map_err(failed) {
-                // Each piece is published: later ones reuse the pages that it has replaced, so no new reader may get those.
-                Ok(()) => current.publish(&writer.store),
-                Err(error) => {
-                    let is_full = matches!(error, oxetcd_storage::Error::Full(_)) && !writer.store.is_failed;
-                    if !is_full {
-                        return Err(error);
-                    }
-                    if !writer.store.make_room().map_err(failed)? {
-                        // The reserve may consist of single pages, where a leaf of several has no place. Splitting it is the last
-                        // resort, after smaller pieces, because it adds pages.
-                        if !frees_space || batch.allows_pieces() || edits.splits_all {
-                            return Err(error);
-                        }
-                        edits.splits_all = true;
-                    }
-                }
+            let Err(error) = writer.store.commit(&mut edits, &current.views(), options).map_err(failed)
+            else {
+                // Each piece is published at once. The next piece reuses the pages that this one has
+                // replaced, so no new reader may get the previous tree.
+                current.publish(&writer.store);
+                continue;
+            };
+            // A full disk leaves the file intact, unless it was a sync or the meta page that failed.
+            let is_full = matches!(error, oxetcd_storage::Error::Full(_)) && !writer.store.is_failed;
+            if !is_full {
+                return Err(error);
             }
+            if writer.store.make_room().map_err(failed)? {
+                continue;
+            }
+            // The free space may consist of single pages, where a leaf of several pages has no place.
+            // Splitting that leaf adds pages, so it is the last resort: it is tried once, only for a small
+            // batch that deletes, and only if the caller cannot divide the batch any further.
+            if !may_use_reserve || batch.allows_pieces() || edits.splits_all {
+                return Err(error);
+            }
+            edits.splits_all = true;
         }
         if let Some(backlog) = &mut writer.backlog {
             backlog.note(batch);
@@ -330,9 +381,10 @@ impl Engine for Bolt {
     }
 
     fn defragment(&self) -> Result<()> {
-        let _one = self.copying.lock();
+        let _copying = self.copying.lock();
         self.name.check_dir()?;
         self.finish_rename()?;
+        // The view and the backlog begin under one lock, so that each commit is in exactly one of them.
         let (view, temporary) = {
             let mut writer = self.writer.lock();
             let temporary = self.name.temporary(&writer.store.file.locked)?;
@@ -342,7 +394,8 @@ impl Engine for Bolt {
         let replaced = self.replace(view, &temporary);
         self.writer.lock().backlog = None;
         if self.name.is_pending() {
-            // The old file may be closed by now. If not, a later commit tries again.
+            // The copy is the database now, and must not be removed. Its rename may succeed now that the old
+            // file is closed. If not, a later commit tries again.
             let _ = self.finish_rename();
         } else {
             // The file still exists only if the defragmentation was aborted.
@@ -357,7 +410,8 @@ impl Engine for Bolt {
             let current = self.current.read().clone();
             self.name.is_missing(current.file())
         };
-        // A defragmentation holds the writer's lock from its rename until it has switched to the copy.
+        // Between its rename and its switch to the copy, a defragmentation makes the file look replaced. It
+        // holds the writer lock for that time, so check again under the lock.
         let is_confirmed = || {
             let _writer = self.writer.lock();
             is_missing()
@@ -380,7 +434,8 @@ impl Engine for Bolt {
 
 impl Drop for Bolt {
     fn drop(&mut self) {
-        // A backup that was only read holds nothing new, and a newer backup may have taken its name.
+        // Do not restore a backup that was only read. It holds nothing new, and a newer backup may have taken
+        // its name.
         if !self.is_backup() {
             self.restore_if_unlinked();
         }

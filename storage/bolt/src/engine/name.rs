@@ -1,10 +1,15 @@
-//! The database's path, and its replacement by a new file.
+//! The database's path, and the renames that put a new file there.
 //!
-//! The new file replaces the target of a symbolic link, and gets the owner and mode of the old one.
+//! A defragmentation, and the adoption of a received snapshot, both rename a complete new file over the
+//! database. If the path is a symbolic link, its target is replaced. The new file gets the owner and mode of
+//! the old one. Whatever fails, one complete database must remain where the next open finds it.
 //!
-//! A failed rename may have removed its target: an SMB client does that if the target is open, and the target may even stay
-//! visible until it is closed. The new file is then the only lasting one, so the engine continues on it as
-//! `db.pending-rename`. The rename is repeated once the old file is closed, or else at the next open.
+//! * **A superseded engine.** A member opens a new engine on a received snapshot while the old engine still
+//!   exists. The old one is then *superseded*, and must never rename anything to the path again.
+//! * **A pending rename.** A failed rename may have removed its target. An SMB client does that if the target
+//!   is open, and the target may even stay visible until it is closed. The new file is then the only one that
+//!   lasts, so the engine continues on it under the name `db.pending-rename`. The rename is repeated once the
+//!   old file is closed, or else at the next open.
 
 use crate::LockedFile;
 use oxetcd_storage::{copy_ownership, folder, fs::if_exists};
@@ -26,8 +31,9 @@ const TEMPORARY: &str = "tmp-db";
 /// Maximum length of a chain of symbolic links, as in Linux.
 const LINKS_MAX: usize = 40;
 
-/// The names of all open engines; locked during renames. A member may adopt a received snapshot while it defragments,
-/// and the copy of the old data must not replace that.
+/// The paths of all open engines in this process. The lock is held during each rename, so that an engine
+/// cannot be superseded between its check and its rename. A member may adopt a received snapshot while it
+/// defragments, and the copy of the old data must not replace that snapshot.
 static NAMES: Mutex<Vec<Weak<Name>>> = Mutex::new(Vec::new());
 
 /// One engine's claim to a path.
@@ -68,9 +74,12 @@ impl Name {
         Ok(self.target().with_file_name(format!("{TEMPORARY}.{}", file.file().metadata()?.ino())))
     }
 
-    /// Renames `new` from `from` over this engine's file `old`; `false` if the engine is superseded. An unexpected file
-    /// at the path is preserved under another name. The caller must call [`Name::sync`]. After an error `old` is
-    /// still in place. If it has lost its name, a failed rename becomes pending instead.
+    /// Renames the file `new` from `from` over this engine's file `old`. Another program's file at the path
+    /// is kept under a second name.
+    ///
+    /// Returns `true` if the engine must continue on `new`, and call [`Name::sync`] first. That includes a
+    /// failed rename after which `old` has lost its name: the rename is then pending. Returns `false` if the
+    /// engine is superseded. After an error, the engine continues on `old`.
     pub(super) fn replace(&self, from: &Path, new: &LockedFile, old: &LockedFile) -> io::Result<bool> {
         let old_metadata = old.file().metadata()?;
         copy_ownership(&old_metadata, new.file())?;
@@ -87,6 +96,7 @@ impl Name {
                 Err(error) => (cannot_replace(&target, &error), folder::may_have_deleted(&target, &error)),
             },
         };
+        // The rename has failed. Find out whether the old file is still where the next open would look.
         let has_lost_name = match target.metadata() {
             Ok(named) => id(&named) != id(&old_metadata),
             Err(error) => error.kind() == ErrorKind::NotFound || old.file().metadata()?.nlink() == 0,
@@ -94,8 +104,11 @@ impl Name {
         if !has_lost_name && !may_be_deleted {
             return Err(error);
         }
+        // The old file is gone, or may vanish when it is closed. Give the new file a name that the next open
+        // recognizes, and that is not cleaned up as temporary.
         let pending = folder::keep_pending(from, &target);
-        // SMB refuses only a rename over an open file. A local policy refuses this one too, and deletes nothing.
+        // SMB refuses only a rename over an open file, so it allows this one. If this one has failed too, on
+        // a local file system, some policy forbids all renames, and the old file was never in danger.
         let is_refused_locally = pending == from && !oxetcd_space::is_on_smb(&target);
         if !has_lost_name && (is_refused_locally || !remove_original(&target, &pending)) {
             return Err(error);
@@ -119,7 +132,7 @@ impl Name {
         let Some(from) = self.pending.lock().clone() else { return Ok(()) };
         let _renaming = NAMES.lock();
         let target = self.target();
-        // Another thread may have finished it, or another program removed the file.
+        // Another thread may have finished the rename, or another program may have removed the file.
         if is_at(file, &from) {
             if self.is_superseded() {
                 fs::remove_file(&from)?;
@@ -150,8 +163,11 @@ impl Name {
         }
     }
 
-    /// Renames the temporary copies beside the missing database `path` whose original is gone. Each may be the only copy.
-    /// Its name has the original's inode number, which a new database is likely to get, and with it that name.
+    /// Preserves temporary copies whose original is gone, before a new database is created at `path`.
+    ///
+    /// Such a copy may hold the only remaining data. Its name contains the original's inode number. A new
+    /// database is likely to get the same number, and would then take the copy for its own leftover and
+    /// remove it.
     pub(super) fn keep_orphans(path: &Path) -> io::Result<()> {
         let target = resolve(&std::path::absolute(path)?);
         let Some(entries) = if_exists(fs::read_dir(parent(&target)))? else { return Ok(()) };
@@ -188,7 +204,7 @@ impl Name {
             let is_gone = matches!(target.try_exists(), Ok(false));
             let has_removed_old = old.is_some() && (is_gone || folder::may_have_deleted(&target, &error));
             let error = cannot_replace(&target, &error);
-            // The caller may remove `from` after a success.
+            // The new file needs a name of its own, because the caller may remove `from` after a success.
             let pending = has_removed_old.then(|| folder::keep_pending(from, &target));
             let Some(pending) = pending.filter(|pending| pending != from) else { return Err(error) };
             if !is_gone && !remove_original(&target, &pending) {
@@ -256,7 +272,8 @@ fn resolve(path: &Path) -> PathBuf {
     target
 }
 
-/// Gives the file at `target` a second name, unless it is `own`.
+/// Gives the file at `target` a second name, unless it is the engine's `own`. Somebody has put that file
+/// there, perhaps to restore a backup, so a rename must not destroy it.
 fn keep_foreign(target: &Path, own: &Metadata) -> io::Result<()> {
     let Some(foreign) = if_exists(target.metadata())?.filter(|found| id(found) != id(own)) else {
         return Ok(());
@@ -275,8 +292,9 @@ fn rename(from: &Path, to: &Path, file: &LockedFile) -> io::Result<()> {
     fs::rename(from, to).or_else(|error| if is_at(file, to) { Ok(()) } else { Err(error) })
 }
 
-/// Removes a `target` that a failed rename may have marked for deletion, and returns whether it is certain to go.
-/// Otherwise the next open would prefer it to `pending`, so the engine must stay on it, and both files are kept.
+/// Removes a `target` that a failed rename may have marked for deletion. Returns whether it is certain to
+/// disappear. If it is not, the next open would prefer it to `pending`, so the engine must stay on the old
+/// file, and both files are kept.
 fn remove_original(target: &Path, pending: &Path) -> bool {
     let is_removed = if_exists(fs::remove_file(target)).is_ok();
     if !is_removed {

@@ -1,4 +1,8 @@
-//! Decodes pages into editable elements, and encodes elements into pages.
+//! Decodes pages into editable elements, and splits and encodes elements into pages.
+//!
+//! An *element* is an entry of a tree node: a record or a bucket in a leaf, or a child in a branch. A node
+//! that is larger than a page takes a *run* of consecutive pages, all but the first of which are *overflow*
+//! pages.
 
 use crate::{
     format::{BRANCH, BUCKET_FLAG, ELEMENT_BYTES, HEADER_BYTES, Header, LEAF},
@@ -80,8 +84,9 @@ pub(super) fn elements(page: Page) -> Vec<Element> {
 
 /// Keeps a [`split`] from dividing the records of a leaf that has gained nothing, so that deletions never add pages.
 ///
-/// A defragmentation and etcd both pack runs that `split` would not: it gives each of seven records of 2 KiB a page, where they had
-/// four in all. Records that fit one page need no such care, since `split` fills single pages as tightly as their order allows.
+/// A defragmentation and etcd both pack runs more tightly than `split` does. For example, they store seven
+/// records of 2 KiB in four pages, while `split` gives each a page of its own. A leaf that fits one page
+/// needs no protection, because `split` fills single pages as tightly as the order of the keys allows.
 pub(super) fn keep_together(leaf: &mut [Element], size: usize) {
     if page_bytes(leaf) > size {
         leaf.iter_mut().skip(1).for_each(|element| element.is_attached = true);
@@ -102,8 +107,8 @@ pub(super) enum Fill {
     Even,
 }
 
-/// Splits elements into pages. A larger record gets overflow pages. A branch gets at least two children, however long
-/// their keys are.
+/// Splits elements into nodes for pages of `size` bytes. A record that is larger than a page gets overflow
+/// pages. A branch gets at least two children, however long their keys are, unless there is only one.
 pub(super) fn split(elements: Vec<Element>, size: usize, is_leaf: bool, fill: Fill) -> Vec<Vec<Element>> {
     let least = if is_leaf { 1 } else { 2 };
     let (mut pieces, mut piece, mut used_bytes) = (Vec::new(), Vec::new(), HEADER_BYTES);
@@ -111,7 +116,9 @@ pub(super) fn split(elements: Vec<Element>, size: usize, is_leaf: bool, fill: Fi
     while let Some(group) = elements.as_slice().chunk_by(|_, next| next.is_attached).next() {
         let (count, bytes) = (group.len(), page_bytes(group) - HEADER_BYTES);
         let pages = (used_bytes + bytes).div_ceil(size);
-        // Otherwise records slightly longer than a page would waste half of their space.
+        // A group of attached elements joins the current node if that takes fewer pages than starting a new
+        // one. This may lengthen a run: otherwise records slightly longer than a page would waste half of
+        // their space.
         let saves_a_page = pages < used_bytes.div_ceil(size) + (HEADER_BYTES + bytes).div_ceil(size);
         let joins = saves_a_page && pages <= SHARED_RUN_PAGES && piece.len() + count <= COUNT_MAX;
         if piece.len() >= least && !joins {
@@ -121,6 +128,7 @@ pub(super) fn split(elements: Vec<Element>, size: usize, is_leaf: bool, fill: Fi
         used_bytes += bytes;
         piece.extend(elements.by_ref().take(count));
     }
+    // The last node may be too small. Move elements into it from the node before, or else merge the two.
     if let Some(before) = pieces.last_mut() {
         while before.len() > least {
             let grown_bytes = used_bytes + before[before.len() - 1].bytes();
@@ -145,8 +153,10 @@ pub(super) fn split(elements: Vec<Element>, size: usize, is_leaf: bool, fill: Fi
 pub(super) fn encode(id: u64, elements: &[Element], is_leaf: bool, overflow: u32) -> Vec<u8> {
     let mut out = Vec::with_capacity(page_bytes(elements));
     let kind = if is_leaf { LEAF } else { BRANCH };
-    // At most `COUNT_MAX`.
+    // The count fits, because `split` limits it to `COUNT_MAX`.
     Header { id, kind, count: elements.len() as u16, overflow }.encode(&mut out);
+    // A table of fixed-size entries is followed by the keys and values. Each entry holds the distance from
+    // itself to its key.
     let mut distance = elements.len() * ELEMENT_BYTES;
     for element in elements {
         // A run is far shorter than 4 GiB: larger values are refused.

@@ -1,23 +1,31 @@
-//! Pages that commits have replaced, until they can be reused.
+//! Tracks the pages that commits have replaced, until they can be reused.
 //!
-//! A page written by commit `born` and replaced by commit `freed` belongs to the trees `born..freed`. It is reusable once
-//! `freed` is durable and no reader has one of those trees. A long reader therefore pins only the pages of its own tree.
+//! Commits have increasing ids. A page that commit `born` has written and commit `freed` has replaced belongs
+//! to the trees of the commits `born..freed`. It passes through two waiting lists:
+//!
+//! 1. It is *pending* until `freed` is durable, because a power cut could bring back a tree that contains it.
+//! 2. It is *pinned* while a reader has one of the trees `born..freed`.
+//!
+//! A long reader therefore pins only the pages of its own tree, and not all that are written while it runs.
 
 use super::{change::Run, free::FreePages};
 use std::collections::BTreeMap;
 
-/// A replaced run, and the commit that wrote it; 0 if that is older than every reader.
+/// A replaced run, and the commit that wrote it. That is 0 if it is unknown, which is safe: the run then
+/// counts as a part of every older tree.
 type Replaced = (Run, u64);
 
 /// The replaced pages of one file.
 #[derive(Default)]
 pub(super) struct Reclaimer {
-    /// By the commit that replaced them, which may not be durable yet.
+    /// The pending runs, by the commit that replaced them.
     pending: BTreeMap<u64, Vec<Replaced>>,
-    /// By the commit of the newest reader that sees them.
+    /// The pinned runs, by the commit of the newest reader whose tree contains them.
     pinned: BTreeMap<u64, Vec<Replaced>>,
-    /// The commits that wrote live runs, by first page. Only those newer than the oldest reader matter.
+    /// The commit that wrote each run of the newest tree, by the run's first page. Only runs that are newer
+    /// than the oldest reader are listed, because for the others 0 gives the same result.
     births: BTreeMap<u64, u64>,
+    /// The commit of the oldest reader at the last [`Reclaimer::release`].
     oldest_view: Option<u64>,
     pages: u64,
 }
@@ -39,13 +47,16 @@ impl Reclaimer {
             self.pages += run.1;
             self.pending.entry(commit).or_default().push((run, self.births.remove(&run.0).unwrap_or(0)));
         }
+        // Without a reader, all later readers have this commit or a newer one, so its id is not needed.
         if self.oldest_view.is_some() {
             self.births.extend(written.map(|first| (first, commit)));
         }
     }
 
-    /// Moves reusable pages to `free`. `views` are the commits that have readers, in ascending order; new readers must
-    /// get commit `durable` or a later one.
+    /// Moves the reusable pages to `free`. `views` are the commits that have readers, in ascending order.
+    ///
+    /// A reader that opens after `views` was listed must get commit `durable` or a later one. Otherwise its
+    /// tree could contain pages that this call frees.
     pub(super) fn release(&mut self, durable: u64, views: &[u64], free: &mut FreePages) {
         assert!(views.is_sorted(), "readers are listed oldest first");
         let oldest_view = views.first().copied();
@@ -60,6 +71,8 @@ impl Reclaimer {
         let ended: Vec<_> = self.pinned.keys().copied().filter(|view| !views.contains(view)).collect();
         due.extend(ended.iter().filter_map(|view| self.pinned.remove_entry(view)));
         for (end, runs) in due {
+            // No tree from `end` on that is still read contains these runs. Among the older trees, it is
+            // enough to check the newest one: if a run was written after that, it is in none of them.
             let newest = views.iter().rfind(|view| **view < end);
             for ((first, length), born) in runs {
                 if let Some(view) = newest.filter(|view| **view >= born) {

@@ -1,4 +1,7 @@
-//! Opening without reading the file, for a member that has a cache of its key index.
+//! Opens a file without reading its trees, for a member that has a cache of its key index.
+//!
+//! The meta page's *token* tells the member that its cache describes this file. The checks and the search for
+//! free pages, which an ordinary open does first, are done later by [`Resumable::finish_open`].
 
 use super::{Bolt, error::failed, store::Store, sweep::Sweep};
 use oxetcd_storage::{Result, Resumable, Visit};
@@ -6,8 +9,9 @@ use std::path::PathBuf;
 
 impl Bolt {
     /// As [`Bolt::open`], but keeps the file's token, which `open` erases with its first commit. If there is
-    /// a token, no tree is read. Call [`Resumable::finish_open`] soon: until then the first commit's pages are not
-    /// reused, and after a crash neither are the free ones.
+    /// a token, no tree is read. Call [`Resumable::finish_open`] soon, because the file grows until then: the
+    /// pages of the commit at opening are not reused, and unless the file was closed cleanly, neither are its
+    /// free pages.
     ///
     /// # Errors
     /// As [`Bolt::open`].
@@ -34,7 +38,8 @@ impl Resumable for Bolt {
         let Some(view) = &*unswept else { return Ok(false) };
         let swept = Sweep::plan(view.reader()).and_then(|sweep| sweep.find_free_pages(visit));
         let Some(free) = swept.map_err(failed)? else { return Ok(false) };
-        // A store that knows its free pages ignores these: it has a saved list, or is a defragmented copy.
+        // The store ignores these pages if it already knows its free ones, from a saved list or because it is
+        // now a defragmented copy.
         self.writer.lock().store.add_free_pages(free);
         *unswept = None;
         Ok(true)

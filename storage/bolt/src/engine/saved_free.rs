@@ -1,13 +1,21 @@
-//! The free pages of a closed file, which spare a resumed engine from growing the file until it has read all of it.
+//! Saves the list of free pages when a file is closed.
 //!
-//! The list follows the last page in use, where no program looks and any commit may overwrite it. Its numbers are little-endian:
+//! An engine that opens without reading its trees does not know which pages are free, and has to grow the
+//! file until it has read them. With a saved list it can reuse pages at once.
+//!
+//! The list is stored after the last page in use, where no other program looks, and where any commit may
+//! overwrite it. Its numbers are little-endian:
 //!
 //! ```text
-//!   token u128 | transaction, root, high-water mark, number of runs: u64 each | first page and length of each run: u64 each | FNV-1a of all that: u64
+//!   token: u128
+//!   transaction, root, high-water mark, number of runs: u64 each
+//!   first page and length of each run: u64 each
+//!   FNV-1a checksum of all the above: u64
 //! ```
 //!
-//! A wrong list would have live pages overwritten. So it counts only for the commit that it names, and only if it has as many pages as that
-//! commit's [`Stamp`]. Otherwise it is ignored, which is also why it needs no sync.
+//! A wrong list would cause live pages to be overwritten. So the list is valid only for the commit that it
+//! names, and only if it has as many pages as that commit's [`Stamp`] says. Any other list is ignored, which
+//! is also why writing it needs no sync.
 
 use super::{free::FreePages, space::ALIGN_BYTES};
 use crate::{
@@ -33,18 +41,20 @@ pub(super) fn write(file: &File, meta: &Meta, token: u128, free: &FreePages) -> 
     list.extend(fnv1a(&list).to_le_bytes());
     let offset = meta.high_water * meta.page_bytes;
     let end = offset + list.len() as u64;
+    // The length stays aligned, because tools take a file of any other length for a snapshot with a checksum.
     if end > file.metadata()?.len() {
         file.set_len(end.next_multiple_of(ALIGN_BYTES))?;
     }
     file.write_all_at(&list, offset)
 }
 
-/// The saved free pages of the commit `meta`; `None` in any doubt.
+/// Reads the saved free pages of the commit `meta`. Returns `None` if any check fails.
 pub(super) fn read(source: &impl ReadAt, meta: &Meta, stamp: Stamp) -> Option<FreePages> {
     let offset = meta.high_water * meta.page_bytes;
     let mut list = vec![0; HEADER_BYTES];
     source.read_exact_at(&mut list, offset).ok()?;
     let runs = u64_at(&list, HEADER_BYTES - 8);
+    // Each run has at least one page, which bounds the allocation below if the number is damaged.
     if list != header(meta, stamp.token, runs) || runs > stamp.unused_pages.min(meta.high_water) {
         return None;
     }
@@ -55,7 +65,7 @@ pub(super) fn read(source: &impl ReadAt, meta: &Meta, stamp: Stamp) -> Option<Fr
         return None;
     }
     let mut free = FreePages::default();
-    // The meta pages come first.
+    // The runs must be in order, after the two meta pages and below the high-water mark.
     let mut previous_end = 2;
     for run in list[HEADER_BYTES..sum_at].chunks_exact(RUN_BYTES) {
         let first = Some(u64_at(run, 0)).filter(|first| *first >= previous_end)?;

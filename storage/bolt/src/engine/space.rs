@@ -1,5 +1,8 @@
-//! Preallocation of disk space. It detects a full disk before anything is written, and keeps a reserve for deletions,
-//! which need a few new pages before they free any.
+//! Preallocates disk space for the database file.
+//!
+//! Allocating a commit's space first detects a full disk before anything is written. It also keeps a reserve
+//! for deletions: in a copy-on-write tree they need a few new pages before they free any, so without a
+//! reserve a full database could never be emptied.
 
 use crate::{Result, has_trailer};
 use oxetcd_space::check_spare;
@@ -10,11 +13,13 @@ use std::fs::File;
 pub(super) const SPARE_BYTES: u64 = 2 << 20;
 /// Preallocation increment.
 const STEP_BYTES: u64 = 16 << 20;
-/// File lengths are whole sectors: tools take any other length for a snapshot with a checksum.
+/// File lengths are multiples of this. etcd's tools take a length just above a whole number of sectors for a
+/// snapshot that ends in a checksum.
 pub(super) const ALIGN_BYTES: u64 = 4096;
 
 /// The allocated space of one file.
 pub(super) struct Space {
+    /// How far disk blocks are allocated, which may be beyond the file's length.
     reserved_bytes: u64,
     file_bytes: u64,
 }
@@ -35,19 +40,22 @@ impl Space {
     /// # Errors
     /// When the disk is full.
     pub(super) fn take(&mut self, file: &File, end: u64, spare_bytes: u64) -> Result<()> {
-        // A commit makes a snapshot's checksum wrong. Even if it fits into free pages, the file must stop looking like a
-        // snapshot, which may be replaced by the next one.
+        // A commit makes a snapshot's checksum wrong. So the file must stop looking like a snapshot, even if
+        // the commit fits into free pages. Otherwise it could be mistaken for a backup, and be overwritten.
         let end =
             if self.has_checksum() { end.max(self.file_bytes.next_multiple_of(ALIGN_BYTES)) } else { end };
-        // A growing file gets the whole reserve while the disk has room: scattered free pages cannot hold a long value.
+        // A growing file gets the whole reserve at its end while the disk has room, because scattered free
+        // pages cannot hold a long value.
         let wanted = end + if end > self.file_bytes { SPARE_BYTES } else { spare_bytes };
         if wanted > self.reserved_bytes {
+            // Try for a whole increment, then for the reserve, and last for only what this commit must have.
             self.reserve_ahead(file, end + SPARE_BYTES + STEP_BYTES)
                 .or_else(|_| self.reserve_ahead(file, wanted))
                 .or_else(|_| self.reserve(file, end + spare_bytes))?;
         }
         if end > self.file_bytes {
-            // Grows in steps, because a sync after a length change waits for the file system's journal.
+            // The length grows in steps, because a sync after each change of it would wait for the file
+            // system's journal.
             let stepped = (end + end / 8).min(self.reserved_bytes.saturating_sub(SPARE_BYTES)) / ALIGN_BYTES
                 * ALIGN_BYTES;
             let grow = |length| file.set_len(length).map(|()| length);

@@ -1,13 +1,28 @@
-//! One database file that is written in place.
+//! The writer of one database file: its commits, and its accounting of pages.
 //!
-//! A commit writes its pages to free space, syncs them, and then writes one of the two alternating meta pages. Whatever
-//! fails in between, the other meta page still points to a complete tree. Replaced pages are reused when:
+//! The file consists of numbered pages. Pages 0 and 1 are *meta pages*. Each names the root of a tree, the id
+//! of the transaction that wrote it, and the *high-water mark*, which is the first page that was never used.
+//! Even transactions write page 0 and odd ones page 1. After a crash, the valid meta page with the higher id
+//! counts.
 //!
-//! * a later sync has made the commit's meta page durable, since until then a power cut restores the previous tree;
-//! * no reader uses a tree that contains them.
+//! # A commit
+//! 1. It writes copies of the pages that it changes, to free pages or beyond the high-water mark.
+//! 2. It syncs the file. That makes its own pages durable, and also the previous commit's meta page.
+//! 3. It overwrites the older meta page. If that write is lost or torn, the other meta page still points to a
+//!    complete tree.
+//! 4. A synced commit syncs again. A buffered one leaves that to step 2 of the next commit.
 //!
-//! As in etcd, a commit stores no free list. The pages that are in no tree are found at opening or soon after, unless they were
-//! [saved](saved_free) at closing.
+//! # The life of a page
+//! Each page between the meta pages and the high-water mark is in the newest tree, or *replaced*, or *free*.
+//! A page that a commit has replaced becomes free only when both of these hold:
+//!
+//! * That commit's meta page is durable. Until then, a power cut brings back the previous tree.
+//! * No reader uses a tree that contains the page.
+//!
+//! As in etcd, a commit stores no list of free pages. They are found by a *sweep*, which reads all trees at
+//! opening or soon after, unless the list was [saved](saved_free) at closing.
+//!
+//! A meta page may also carry a *token*, which ties the member's cache of its key index to this file.
 
 use super::{
     change::Change,
@@ -32,30 +47,44 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_limits::CodePath;
-use oxetcd_storage::Table;
+use oxetcd_storage::{Durability, Table};
 use std::{io, ops::ControlFlow, sync::Arc};
 
 /// The writer's state for one file.
 pub(super) struct Store {
     pub(super) file: Arc<DbFile>,
+    /// The newest commit, which may not be durable yet.
     meta: Meta,
-    /// The newest commit that survives a power cut.
+    /// The id of the newest commit that survives a power cut. It is that of `meta`, or the one before.
     durable: u64,
+    /// The pages that the next commit may overwrite.
     free: FreePages,
+    /// `Some` until the pages that were free at opening have been added to `free`.
     unswept: Option<Unswept>,
+    /// The pages that are in no current tree, but may not be overwritten yet.
     replaced: Reclaimer,
-    /// See [`Stamp`].
+    /// The token that each commit writes to its meta page. See [`Stamp`].
     token: Option<u128>,
     space: Space,
-    /// A write or sync has failed, so the state on disk is unknown.
+    /// Whether a sync, or the write of a meta page, has failed. The state on disk is then unknown.
     pub(super) is_failed: bool,
 }
 
-/// The commit at opening, while its free pages are counted but not found. New pages go to the end of the file meanwhile.
+/// The commit at opening, while it is not known which of its pages are free. Meanwhile, commits use only the
+/// end of the file and the pages that have become free since.
 #[derive(Clone, Copy)]
 struct Unswept {
     meta: Meta,
+    /// The number of free pages according to the meta page, so that the size in use is exact.
     free_pages: u64,
+}
+
+/// How [`Store::commit`] treats a batch.
+#[derive(Clone, Copy)]
+pub(super) struct CommitOptions {
+    /// Whether the commit may use the disk space that is reserved for deletions.
+    pub(super) may_use_reserve: bool,
+    pub(super) durability: Durability,
 }
 
 impl Store {
@@ -74,7 +103,8 @@ impl Store {
                 visit(key, value);
                 ControlFlow::Continue(())
             })?;
-        // A sweep takes the pages of bbolt's own free list for free ones, but they must outlive the first commit.
+        // A file from bbolt's own tools may store a free list. A sweep would report the pages that hold that
+        // list as free, but they must stay intact until our first commit is durable.
         match free.filter(|_| store.meta.free_list.is_none()) {
             Some(free) => store.add_free_pages(free),
             None => _ = store.find_free_pages()?,
@@ -82,8 +112,9 @@ impl Store {
         Ok(store)
     }
 
-    /// As [`Store::open`], but a file with a token keeps it, and the search for its free pages is left for later. Until then the caller must hold a
-    /// view of the first commit.
+    /// As [`Store::open`], but a file with a token keeps it, and the search for its free pages is left for
+    /// later. Until that search ends, the caller must hold a view of the commit at opening, or the tree that
+    /// is searched could be overwritten.
     pub(super) fn resume(locked: LockedFile) -> Result<Self> {
         let mut store = Store::unswept(locked)?;
         match Stamp::read(&store.file.locked, &store.meta)? {
@@ -99,6 +130,7 @@ impl Store {
         Ok(store)
     }
 
+    /// Opens a file without looking for its free pages. [`DbFile::open`] makes its newest commit durable.
     fn unswept(locked: LockedFile) -> Result<Self> {
         let (file, meta) = DbFile::open(locked)?;
         Ok(Store {
@@ -114,12 +146,13 @@ impl Store {
         })
     }
 
-    /// Finds the pages that were free at opening. Returns `false` if they were known.
+    /// Finds the pages that were free at opening. Returns `false` if they were known already.
     fn find_free_pages(&mut self) -> Result<bool> {
         let Some(Unswept { meta, .. }) = self.unswept else { return Ok(false) };
         let reader = Reader::at(&self.file.locked, meta);
         let mut used = used_pages(&reader)?;
-        // bbolt's own tools store a free list. bbolt reads it until a commit without one is durable.
+        // bbolt's own tools store a free list, which bbolt would read if a power cut undid our first commit.
+        // So the list's pages are treated as replaced by that commit.
         if let Some(list) = meta.free_list {
             let overflow = reader.bounds().header(&self.file.locked, list)?.overflow;
             mark_visited(&mut used, list, overflow)?;
@@ -132,8 +165,8 @@ impl Store {
         Ok(true)
     }
 
-    /// Adds the pages that were free at opening. Does nothing if they were added before, since some may be in
-    /// use again.
+    /// Adds the pages that were free at opening. Does nothing if they were added before, because some of them
+    /// may be in use again.
     pub(super) fn add_free_pages(&mut self, found: FreePages) {
         if self.unswept.take().is_some() {
             let freed_since = std::mem::replace(&mut self.free, found);
@@ -141,14 +174,16 @@ impl Store {
         }
     }
 
-    /// Saves the free pages for the next [`Store::resume`], if they are known. No commit may follow, because the pages of
-    /// readers count as free from now on.
+    /// Saves the free pages for the next [`Store::resume`], if the file has a token and they are known. No
+    /// commit may follow, because the pages that readers still use count as free from now on.
     pub(super) fn close(&mut self) -> Result<()> {
         let (Some(token), None) = (self.token, self.unswept) else { return Ok(()) };
-        // If a power cut undid this commit, another could get its id, and would match the list.
+        // The list names its commit by id, so the commit must be durable first. If a power cut undid it,
+        // another commit could get the same id, and the list would be taken for that commit's.
         self.sync()?;
         self.replaced.release(self.durable, &[], &mut self.free);
-        // Without a saved list, the next start reads the trees, and finds the damage.
+        // A page that was freed twice means that the file is damaged. Without a saved list, the next startup
+        // reads the trees, and reports the damage.
         if self.free.freed_twice.is_some() {
             return Ok(());
         }
@@ -173,13 +208,13 @@ impl Store {
         self.token
     }
 
-    /// Commits the same tree with another token, durably.
+    /// Durably commits the same tree with another token.
     pub(super) fn set_token(&mut self, token: Option<u128>) -> Result<()> {
         if self.token == token {
             return Ok(());
         }
         let meta = Meta { free_list: None, transaction: self.next_transaction()?, ..self.meta };
-        // The other meta page is about to be overwritten, so the current one must be durable.
+        // The older meta page is about to be overwritten, so the newer one must be durable.
         self.sync()?;
         self.token = token;
         self.write_meta(meta).inspect_err(|_| self.is_failed = true)?;
@@ -196,25 +231,20 @@ impl Store {
         self.meta
     }
 
-    /// Pages outside the newest tree, whether or not a reader still pins them.
+    /// The number of pages outside the newest tree, including those that readers still use.
     pub(super) fn unused_pages(&self) -> u64 {
         (self.free.pages() + self.replaced.pages())
             .saturating_add(self.unswept.map_or(0, |unswept| unswept.free_pages))
     }
 
-    /// Commits `edits`, or some of their separable ones, and removes those from them. `views` are the commits that have readers, in ascending order. With `frees_space` the commit
-    /// may use the space reserved for deletions.
+    /// Commits `edits` and removes them. A large commit may end early, if the edits allow that: it then
+    /// removes only those that it has committed, and the caller calls again for the rest. `views` are the ids
+    /// of the commits that have readers, in ascending order.
     ///
     /// # Errors
-    /// I/O errors and damaged pages. After a full disk the file is unchanged; after any other error it must not be
-    /// written again.
-    pub(super) fn commit(
-        &mut self,
-        edits: &mut Edits,
-        views: &[u64],
-        frees_space: bool,
-        is_synced: bool,
-    ) -> Result<()> {
+    /// I/O errors and damaged pages. If the disk is full and `is_failed` is not set, the previous commit is
+    /// intact and another may be tried. After any other error the file must not be written again.
+    pub(super) fn commit(&mut self, edits: &mut Edits, views: &[u64], options: CommitOptions) -> Result<()> {
         self.check_usable()?;
         let transaction = self.next_transaction()?;
         self.replaced.release(self.durable, views, &mut self.free);
@@ -223,14 +253,18 @@ impl Store {
         }
         let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free, edits.splits_all);
+        // Step 1: build the new pages in memory, and write them. No tree points to them yet.
         let written = change_buckets(&reader, &mut change, edits).and_then(|changed| {
+            // A damaged file could make this commit overwrite a page that is in use. Check before writing.
             change.check_pages()?;
-            // Unused pages within the file count towards the reserve. Deletions on a full disk turn the space at its end
-            // into such pages, permanently.
+            // An ordinary commit must leave a reserve for deletions. Unused pages within the file count
+            // towards it, because deletions on a full disk turn the space at the file's end into such pages
+            // for good. Otherwise no write would succeed again after a compaction.
             let unused_bytes = (change.unused_pages() + self.replaced.pages()) * page_bytes;
-            let spare_bytes = if frees_space { 0 } else { SPARE_BYTES.saturating_sub(unused_bytes) };
+            let spare_bytes =
+                if options.may_use_reserve { 0 } else { SPARE_BYTES.saturating_sub(unused_bytes) };
             let end = change.high_water * page_bytes;
-            if frees_space {
+            if options.may_use_reserve {
                 self.space.check_deletions(self.file.locked.file(), end)?;
             }
             self.space.take(self.file.locked.file(), end, spare_bytes)?;
@@ -245,26 +279,31 @@ impl Store {
             }
         };
         let Change { high_water, pages, freed, unused, .. } = change;
+        // Step 2: without this sync, the meta page could reach the disk before the pages that it points to.
         self.sync()?;
         let meta = Meta { root, free_list: None, high_water, transaction, ..self.meta };
+        // Update the accounting first, because the meta page stores the number of unused pages.
         unused.into_iter().for_each(|(first, length)| self.free.add(first, length));
         self.replaced.record(transaction, freed, pages.into_keys());
+        // Step 3.
         self.write_meta(meta).inspect_err(|_| self.is_failed = true)?;
         self.meta = meta;
         match separated {
             Some(count) => edits.remove_separable(count),
             None => *edits = Edits::default(),
         }
-        if is_synced { self.sync() } else { Ok(()) }
+        // Step 4.
+        if options.durability == Durability::Synced { self.sync() } else { Ok(()) }
     }
 
-    /// Checks that no page of a tree is free, and that none is lost. It reads all trees, so a larger file is checked at fewer commits.
+    /// Checks that each page is in exactly one of the newest tree, the free pages and the replaced pages.
+    /// Only tests enable this. It reads all trees, so a larger file is checked at fewer commits.
     fn audit_pages(&self) -> Result<()> {
         if self.unswept.is_some() || !self.meta.transaction.is_multiple_of(self.meta.high_water.div_ceil(16))
         {
             return Ok(());
         }
-        // Damaged trees must be found by the same code as in a release.
+        // Ignore a damaged tree, so that tests see whether the ordinary code finds the damage.
         let Ok(mut known) = used_pages(&Reader::at(&self.file.locked, self.meta)) else { return Ok(()) };
         CodePath::PagesAudited.taken();
         let runs = self.free.runs().chain(self.replaced.runs());
@@ -278,7 +317,10 @@ impl Store {
         lost.map_or(Ok(()), |page| Err(Error::Page { page, problem: "neither free nor in use" }))
     }
 
+    /// Writes the meta page of `meta`, with our signature and the token. It does not sync.
     pub(super) fn write_meta(&self, meta: Meta) -> io::Result<()> {
+        // Commit N overwrites the meta page of N - 2. If N - 1 were not durable, a power cut could leave
+        // none.
         assert!(
             meta.transaction.saturating_sub(self.durable) <= 1,
             "the only durable meta page is never overwritten"
@@ -290,7 +332,7 @@ impl Store {
         self.file.write(meta.page_bytes, &[(id, page)].into())
     }
 
-    /// Makes everything durable.
+    /// Makes all written pages durable, and with them the newest commit.
     pub(super) fn sync(&mut self) -> Result<()> {
         self.check_usable()?;
         self.file.sync().inspect_err(|_| self.is_failed = true)?;
@@ -298,7 +340,8 @@ impl Store {
         Ok(())
     }
 
-    /// A second sync would succeed without writing what the first one lost.
+    /// Fails if a sync has failed before. The kernel may have dropped the pages that it could not write, so a
+    /// second sync would report success without making them durable.
     pub(super) fn check_usable(&self) -> Result<()> {
         if self.is_failed {
             return Err(io::Error::other("an earlier write has failed; the file must be opened again").into());
@@ -307,8 +350,9 @@ impl Store {
     }
 }
 
-/// Applies the edits to the buckets and to the tree of buckets, and returns its new root. If the commit has ended early,
-/// it has applied only the returned number of separable edits.
+/// Applies the edits to the *buckets*, which are bbolt's tables, and to the tree that lists the buckets.
+/// Returns the new root of that tree. If the commit has ended early, it also returns how many edits of the
+/// key table were applied; no other table was changed then.
 fn change_buckets(
     reader: &Reader<&LockedFile>,
     change: &mut Change<'_, LockedFile>,
@@ -317,7 +361,9 @@ fn change_buckets(
     let (mut buckets, mut separated) = (Vec::new(), None);
     for (name, edits, separable) in edits.buckets() {
         let root = reader.find_bucket(name.as_bytes())?;
+        // A bucket that does not exist yet starts as an empty leaf.
         let root = root.unwrap_or_else(|| Root::Inline(node::encode(0, &[], true, 0)));
+        // Records are appended in revision order, so their pages need no room for later inserts.
         let fill = if name == Table::Key.name() { Fill::Packed } else { Fill::Even };
         let (entry, applied) = change.bucket(root, edits, fill, separable)?;
         buckets.push((Bytes::from_static(name.as_bytes()), Some(entry)));
@@ -331,14 +377,15 @@ fn change_buckets(
     Ok((change.buckets(reader.root(), &buckets)?, separated))
 }
 
-/// The pages of all trees. Each level is read in the file's order, and announced ahead; of leaves only
-/// the headers are read.
+/// Finds the pages of all trees, level by level. Each level is read in the order of the file, with
+/// read-ahead. Of a leaf only the header is read, which gives its length.
 pub(super) fn used_pages(reader: &Reader<&LockedFile>) -> Result<PageSet> {
     let (source, bounds) = (reader.source(), reader.bounds());
     let mut level = vec![reader.meta().root];
     reader.each_bucket(|name, root| {
         if Table::ALL.iter().all(|table| table.name().as_bytes() != name) {
-            // Refuses buckets nested in another program's bucket: their pages would be taken for free ones.
+            // Only another program's bucket could contain nested buckets, whose pages would be taken for free
+            // ones. This scan fails if it meets one.
             reader.scan(name, b"", |_, _| ControlFlow::Continue(()))?;
         }
         if let Root::Page(id) = root {

@@ -1,7 +1,11 @@
-//! Reads and checks all pages of a commit in the order of the file.
+//! Reads and checks all pages of a commit in the order of the file, which is called a *sweep*.
 //!
-//! In an aged file a walk in key order is random I/O. But nearly all pages are leaves of the key table, and its branches list them. So
-//! only the branches and the small tables are walked; one sequential pass then reads everything. The list takes 24 bytes per page.
+//! After many updates, a walk in key order is random I/O. But nearly all pages are leaves of the key table,
+//! and its branches list them. So a sweep first walks only the branches and the small tables to list the
+//! pages, which takes 24 bytes of memory for each. One sequential pass then reads them all.
+//!
+//! The gaps between the listed pages become the free list. A page that the sweep missed would be overwritten,
+//! so any tree that it does not fully understand is an error.
 
 use super::free::FreePages;
 use crate::{
@@ -16,7 +20,7 @@ const KEY_TABLE: &[u8] = Table::Key.name().as_bytes();
 /// A leaf of the key table, as its branch describes it.
 struct Leaf {
     id: u64,
-    /// The inclusive bounds of its keys' first eight bytes, which are their main revision.
+    /// The inclusive bounds of the first eight bytes of its keys, which are a record's main revision.
     lowest: u64,
     highest: u64,
 }
@@ -77,7 +81,7 @@ impl<'a> Sweep<'a> {
     }
 
     fn add_key_table(&mut self, root: u64) -> Result<()> {
-        // All leaves are as deep as the first.
+        // All leaves are at the same depth, so the first one shows how many levels of branches there are.
         let mut first = self.reader.walk(Root::Page(root), b"");
         first.next_leaf()?;
         let branch_levels = first.depth().saturating_sub(1);
@@ -113,7 +117,8 @@ impl<'a> Sweep<'a> {
             (0..leaf.count()).map(|at| leaf.record(at)).try_for_each(|(key, value)| visit(key, value))
         };
         let mut free = FreePages::default();
-        // The meta pages come first.
+        // Pages 0 and 1 are the meta pages. `run` visits the others in order and without overlaps, so each
+        // gap before a visited page is free.
         let mut used_end = 2;
         let swept = self.run(|page, has_records| {
             free.add(used_end, page.id() - used_end);
@@ -206,7 +211,8 @@ impl Leaf {
     }
 }
 
-/// The pages of a nested bucket would be taken for free ones.
+/// Fails if a leaf of `bucket` contains a nested bucket. A sweep does not descend into those, so their pages
+/// would be taken for free ones.
 fn refuse_nested(leaf: &Page, bucket: &[u8]) -> Result<()> {
     (0..leaf.count()).try_for_each(|at| plain_record(leaf, at, bucket).map(drop))
 }

@@ -1,4 +1,7 @@
-//! Read views: the tree of one commit, in the file that was current at that time.
+//! Read views. A view is the tree of one commit, in the file that was current when the view was opened.
+//!
+//! Each view is registered under its commit's id, and the writer reuses no page of a registered commit's
+//! tree. A view reads the newest commit and registers itself under one lock, so the writer cannot miss it.
 
 use super::{
     cold::{ColdReads, Timed},
@@ -50,6 +53,10 @@ impl Published {
     /// Makes a newer commit visible.
     pub(super) fn publish(&self, store: &Store) {
         let mut state = self.state.lock();
+        assert!(
+            state.meta.transaction <= store.meta().transaction,
+            "readers never go back to an older commit"
+        );
         state.meta = store.meta();
         state.unused_pages = store.unused_pages();
     }

@@ -1,10 +1,10 @@
-//! Finds out whether the log has room, without changing it.
+//! Finds out whether the database has room for a log batch, by inserting one and rolling that back.
 
 use super::{Records, transaction::Transaction};
 use crate::error::Result;
 use tokio_postgres::types::Type;
 
-/// No batch has a negative index, so the row waits for no append, and none for it.
+/// No real batch has a negative index, so this row and an append never wait for each other.
 const INSERT: &str = "\
     INSERT INTO {s}.log (last_index, last_hash, previous_index, previous_hash, term, data) \
     VALUES ($1, 0, 0, 0, 0, repeat('x', $2)::bytea)";

@@ -37,14 +37,16 @@ const RECOVERY_INTERVAL: &str =
     "SELECT setting::bigint FROM pg_settings WHERE name = 'citus.recover_2pc_interval'";
 
 impl Records {
-    /// Checks a result that starts with the columns of [`CLUSTER`]. A stale server would hide records without an error.
+    /// Checks a result that starts with the columns of [`CLUSTER`]. It fails if the server is behind the
+    /// flushed index `known`, because such a server would omit records without an error.
     fn verify<'a>(&self, rows: &'a [Row], known: u64) -> Result<&'a Row> {
         let row = self.schema.verify(rows)?;
         let found = self.schema.unsigned(row, 2)?;
         if found < known { Err(Error::Stale { found, known }) } else { Ok(row) }
     }
 
-    /// Runs a query. In the same round trip it first checks the server: a standby may catch up between the two.
+    /// Runs a query, preceded in the same round trip by a check that the server is not stale. In the other
+    /// order, a standby could miss records, catch up, and then pass the check.
     async fn read(&self, template: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
         let mut connection = self.pool.get().await?;
         let (query, cluster) = (self.schema.sql(template), self.schema.sql(CLUSTER));
@@ -61,7 +63,8 @@ impl Records {
         rows.first().map(|row| self.schema.unsigned(row, 0)).transpose()
     }
 
-    /// Two intervals, since the recovery that follows a crash may find a worker still unreachable.
+    /// How long Citus may take to finish an interrupted commit. That is two of its recovery intervals,
+    /// because the first recovery after a crash may find a worker still unreachable.
     pub(super) async fn read_recovery_time(&self) -> Result<Duration> {
         let rows = self.read(RECOVERY_INTERVAL, &[]).await?;
         let interval_ms: i64 = rows.first().map_or(Ok(0), |row| self.schema.get(row, 0))?;

@@ -40,8 +40,9 @@ impl Records {
         ];
         let mut transaction = self.begin().await?;
         if transaction.query(HEARTBEAT, parameters).await?.is_empty() {
-            // A transaction that writes nothing would not wait for the standbys. `cluster` has no key, so a publication
-            // forbids its update.
+            // The commit must prove that the status below is durable, but a transaction that writes nothing
+            // does not wait for the standbys. So write something. Table `cluster` cannot be used for that: it
+            // has no primary key, so a publication would forbid its update.
             transaction.query("UPDATE {s}.progress SET term = term", &[]).await?;
         }
         let rows = transaction.query(STATUS, &[]).await?;

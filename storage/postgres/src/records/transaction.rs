@@ -13,7 +13,7 @@ use tokio_postgres::{Row, types::Type};
 const FENCE: &str = "UPDATE {s}.progress SET term = $1 WHERE term <= $1 AND restore = $2 \
     AND (SELECT last_index FROM {s}.head) >= $3 RETURNING flushed_index, flushed_revision";
 
-/// Dropping it closes the connection, and so rolls back.
+/// An open transaction. Dropping it closes the connection, which rolls it back.
 pub(super) struct Transaction<'a> {
     connection: Pooled<'a>,
     schema: &'a Schema,
@@ -88,7 +88,8 @@ impl<'a> Transaction<'a> {
     /// Commits, and returns `outcome`.
     pub(super) async fn commit<T>(mut self, outcome: T) -> Result<T> {
         self.connection.execute("COMMIT", SILENCE_TIMEOUT).await?;
-        // Only a warning tells of a cancelled wait for a synchronous standby, or of a shard that has not committed.
+        // A commit reports success with only a warning if its wait for a synchronous standby was cancelled,
+        // or if a shard has not committed. It may not be durable then.
         if let Some(warning) = self.connection.warnings().first() {
             return Err(Error::Unconfirmed(warning.message().to_owned()));
         }

@@ -1,4 +1,9 @@
-//! The writes to records, state and progress. Each statement takes all its rows as arrays.
+//! The writes to the tables `records`, `state` and `progress`.
+//!
+//! Each write is one transaction that begins with a *fence*: it locks the row of `progress`, and checks that
+//! no newer leader has written. If the fence refuses, the transaction changes nothing and the call returns
+//! `false`. [`RecordStore`](oxetcd_storage_cached::RecordStore) has the contract of each call. A statement
+//! takes all its rows as arrays, and `{s}` stands for the schema.
 
 use super::{
     Records,
@@ -75,6 +80,8 @@ impl Records {
     pub(super) async fn insert_records(&self, fence: Fence, records: &[Record]) -> Result<bool> {
         let mut transaction = self.begin().await?;
         let Some(flushed) = transaction.fence(fence).await? else { return transaction.commit(false).await };
+        // Skip the records that are already flushed. A compaction may have deleted them since, and inserting
+        // them again would bring them back.
         let records = &records[records.partition_point(|record| record.revision.main <= flushed.revision)..];
         if records.is_empty() {
             return transaction.commit(true).await;
@@ -101,11 +108,13 @@ impl Records {
         transaction.commit(true).await
     }
 
-    /// A statement takes at most `limit` changes.
+    /// Applies a flush's changes to `state`, and stores its index. Each statement takes at most `limit`
+    /// changes.
     pub(super) async fn flush_state(&self, fence: Fence, flush: &Flush, limit: usize) -> Result<bool> {
         let mut transaction = self.begin().await?;
         let Some(flushed) = transaction.fence(fence).await? else { return transaction.commit(false).await };
         if flushed.index > flush.index {
+            // The database is already further on, and these changes would take it back.
             return transaction.commit(true).await;
         }
         let mut checksum = Checksum::read(&mut transaction, &self.schema, flushed.index).await?;
@@ -114,7 +123,8 @@ impl Records {
         while !rest.is_empty() {
             let changes;
             (changes, rest) = rest.split_at(fitting(rest).min(limit));
-            // A snapshot from a member of an earlier release holds the checksum of its cluster.
+            // Never write the checksum's row as data. A snapshot from an earlier release may contain that
+            // row.
             let changes: Vec<&Op> =
                 changes.iter().filter(|change| !is_checksum_row(change.table, &change.key)).collect();
             let buckets: Vec<&str> = changes.iter().map(|change| change.table.name()).collect();
@@ -146,6 +156,8 @@ impl Records {
     ) -> Result<bool> {
         let mut transaction = self.begin().await?;
         let compaction: Parameters<'_> = &[(&compaction, Type::INT8)];
+        // Check the readers again under the lock. A member may have registered since the leader's last
+        // heartbeat.
         if transaction.fence(fence).await?.is_none()
             || !transaction
                 .query("SELECT FROM {s}.readers WHERE compacted < $1", compaction)
@@ -205,7 +217,8 @@ fn change_bytes(change: &Op) -> usize {
 fn fitting(changes: &[Op]) -> usize {
     let mut bytes = 0;
     let overflows = |change: &Op| {
-        // The constant stands for the cost of a row, which bounds the time of a statement.
+        // The constant is the assumed cost of a row, so that a statement of many tiny rows is bounded in time
+        // too.
         bytes += change_bytes(change) + 512;
         bytes > STATEMENT_BYTES
     };
