@@ -10,10 +10,10 @@
 
 use crate::{
     connection::Connection,
+    connection_set::ConnectionSets,
     error::{Error, Result},
     schema::{Schema, WRITE_SETTINGS},
     settings::Settings,
-    stock::Stocks,
     uplink::Uplink,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -38,7 +38,7 @@ pub(crate) struct Hosts {
     settings: Settings,
     state: Mutex<State>,
     uplink: Uplink,
-    pub(crate) stocks: Stocks,
+    pub(crate) connection_sets: ConnectionSets,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -68,7 +68,7 @@ impl Hosts {
             settings: settings.clone(),
             state: Mutex::default(),
             uplink: Uplink::default(),
-            stocks: Stocks::default(),
+            connection_sets: ConnectionSets::default(),
         })
     }
 

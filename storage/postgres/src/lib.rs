@@ -2,18 +2,18 @@
 
 mod cancel;
 mod connection;
+mod connection_set;
 mod database;
 mod error;
 mod hosts;
 mod log;
 mod pool;
-mod portion;
 mod prepared;
 mod records;
+mod row_limit;
 mod schema;
 mod settings;
 mod setup;
-mod stock;
 mod tls;
 mod uplink;
 

@@ -13,8 +13,8 @@ use crate::{
     error::{Error, Result},
     hosts::Hosts,
     pool::Pool,
-    portion::Portion,
     prepared::Prepared,
+    row_limit::RowLimit,
     schema::{FORMAT, Schema, WRITE_SETTINGS},
 };
 use bytes::Bytes;
@@ -89,7 +89,7 @@ pub(crate) struct Log {
     set_halted: Prepared,
     halt_if_behind: Prepared,
     read: String,
-    page: Portion,
+    page: RowLimit,
 }
 
 impl Log {
@@ -98,18 +98,18 @@ impl Log {
         // `guard` checks the cluster's identity and applies the write settings. The update depends on it, so
         // those settings are in force before the update waits for a lock.
         let write = |parameter_count, changes: &str, result: &str| {
-            Prepared::new(parameter_count, |is_meant| {
+            Prepared::new(parameter_count, |token_check| {
                 schema.sql(&format!(
                     "WITH guard AS MATERIALIZED (SELECT oxetcd_format, id, oxetcd_format = {FORMAT} AND id = {id} AS ours, \
-                     {WRITE_SETTINGS} FROM {{s}}.cluster WHERE {is_meant}), {changes} SELECT oxetcd_format, id{result}"
+                     {WRITE_SETTINGS} FROM {{s}}.cluster WHERE {token_check}), {changes} SELECT oxetcd_format, id{result}"
                 ))
             })
         };
         let beat = ", (SELECT beat FROM moved) FROM guard";
         Log {
-            head: Prepared::new(0, |is_meant| {
+            head: Prepared::new(0, |token_check| {
                 schema.sql(&format!(
-                    "SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head WHERE {is_meant}"
+                    "SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head WHERE {token_check}"
                 ))
             }),
             claim: write(5, CLAIM, &format!(", {HEAD_COLUMNS} FROM guard LEFT JOIN claimed ON true")),
@@ -119,7 +119,7 @@ impl Log {
             set_halted: write(1, SET_HALTED, " FROM guard"),
             halt_if_behind: write(5, HALT_IF_BEHIND, ", (SELECT halted FROM marked) FROM guard, {s}.head"),
             read: schema.sql(READ),
-            page: Portion::default(),
+            page: RowLimit::default(),
             pool: Pool::new(hosts, MAX_CONNECTIONS),
             schema,
         }

@@ -2,9 +2,9 @@
 
 use crate::{
     connection::{Connection, Health},
+    connection_set::{ConnectionSet, Open},
     error::{Error, Result},
     hosts::Hosts,
-    stock::{Open, Stock},
 };
 use std::{
     ops::{Deref, DerefMut},
@@ -24,7 +24,7 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Its connections belong to the runtime that opened them.
 pub(crate) struct Pool {
     pub(crate) hosts: Arc<Hosts>,
-    stock: Arc<Stock>,
+    connections: Arc<ConnectionSet>,
     /// One permit per connection in use. A new connection replaces an idle one, if there is any.
     permits: Arc<Semaphore>,
 }
@@ -38,7 +38,7 @@ pub(crate) struct Pooled<'a> {
 
 impl Pool {
     pub(crate) fn new(hosts: Arc<Hosts>, capacity: usize) -> Pool {
-        Pool { stock: hosts.stocks.add(), hosts, permits: Arc::new(Semaphore::new(capacity)) }
+        Pool { connections: hosts.connection_sets.add(), hosts, permits: Arc::new(Semaphore::new(capacity)) }
     }
 
     pub(crate) async fn get(&self) -> Result<Pooled<'_>> {
@@ -46,10 +46,10 @@ impl Pool {
         let (generation, is_suspect) = self.hosts.current();
         let reused = if is_suspect {
             None
-        } else if self.hosts.stocks.is_crowded() {
-            self.stock.wait(|| self.generation()).await
+        } else if self.hosts.connection_sets.is_at_limit() {
+            self.connections.wait(|| self.generation()).await
         } else {
-            self.stock.take(generation)
+            self.connections.take(generation)
         };
         let open = match reused {
             Some(open) => open,
@@ -60,24 +60,24 @@ impl Pool {
 
     /// Opens a new connection. If that fails, falls back to one that is already open.
     async fn connect(&self, replaces_idle: bool) -> Result<Open> {
-        let slot = self.stock.slot();
+        let slot = self.connections.slot();
         let error = match self.hosts.connect().await {
             Ok((connection, generation)) => {
                 // A new connection replaces an idle one only once it is open: the server may admit no more.
-                drop(replaces_idle.then(|| self.stock.take(self.generation())));
+                drop(replaces_idle.then(|| self.connections.take(self.generation())));
                 return Ok(Open { connection, generation, _slot: slot });
             }
             Err(error) => error,
         };
         drop(slot);
         if !error.is_connection_limit() {
-            return self.stock.take(self.generation()).ok_or(error);
+            return self.connections.take(self.generation()).ok_or(error);
         }
-        self.hosts.stocks.refused();
-        let open = self.stock.wait(|| self.generation()).await;
+        self.hosts.connection_sets.refused();
+        let open = self.connections.wait(|| self.generation()).await;
         if open.is_none() {
             // Close other pools' spare connections, so that the caller's next attempt is admitted.
-            self.hosts.stocks.close_spare(self.generation());
+            self.hosts.connection_sets.close_spare(self.generation());
         }
         open.ok_or(error)
     }
@@ -91,7 +91,7 @@ impl Pooled<'_> {
     /// Returns the connection, which must not be in a transaction, to its pool.
     pub(crate) fn release(mut self) {
         if let Some((open, _permit)) = self.held.take() {
-            self.pool.stock.put(open);
+            self.pool.connections.put(open);
         }
     }
 

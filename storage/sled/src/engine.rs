@@ -5,7 +5,7 @@
 //! commit syncs the journal, even a buffered one.
 
 use crate::{
-    Options, copy,
+    Options,
     error::{NAME, engine},
     files::Dir,
     space,
@@ -13,6 +13,7 @@ use crate::{
     undo::View,
 };
 use bytes::Bytes;
+use oxetcd_pace::SyncPace;
 use oxetcd_storage::{
     Batch, Checkpoint, DefragBacklog, Durability, Engine, Result, Size, Table, Visit, catch_up,
 };
@@ -96,7 +97,7 @@ impl Sled {
     fn replace(&self, old: &Store, view: View, generation: u64) -> Result<()> {
         let path = self.dir.make(generation)?;
         let new = Store::create(self.dir.clone(), &path, &self.options)?;
-        copy::copy(old, &view, &new)?;
+        copy(old, &view, &new)?;
         // Releases the view's undo entries.
         drop(view);
         let repeat = |batch: &Batch| {
@@ -118,6 +119,18 @@ impl Sled {
         *self.store.write() = Arc::new(new);
         Ok(())
     }
+}
+
+/// Copies every table from `old`, as `view` sees it, to the empty `new`, and flushes it.
+fn copy(old: &Store, view: &View, new: &Store) -> Result<()> {
+    let mut pace = SyncPace::default();
+    old.each_chunk(view, |chunk| {
+        space::check(new, chunk, None)?;
+        let before = new.live_bytes();
+        new.apply(chunk.ops())?;
+        pace.sync_and_rest((new.live_bytes() - before) as usize, || new.flush())
+    })?;
+    new.flush()
 }
 
 impl Engine for Sled {

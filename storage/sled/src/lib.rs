@@ -2,7 +2,6 @@
 
 mod blobs;
 mod cleaner;
-mod copy;
 mod durable;
 mod engine;
 mod error;

@@ -2,7 +2,6 @@
 
 mod blocking;
 mod checksum;
-mod probe;
 mod read;
 mod readers;
 mod revision;
@@ -10,7 +9,7 @@ mod transaction;
 mod write;
 
 use crate::{
-    connection::SILENCE_TIMEOUT, error::Error, hosts::Hosts, pool::Pool, portion::Portion, schema::Schema,
+    connection::SILENCE_TIMEOUT, error::Error, hosts::Hosts, pool::Pool, row_limit::RowLimit, schema::Schema,
 };
 use blocking::Executor;
 use oxetcd_api::Revision;
@@ -35,21 +34,21 @@ pub(crate) struct Records {
     schema: Schema,
     reads: Semaphore,
     writes: Semaphore,
-    portions: Portions,
+    row_limits: RowLimits,
     /// The highest flushed index that a committed transaction has shown.
     flushed: AtomicU64,
     executor: Executor,
 }
 
 #[derive(Default)]
-struct Portions {
-    load: Portion,
-    list: Portion,
-    fetch: Portion,
-    insert: Portion,
-    flush: Portion,
-    delete: Portion,
-    trim: Portion,
+struct RowLimits {
+    load: RowLimit,
+    list: RowLimit,
+    fetch: RowLimit,
+    insert: RowLimit,
+    flush: RowLimit,
+    delete: RowLimit,
+    trim: RowLimit,
 }
 
 impl Records {
@@ -59,7 +58,7 @@ impl Records {
             schema,
             reads: Semaphore::new(MAX_READS),
             writes: Semaphore::new(MAX_WRITES),
-            portions: Portions::default(),
+            row_limits: RowLimits::default(),
             flushed: AtomicU64::new(0),
             executor: Executor::new()?,
         })
@@ -104,7 +103,7 @@ impl RecordStore for Records {
     }
 
     fn load(&self) -> Result<Stored, StoreError> {
-        Ok(self.call(&self.reads, self.portions.load.run(STATE_ROWS, |limit| self.read_state(limit)))?.1)
+        Ok(self.call(&self.reads, self.row_limits.load.run(STATE_ROWS, |limit| self.read_state(limit)))?.1)
     }
 
     fn list(&self, from: Revision, last_main: i64, limit: usize) -> Result<Vec<Listed>, StoreError> {
@@ -118,13 +117,13 @@ impl RecordStore for Records {
     fn insert(&self, fence: Fence, records: &[Record]) -> Result<bool, StoreError> {
         self.call(
             &self.writes,
-            self.portions.insert.for_each(records, |part| self.insert_records(fence, part)),
+            self.row_limits.insert.for_each(records, |part| self.insert_records(fence, part)),
         )
     }
 
     fn flush(&self, fence: Fence, flush: &Flush) -> Result<bool, StoreError> {
         let store =
-            self.portions.flush.run(flush.changes.len(), |limit| self.flush_state(fence, flush, limit));
+            self.row_limits.flush.run(flush.changes.len(), |limit| self.flush_state(fence, flush, limit));
         Ok(self.call(&self.writes, store)?.1)
     }
 
@@ -136,7 +135,7 @@ impl RecordStore for Records {
     ) -> Result<bool, StoreError> {
         self.call(
             &self.writes,
-            self.portions.delete.for_each(revisions, |part| self.compact(fence, compaction, part)),
+            self.row_limits.delete.for_each(revisions, |part| self.compact(fence, compaction, part)),
         )
     }
 

@@ -139,7 +139,7 @@ impl Records {
         let mut listed = Vec::new();
         while listed.len() < limit {
             let read = |size| self.read_page(from, last_main, size);
-            let (size, page) = self.portions.list.run(limit - listed.len(), read).await?;
+            let (size, page) = self.row_limits.list.run(limit - listed.len(), read).await?;
             let last = page.get(size - 1).map(|last| last.revision);
             listed.extend(page);
             from = match last {
@@ -175,7 +175,7 @@ impl Records {
         let mut fetched = Vec::new();
         while !rest.is_empty() {
             let read = |size| self.read_records(&rest[..size], len_max);
-            let (size, part) = self.portions.fetch.run(rest.len(), read).await?;
+            let (size, part) = self.row_limits.fetch.run(rest.len(), read).await?;
             fetched.extend(part);
             rest = &rest[size..];
         }

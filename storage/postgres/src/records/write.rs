@@ -52,6 +52,11 @@ const DELETE_LOG: &str = "\
 /// The most rows of the log that one call deletes.
 const LOG_ROWS: usize = 10_000;
 
+/// No real batch has a negative index, so this row and an append never wait for each other.
+const INSERT_PROBE: &str = "\
+    INSERT INTO {s}.log (last_index, last_hash, previous_index, previous_hash, term, data) \
+    VALUES ($1, 0, 0, 0, 0, repeat('x', $2)::bytea)";
+
 const IS_UNUSED: &str = "\
     SELECT FROM {s}.progress p, {s}.head h WHERE p.term = 0 AND flushed_revision = 0 AND h.term = 0 \
         AND NOT EXISTS (SELECT FROM {s}.state) AND NOT EXISTS (SELECT FROM {s}.readers) \
@@ -188,11 +193,20 @@ impl Records {
         };
         let mut left = LOG_ROWS;
         while left > 0 {
-            let (limit, Some(rows)) = self.portions.trim.run(left, delete).await? else { return Ok(false) };
+            let (limit, Some(rows)) = self.row_limits.trim.run(left, delete).await? else { return Ok(false) };
             let count = self.schema.unsigned(self.schema.only(&rows)?, 0)?;
             left = if count < limit as u64 { 0 } else { left - limit };
         }
         Ok(true)
+    }
+
+    /// Finds out whether the log has room for a batch of `bytes`, without changing the log.
+    pub(super) async fn insert_and_roll_back(&self, bytes: usize) -> Result<()> {
+        let index = rand::random_range(i64::MIN..0);
+        let bytes = i32::try_from(bytes).unwrap_or(i32::MAX);
+        let mut transaction = self.begin().await?;
+        transaction.query(INSERT_PROBE, &[(&index, Type::INT8), (&bytes, Type::INT4)]).await?;
+        transaction.roll_back().await
     }
 
     pub(super) async fn start_restore(&self, token: u64) -> Result<bool> {

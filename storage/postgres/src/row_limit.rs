@@ -5,15 +5,15 @@ use crate::error::{Error, Result};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The limit for one kind of statement. It falls to a quarter after a timeout, and recovers slowly.
-pub(crate) struct Portion(AtomicUsize);
+pub(crate) struct RowLimit(AtomicUsize);
 
-impl Default for Portion {
-    fn default() -> Portion {
-        Portion(AtomicUsize::new(usize::MAX))
+impl Default for RowLimit {
+    fn default() -> RowLimit {
+        RowLimit(AtomicUsize::new(usize::MAX))
     }
 }
 
-impl Portion {
+impl RowLimit {
     /// Runs `call` with a size of at most `wanted`, and repeats it with smaller sizes while the server
     /// cancels it at a time limit. Returns the size that succeeded, and its result.
     pub(crate) async fn run<T, F: Future<Output = Result<T>>>(

@@ -18,11 +18,11 @@ use tokio::{
 };
 
 /// For how long after the server has refused a connection no pool asks for an additional one.
-const CROWDED_TIME: Duration = Duration::from_secs(2);
+const LIMIT_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The connections of one pool.
 #[derive(Default)]
-pub(crate) struct Stock {
+pub(crate) struct ConnectionSet {
     idle: Mutex<Vec<Open>>,
     slots: Arc<Slots>,
     /// Orders the calls that wait for a connection.
@@ -37,7 +37,7 @@ struct Slots {
     changed: Notify,
 }
 
-/// Counts one connection of a [`Stock`].
+/// Counts one connection of a [`ConnectionSet`].
 pub(crate) struct Slot(Arc<Slots>);
 
 pub(crate) struct Open {
@@ -47,7 +47,7 @@ pub(crate) struct Open {
     pub(crate) _slot: Slot,
 }
 
-impl Stock {
+impl ConnectionSet {
     pub(crate) fn slot(&self) -> Slot {
         self.slots.count.fetch_add(1, Ordering::SeqCst);
         Slot(self.slots.clone())
@@ -65,7 +65,7 @@ impl Stock {
         std::iter::from_fn(|| idle.pop()).find_map(|mut open| open.connection.is_open().then_some(open))
     }
 
-    /// [`Stock::take`], but waits its turn for a connection that is in use.
+    /// [`ConnectionSet::take`], but waits its turn for a connection that is in use.
     pub(crate) async fn wait(&self, current: impl Fn() -> u64) -> Option<Open> {
         let wait = async {
             let _turn = self.turn.lock().await;
@@ -89,19 +89,19 @@ impl Drop for Slot {
     }
 }
 
-/// The stocks of all pools that count against the same limit.
+/// The connection sets of all pools that count against the same limit.
 #[derive(Default)]
-pub(crate) struct Stocks {
-    all: Mutex<Vec<Weak<Stock>>>,
+pub(crate) struct ConnectionSets {
+    all: Mutex<Vec<Weak<ConnectionSet>>>,
     refused_at: Mutex<Option<Instant>>,
 }
 
-impl Stocks {
-    pub(crate) fn add(&self) -> Arc<Stock> {
-        let (stock, mut all) = (Arc::default(), self.all.lock());
-        all.retain(|stock| stock.strong_count() > 0);
-        all.push(Arc::downgrade(&stock));
-        stock
+impl ConnectionSets {
+    pub(crate) fn add(&self) -> Arc<ConnectionSet> {
+        let (connections, mut all) = (Arc::default(), self.all.lock());
+        all.retain(|connections| connections.strong_count() > 0);
+        all.push(Arc::downgrade(&connections));
+        connections
     }
 
     /// Notes that the server has refused a connection because of its limit.
@@ -110,16 +110,16 @@ impl Stocks {
     }
 
     /// Whether the server has recently refused a connection because of its limit.
-    pub(crate) fn is_crowded(&self) -> bool {
-        self.refused_at.lock().is_some_and(|at| at.elapsed() < CROWDED_TIME)
+    pub(crate) fn is_at_limit(&self) -> bool {
+        self.refused_at.lock().is_some_and(|at| at.elapsed() < LIMIT_BACKOFF)
     }
 
     /// Closes idle connections, but leaves each pool one of the `current` generation.
     pub(crate) fn close_spare(&self, current: u64) {
-        for stock in self.all.lock().iter().filter_map(Weak::upgrade) {
-            let mut idle = stock.idle.lock();
+        for connections in self.all.lock().iter().filter_map(Weak::upgrade) {
+            let mut idle = connections.idle.lock();
             idle.retain(|open| open.generation == current);
-            while stock.slots.count.load(Ordering::SeqCst) > 1 && idle.pop().is_some() {}
+            while connections.slots.count.load(Ordering::SeqCst) > 1 && idle.pop().is_some() {}
         }
     }
 }
