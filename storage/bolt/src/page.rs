@@ -1,7 +1,11 @@
 //! One branch or leaf page, loaded and checked.
 //!
-//! Only the bytes that the elements refer to are loaded, and these must lie within the page's run. So a corrupt length
-//! cannot cause a large allocation unless the overflow count and the file's length agree with it.
+//! A page has a header, a table of fixed-size *elements*, and then the keys and values that they point to. If
+//! that is longer than one page, it continues in *overflow* pages. A page with its overflow is called a
+//! *run*.
+//!
+//! Only the bytes that the elements refer to are loaded, and these must lie within the run. So a corrupt
+//! length cannot cause a large allocation, unless the overflow count and the file's length agree with it.
 
 mod outline;
 

@@ -1,12 +1,14 @@
 //! Tells the kernel which pages a pass over a tree reads next.
 //!
-//! In an aged file, most leaves do not follow their predecessor. The kernel's own read-ahead sees no pattern then, and each leaf
-//! would be one wait for the disk. Announced pages are fetched in parallel, and neighbours in one request.
+//! After many updates, most leaves no longer follow their predecessor in the file. The kernel's own
+//! read-ahead then sees no pattern, and each leaf would cost one wait for the disk. So the next pages are
+//! *announced*: the kernel is asked to read them, which it does in parallel, and for neighbours in one
+//! request.
 
 use crate::ReadAt;
 
-/// Approximate maximum of bytes prefetched at once. WAL syncs queue behind these reads: for 17 ms at 125
-/// MB/s.
+/// The approximate maximum of bytes that are announced at once. WAL syncs queue behind these reads, for 17 ms
+/// at 125 MB/s.
 const WINDOW_BYTES: u64 = 2 << 20;
 /// Maximum runs prefetched at once. Each may be one disk request: 21 ms in all at 3,000 IOPS.
 const WINDOW_RUNS: u64 = 64;
@@ -31,7 +33,8 @@ impl Prefetch {
         Prefetch { page_bytes, runs_read: 0, run_bytes: page_bytes }
     }
 
-    /// For a caller who has asked for all the pages that it will announce.
+    /// A read-ahead that starts at once, for a caller that is certain to read all the pages that it
+    /// announces.
     pub(crate) fn without_warm_up(page_bytes: u64) -> Self {
         Prefetch { runs_read: WINDOW_RUNS, ..Prefetch::new(page_bytes) }
     }

@@ -1,6 +1,7 @@
 //! Reads ahead while a walk moves forward through the file, which saves a system call per page.
 //!
-//! The bytes ahead may belong to other trees, and change. Those of the walk's own tree do not while it runs.
+//! The bytes that are read ahead may belong to other trees, and may change. That is harmless, because the
+//! walk uses only the pages of its own tree, which do not change while it runs.
 
 use crate::{ReadAt, page::Bounds};
 use std::{cell::RefCell, io};

@@ -155,7 +155,7 @@ impl Tree {
     }
 }
 
-/// Computes the pages of a file; see the module's header.
+/// Assigns sorted records to pages, and passes each finished page to `P`.
 pub(crate) struct Builder<P> {
     pages: P,
     /// Id of the next page.

@@ -30,7 +30,7 @@ struct Frame {
     unannounced: usize,
 }
 
-/// See the module's header.
+/// A traversal of one tree, which checks each page against its parent.
 pub(crate) struct Walk<'a, S> {
     source: ReadAhead<'a, S>,
     bounds: Bounds,

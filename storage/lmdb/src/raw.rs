@@ -150,7 +150,7 @@ pub(crate) struct View<'v> {
 }
 
 impl<'v> View<'v> {
-    /// Holds the map for reading. `map` is the lock that [`grow`] takes for writing.
+    /// Holds the map for reading. `map` is the lock that a remap takes for writing.
     pub(crate) fn new(txn: &'v ReadTxn, map: &'v RwLock<()>) -> Self {
         // Recursive, because a visitor may read too, and would deadlock with a pending remap.
         View { txn, _map: map.read_recursive() }
