@@ -1,9 +1,9 @@
 //! The writes to the tables `records`, `state` and `progress`.
 //!
-//! Each write is one transaction that begins with a *fence*: it locks the row of `progress`, and checks that
-//! no newer leader has written. If the fence refuses, the transaction changes nothing and the call returns
-//! `false`. [`RecordStore`](oxetcd_storage_cached::RecordStore) has the contract of each call. A statement
-//! takes all its rows as arrays, and `{s}` stands for the schema.
+//! Each write is one transaction. The leader's writes begin with a *fence*, which locks the row of `progress`
+//! and checks that no newer leader has written. If the fence refuses, the transaction changes nothing and the
+//! call returns `false`. [`RecordStore`](oxetcd_storage_cached::RecordStore) has the contract of each call. A
+//! statement takes all its rows as arrays, and `{s}` stands for the schema.
 
 use super::{
     Records,
