@@ -1,4 +1,4 @@
-//! The API of earlier releases, over today's. Nothing in this workspace uses it.
+//! The API of earlier releases, implemented on the current API. Nothing in this workspace uses it.
 
 #[deprecated(note = "use `Outcome`")]
 #[doc(hidden)]

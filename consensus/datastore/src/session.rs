@@ -1,4 +1,4 @@
-//! Sessions, which identify one start of a member.
+//! Sessions. A session identifies one run of a member's process.
 //!
 //! A copy of a database has the original's cluster id, members and log, and even the sessions that were running when it
 //! was made. But a session that starts on the copy is never in the original. So two members belong together only if each
@@ -13,11 +13,11 @@ const RANDOM_BITS: u32 = 40;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Registration {
-    /// Its session.
+    /// The member's session.
     pub session: u64,
-    /// Changes with each of its writes to the database.
+    /// A counter that changes with each of the member's writes to the database.
     pub beat: u64,
-    /// Whether it has loaded its state, and follows the log.
+    /// Whether the member has loaded its state, and follows the log.
     pub is_following: bool,
 }
 
@@ -32,11 +32,11 @@ impl Registration {
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seal {
-    /// The sender's.
+    /// The sender's session.
     pub from: u64,
-    /// The recipient's, if the sender has read it in its database; otherwise 0.
+    /// The recipient's session, if the sender has read it in its own database; otherwise 0.
     pub to: u64,
-    /// Whether the sender fails to renew its registration. An earlier release never says so.
+    /// Whether the sender fails to renew its registration. Always false in a message of an earlier release.
     pub is_detached: bool,
 }
 

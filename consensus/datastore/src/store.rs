@@ -94,7 +94,8 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Whether a log with this head lacks a commit. `next` is its first batch that ends after [`Evidence::position`].
+    /// Whether a log with this head lacks one of these commits. `next` is that log's first batch that ends
+    /// after [`Evidence::position`], if the caller has read it.
     pub fn refutes(&self, head: &Head, next: Option<&Batch>) -> bool {
         let has_diverged = |known: Position| {
             !extends(head.last, known)
@@ -165,7 +166,7 @@ impl StoreError {
         StoreError::new(Severity::Fatal, MissingTables(source.into()))
     }
 
-    /// Whether it was made by [`StoreError::missing_tables`].
+    /// Whether this error was created by [`StoreError::missing_tables`].
     pub fn is_missing_tables(&self) -> bool {
         self.source.is::<MissingTables>()
     }

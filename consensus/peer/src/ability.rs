@@ -1,15 +1,16 @@
 //! Peer capabilities: which log entry formats a peer can read, and whether it takes part in fast failovers.
 //!
-//! Writes of the v2 API have their own log entry format. etcd 3.6 dropped it, and stops on such an entry. So a peer
-//! that reads them declares it in every request and response, peers older than 3.6 read them implicitly, and no other
-//! peer is sent any. [`PeerHost`](crate::PeerHost) knows what is affected.
+//! Writes of the v2 API have their own log entry format. etcd 3.6 dropped that format, and stops when it
+//! finds such an entry. So v2 entries are sent only to peers that can read them: peers older than 3.6, and
+//! peers that declare the ability in every request and response. [`PeerHost`](crate::PeerHost) says which
+//! messages contain such entries.
 
 use crate::headers::{FAILOVER, READS_V2, SERVER_VERSION, Version, parse_version, text};
 use http::HeaderMap;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 /// The first version of etcd that does not read entries of the v2 API.
-const UNABLE: Version = (3, 6);
+const FIRST_WITHOUT_V2: Version = (3, 6);
 
 const UNKNOWN: u8 = 0;
 const ABLE: u8 = 1;
@@ -23,7 +24,7 @@ pub(crate) struct Ability {
 }
 
 impl Ability {
-    /// `None` while that is unknown.
+    /// Whether the peer reads v2 entries; `None` until its headers have shown that.
     pub(crate) fn reads_v2(&self) -> Option<bool> {
         match self.v2.load(Ordering::Relaxed) {
             UNKNOWN => None,
@@ -44,12 +45,12 @@ impl Ability {
     }
 }
 
-/// The capability that `headers` declare, if any.
+/// Whether the sender of `headers` reads v2 entries; `None` if the headers do not show it.
 pub(crate) fn declared(headers: &HeaderMap) -> Option<bool> {
     if headers.contains_key(READS_V2) {
         return Some(true);
     }
-    parse_version(text(headers, &SERVER_VERSION)).map(|version| version < UNABLE)
+    parse_version(text(headers, &SERVER_VERSION)).map(|version| version < FIRST_WITHOUT_V2)
 }
 
 #[cfg(test)]

@@ -25,8 +25,9 @@ pub struct PeerConfig {
     pub dial_timeout: Duration,
     /// A stream is closed after this long without data. Peers send a keep-alive every 1.7 s.
     pub read_timeout: Duration,
-    /// A stream is closed after this long without write progress; twelve times as long while the peer is
-    /// still sending. It is also the timeout of a post, which a large message extends while the peer is sending.
+    /// A stream is closed after this long without write progress, or after twelve times as long while the
+    /// peer is still sending. It is also the timeout of a POST request, which is extended for a large message
+    /// while the peer is sending.
     pub write_timeout: Duration,
     /// Makes connections.
     pub connector: Arc<dyn Connect>,

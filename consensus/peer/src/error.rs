@@ -36,12 +36,12 @@ impl PeerError {
         matches!(self, PeerError::Refused(..)) || self.is_refusal()
     }
 
-    /// Whether nothing listens at the peer's address, or a firewall says so.
+    /// Whether the connection was refused: nothing listens at the peer's address, or a firewall rejects it.
     pub(crate) fn is_port_closed(&self) -> bool {
         matches!(self, PeerError::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
-    /// Whether either side rejected the other, so that retries can be slow.
+    /// Whether either side has rejected the other. Such an error is not transient, so retries can be slow.
     pub(crate) fn is_refusal(&self) -> bool {
         // Missing certificates, or a TLS failure on either side.
         let refused = |error: &io::Error| {
@@ -63,7 +63,7 @@ impl PeerError {
     }
 }
 
-/// The innermost error: the outer ones only say that there was one.
+/// Returns the innermost error, because hyper's outer errors do not name the cause.
 fn cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let mut cause = error;
     while let Some(inner) = cause.source() {

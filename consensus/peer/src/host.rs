@@ -15,14 +15,16 @@ pub trait PeerHost: Send + Sync + 'static {
     /// Messages to this member were lost.
     fn unreachable(&self, id: u64);
 
-    /// Returns a proposal that was certainly not sent. Raft resends other messages itself, and a proposal
-    /// that may have arrived must not be repeated.
+    /// Returns a proposal that was certainly not sent, so that the host can propose it again. Other messages
+    /// are not returned, because raft resends them itself. A proposal that may have arrived is not returned
+    /// either, because repeating it could apply it twice.
     fn undelivered(&self, message: raftpb::Message) {
         let _ = message;
     }
 
-    /// Whether to tell peers that this member checks the stamps of proposals, and that as a leader it may be replaced before its
-    /// election timeout. The answer must not change.
+    /// Whether to declare two abilities to peers: this member appends a proposal that is stamped with a term
+    /// only in that term, and as a leader it is safe to replace before its election timeout. The result must
+    /// never change.
     #[doc(hidden)]
     fn declares_failover(&self) -> bool {
         false
@@ -34,7 +36,8 @@ pub trait PeerHost: Send + Sync + 'static {
         let _ = id;
     }
 
-    /// A peer that is no known member has asked for a stream, and has named this member's id and cluster.
+    /// Reports that a peer that is not a known member has requested a stream, and has named this member's id
+    /// and cluster id.
     #[doc(hidden)]
     fn dialed_by_unknown(&self, id: u64) {
         let _ = id;
@@ -57,7 +60,7 @@ pub trait PeerHost: Send + Sync + 'static {
         false
     }
 
-    /// The id of this run of the member, if the member id does not suffice.
+    /// An id for this run of the member's process, for hosts whose member id alone does not identify it.
     #[doc(hidden)]
     fn session(&self) -> Option<u64> {
         None

@@ -77,10 +77,10 @@ impl Outbox {
         match state.last_progress {
             None => state.last_progress = Some(Instant::now()),
             Some(since) if self.is_stalled(since, is_alive) => {
-                let (waker, waited) = state.cut();
+                let (waker, unsent) = state.cut();
                 drop(state);
                 wake(waker);
-                return Pushed::Stalled(message, waited);
+                return Pushed::Stalled(message, unsent);
             }
             Some(_) if state.queue.len() >= CAPACITY => return Pushed::Full(message),
             Some(_) => {}
@@ -108,7 +108,7 @@ impl Outbox {
         link
     }
 
-    /// Ends a link and returns its queued messages; `None` if it was already replaced.
+    /// Ends `link`, and returns its queued messages; `None` if a newer link has replaced it.
     pub(crate) fn detach(&self, link: Link) -> Option<Vec<Message>> {
         let mut state = self.state.lock();
         if state.link != Some(link) {
@@ -124,19 +124,19 @@ impl Outbox {
 
     /// Ends the current link and returns its queued messages.
     pub(crate) fn close(&self) -> Vec<Message> {
-        let (waker, waited) = self.state.lock().cut();
+        let (waker, unsent) = self.state.lock().cut();
         wake(waker);
-        waited
+        unsent
     }
 
     /// As [`Outbox::close`], if there is a link of at least this `age`.
     pub(crate) fn close_if_older(&self, age: Duration) -> Option<Vec<Message>> {
         let mut state = self.state.lock();
         state.attached.filter(|attached| attached.elapsed() >= age)?;
-        let (waker, waited) = state.cut();
+        let (waker, unsent) = state.cut();
         drop(state);
         wake(waker);
-        Some(waited)
+        Some(unsent)
     }
 
     /// Waits for messages and moves the oldest to `batch`. `false` when the link has ended.
@@ -217,7 +217,7 @@ mod tests {
         }
         assert_eq!(take(&outbox, link), Poll::Ready(Some(1)));
         assert!(outbox.record_progress(link));
-        assert_eq!(outbox.detach(link).map(|waited| waited.len()), Some(2));
+        assert_eq!(outbox.detach(link).map(|unsent| unsent.len()), Some(2));
         assert!(!outbox.record_progress(link));
     }
 
@@ -227,7 +227,7 @@ mod tests {
         let link = outbox.attach();
         let push = || outbox.push(Message::default(), || false);
         assert!(matches!(push(), Pushed::Queued(_)));
-        assert!(matches!(push(), Pushed::Stalled(_, waited) if waited.len() == 1));
+        assert!(matches!(push(), Pushed::Stalled(_, unsent) if unsent.len() == 1));
         assert_eq!(take(&outbox, link), Poll::Ready(None));
     }
 
@@ -249,7 +249,7 @@ mod tests {
         assert!(outbox.detach(old).is_none());
         assert_eq!(take(&outbox, new), Poll::Ready(Some(1)));
         assert!(matches!(outbox.push(Message::default(), || true), Pushed::Queued(_)));
-        assert_eq!(outbox.detach(new).map(|waited| waited.len()), Some(1));
+        assert_eq!(outbox.detach(new).map(|unsent| unsent.len()), Some(1));
         assert!(matches!(outbox.push(Message::default(), || true), Pushed::NoLink(_)));
     }
 

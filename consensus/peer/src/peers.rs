@@ -6,7 +6,7 @@ use crate::{
     host::PeerHost,
     status::Id,
     stream_kind::Kind,
-    table::{Inner, Table},
+    table::{Registry, Table},
     tasks::Extent,
 };
 use bytes::Bytes;
@@ -22,41 +22,41 @@ use tokio::runtime::Handle;
 
 /// The transport to all other members. Clones share their state.
 ///
-/// Everything here returns at once and may be called from any thread; what takes time is done by tasks of the
-/// runtime.
+/// All methods except [`Peers::handle`] return at once, and may be called from any thread. Tasks on the
+/// runtime do the network I/O.
 #[derive(Clone)]
 pub struct Peers {
-    inner: Arc<Inner>,
+    registry: Arc<Registry>,
 }
 
 impl Peers {
-    /// Without any peers yet. Their tasks run on `runtime`.
+    /// Creates a transport without peers. The tasks of the peers that are added later run on `runtime`.
     pub fn new(config: PeerConfig, host: Arc<dyn PeerHost>, runtime: Handle) -> Peers {
         let common = Arc::new(Common::new(config, host));
-        Peers { inner: Arc::new(Inner::new(common, runtime)) }
+        Peers { registry: Arc::new(Registry::new(common, runtime)) }
     }
 
     /// Adds a peer and connects to it. Does nothing for a known peer or for this member.
     pub fn add(&self, id: u64, urls: &[String]) {
-        let inner = &self.inner;
-        if id == inner.common.id {
+        let registry = &self.registry;
+        if id == registry.common.id {
             return;
         }
-        let mut table = inner.table.write();
+        let mut table = registry.table.write();
         if table.stopped || table.members.contains_key(&id) {
             return;
         }
         if let Some(remote) = table.remotes.remove(&id) {
             remote.stop();
         }
-        table.members.insert(id, inner.start(id, urls, Extent::Full));
+        table.members.insert(id, registry.start(id, urls, Extent::Full));
         drop(table);
         tracing::info!(peer = %Id(id), urls = urls.join(","), "peer added");
     }
 
     /// Updates a peer's URLs. Does nothing for an unknown peer.
     pub fn update(&self, id: u64, urls: &[String]) {
-        if let Some(peer) = self.inner.peer(id) {
+        if let Some(peer) = self.registry.peer(id) {
             peer.urls.replace(urls);
             tracing::info!(peer = %Id(id), urls = urls.join(","), "peer updated");
         }
@@ -65,7 +65,7 @@ impl Peers {
     /// Removes a peer and closes its connections.
     pub fn remove(&self, id: u64) {
         let removed = {
-            let mut table = self.inner.table.write();
+            let mut table = self.registry.table.write();
             [table.members.remove(&id), table.remotes.remove(&id)]
         };
         for peer in removed.into_iter().flatten() {
@@ -76,49 +76,49 @@ impl Peers {
 
     /// The ids of all peers.
     pub fn ids(&self) -> Vec<u64> {
-        self.inner.table.read().members.keys().copied().collect()
+        self.registry.table.read().members.keys().copied().collect()
     }
 
     /// The URL at which this member answers `id`, which may be a sender that is no known member.
     #[doc(hidden)]
     pub fn url_of(&self, id: u64) -> Option<String> {
-        let table = self.inner.table.read();
-        let peer = table.members.get(&id).or_else(|| table.remotes.get(&id))?;
+        let table = self.registry.table.read();
+        let peer = table.known(id)?;
         peer.urls.pick().map(|url| url.to_string())
     }
 
     /// Since when a peer has been active; `None` if it is inactive.
     pub fn active_since(&self, id: u64) -> Option<Instant> {
-        self.inner.peer(id)?.status.active_since()
+        self.registry.peer(id)?.status.active_since()
     }
 
     /// Whether a peer holds a stream that it has opened to this member, which shows that it can reach this member's URLs.
     #[doc(hidden)]
     pub fn is_dialed_by(&self, id: u64) -> bool {
-        self.inner.peer(id).is_some_and(|peer| peer.outbox(Kind::Message).has_link())
+        self.registry.peer(id).is_some_and(|peer| peer.outbox(Kind::Message).has_link())
     }
 
     /// Whether a member reads entries of the v2 API; `None` until it says so.
     pub fn reads_v2(&self, id: u64) -> Option<bool> {
-        self.inner.peer(id)?.ability.reads_v2()
+        self.registry.peer(id)?.ability.reads_v2()
     }
 
     /// Whether a member's latest headers [declare fast failover](PeerHost::declares_failover).
     #[doc(hidden)]
     pub fn declares_failover(&self, id: u64) -> bool {
-        self.inner.peer(id).is_some_and(|peer| peer.ability.declares_failover())
+        self.registry.peer(id).is_some_and(|peer| peer.ability.declares_failover())
     }
 
     /// The number of active peers.
     pub fn active_count(&self) -> usize {
-        let table = self.inner.table.read();
+        let table = self.registry.table.read();
         table.members.values().filter(|peer| peer.status.active_since().is_some()).count()
     }
 
     /// Stops all peers permanently. Streams end cleanly, so that the listener can stop.
     pub fn stop(&self) {
         let table = {
-            let mut table = self.inner.table.write();
+            let mut table = self.registry.table.write();
             std::mem::replace(&mut *table, Table { stopped: true, ..Table::default() })
         };
         for peer in table.members.into_values().chain(table.remotes.into_values()) {
@@ -132,7 +132,7 @@ impl Peers {
         B: Body<Data = Bytes> + Send + Unpin,
         B::Error: fmt::Display + Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        handler::handle(&self.inner, request).await
+        handler::handle(&self.registry, request).await
     }
 
     /// Sends messages, each to the member in its `to`.
@@ -140,24 +140,24 @@ impl Peers {
         if messages.is_empty() {
             return;
         }
-        // Woken after all messages are queued, so that they are written together.
+        // The stream writers are woken only after all messages are queued, so that they write them together.
         let mut wakers = SmallVec::<[Waker; 8]>::new();
         let superseded = superseded(&messages);
-        let table = self.inner.table.read();
+        let table = self.registry.table.read();
         for (message, superseded) in messages.into_iter().zip(superseded) {
             if superseded {
                 continue;
             }
             let to = message.to();
-            match table.members.get(&to).or_else(|| table.remotes.get(&to)) {
+            match table.known(to) {
                 Some(peer) => wakers.extend(peer.send(message)),
                 None if message.r#type() == MessageType::MsgSnap => {
-                    self.inner.common.host.snapshot_sent(to, false);
+                    self.registry.common.host.snapshot_sent(to, false);
                 }
                 None => {
                     tracing::debug!(to = %Id(to), "dropped message to unknown peer");
                     if message.r#type() == MessageType::MsgProp {
-                        self.inner.common.host.undelivered(message);
+                        self.registry.common.host.undelivered(message);
                     }
                 }
             }

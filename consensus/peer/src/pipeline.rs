@@ -93,10 +93,11 @@ async fn work(peer: &Peer, connection: &mut Option<Connection>, message: Message
     }
 }
 
-/// Returns when a post of `length` bytes should be given up.
+/// Completes when a POST request of `length` bytes should be given up.
 ///
-/// The kernel and proxies accept megabytes at once, so the socket does not show a post's progress. The peer's streams do show
-/// that the link works. While they last, a large message gets the time that it needs on a slow link.
+/// The kernel and proxies accept megabytes at once, so the socket does not show the request's progress. But
+/// open streams from the peer show that the link works. While there is one, a large message gets the time
+/// that it would need on a slow link.
 async fn stalled(peer: &Peer, length: u64) {
     let deadline = Instant::now() + Duration::from_secs(length / MIN_BYTES_PER_SECOND);
     sleep(peer.common.write_timeout).await;
@@ -139,7 +140,7 @@ async fn post_on(
 ) -> Result<(), PeerError> {
     let content_type = Some("application/protobuf");
     let request = client::request(&peer.common, Method::POST, "/raft", content_type, client::full(body));
-    // Set first, in case this future is cancelled.
+    // The flag is set before sending, because a timeout can cancel this future at any point.
     *maybe_sent = true;
     let response = connection.send(request).await.map_err(|unanswered| {
         *maybe_sent = unanswered.maybe_sent;

@@ -1,8 +1,8 @@
 //! Backoff for redialing an unresponsive peer.
 //!
-//! Streams, posts, probes and snapshots all need connections. While the peer responds, each dials freely.
-//! After a failure they share one attempt every [`PAUSE`] until a request gets a response, because proxies
-//! and firewalls treat rapid redialing as an attack.
+//! Streams, POST requests, probes and snapshots all need connections. While the peer responds, each of them
+//! dials freely. After a failure they share one attempt every [`PAUSE`] until a request gets a response,
+//! because proxies and firewalls treat rapid redialing as an attack.
 
 use parking_lot::Mutex;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Chooses how a message goes to a peer: by stream, by post or as a snapshot.
+//! Chooses how a message is sent to a peer: on a stream, by a POST request, or as a snapshot transfer.
 
 use crate::{error::PeerError, outbox::Pushed, peer::Peer, snapshot, stream_kind::Kind};
 use oxetcd_consensus::raftpb::{Message, MessageType};
@@ -44,15 +44,16 @@ impl Peer {
                 self.undelivered([back]);
                 Ok(None)
             }
-            Pushed::Stalled(back, waited) => {
+            Pushed::Stalled(back, unsent) => {
                 self.failed(kind.name(), &PeerError::Timeout);
-                self.undelivered(waited);
+                self.undelivered(unsent);
                 Err(back.into())
             }
         }
     }
 
-    /// Whether to withhold a message from a peer that cannot read it, or is not yet known to.
+    /// Whether to withhold `message`. A message with v2 entries goes only to a peer that is known to read
+    /// them, and an excluded peer gets no messages at all.
     fn must_withhold(&self, message: &Message) -> bool {
         if self.ability.reads_v2() == Some(true) {
             return false;

@@ -4,8 +4,8 @@ use crate::{error::PeerError, host::PeerObserver};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Instant};
 
-/// Combines the results of all channels to a peer. It is active while one of its streams is being read;
-/// otherwise the latest success or failure decides.
+/// Combines the results of all channels to a peer. The peer is active while one of its streams is being read.
+/// Otherwise the latest success or failure decides.
 pub(crate) struct Status {
     id: u64,
     observer: Arc<dyn PeerObserver>,

@@ -5,11 +5,13 @@
 pub(crate) enum Kind {
     /// Appends.
     MsgApp,
-    /// Anything else; appends too, while their own stream is not there.
+    /// All other messages. It also carries appends while their own stream is not open.
     Message,
 }
 
 impl Kind {
+    pub(crate) const ALL: [Kind; 2] = [Kind::MsgApp, Kind::Message];
+
     /// The path prefix, which the dialing member's id follows.
     pub(crate) fn prefix(self) -> &'static str {
         match self {
@@ -18,7 +20,7 @@ impl Kind {
         }
     }
 
-    /// For the log lines that are etcd's.
+    /// The stream's name in the log messages that etcd has too.
     pub(crate) fn etcd_name(self) -> &'static str {
         match self {
             Kind::MsgApp => "stream MsgApp v2",
@@ -26,7 +28,7 @@ impl Kind {
         }
     }
 
-    /// For logs.
+    /// The stream's name in our own log messages.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::MsgApp => "msgapp stream",

@@ -5,10 +5,12 @@ use parking_lot::RwLock;
 use std::{collections::HashMap, sync::Arc};
 use tokio::runtime::Handle;
 
-/// Maximum number of non-member senders tracked: any client that knows the cluster id can add one.
+/// The most senders outside the membership that are tracked. It is limited because any client that knows the
+/// cluster id can add one.
 const MAX_REMOTES: usize = 64;
 
-pub(crate) struct Inner {
+/// The peers of one transport, and what is needed to start more.
+pub(crate) struct Registry {
     pub(crate) common: Arc<Common>,
     runtime: Handle,
     pub(crate) table: RwLock<Table>,
@@ -18,12 +20,20 @@ pub(crate) struct Inner {
 pub(crate) struct Table {
     pub(crate) stopped: bool,
     pub(crate) members: HashMap<u64, Arc<Peer>>,
+    /// Senders that are not known members, but have advertised their URLs.
     pub(crate) remotes: HashMap<u64, Arc<Peer>>,
 }
 
-impl Inner {
-    pub(crate) fn new(common: Arc<Common>, runtime: Handle) -> Inner {
-        Inner { common, runtime, table: RwLock::default() }
+impl Table {
+    /// The member or tracked sender with this id.
+    pub(crate) fn known(&self, id: u64) -> Option<&Arc<Peer>> {
+        self.members.get(&id).or_else(|| self.remotes.get(&id))
+    }
+}
+
+impl Registry {
+    pub(crate) fn new(common: Arc<Common>, runtime: Handle) -> Registry {
+        Registry { common, runtime, table: RwLock::default() }
     }
 
     pub(crate) fn peer(&self, id: u64) -> Option<Arc<Peer>> {
@@ -38,13 +48,12 @@ impl Inner {
 
     /// A member, or a tracked non-member.
     pub(crate) fn known(&self, id: u64) -> Option<Arc<Peer>> {
-        let table = self.table.read();
-        table.members.get(&id).or_else(|| table.remotes.get(&id)).cloned()
+        self.table.read().known(id).cloned()
     }
 
     /// Tracks a sender that is not a known member but advertises its URLs.
     pub(crate) fn add_remote(&self, id: u64, urls: &[String]) {
-        let known = |table: &Table| table.members.contains_key(&id) || table.remotes.contains_key(&id);
+        let known = |table: &Table| table.known(id).is_some();
         if id == self.common.id || known(&self.table.read()) || self.common.host.is_removed(id) {
             return;
         }

@@ -1,4 +1,4 @@
-//! Starts the tasks of a peer: posts, stream readers and the prober.
+//! Starts the tasks of a peer: the POST workers, the stream readers and the prober.
 
 use crate::{common::Common, peer::Peer, pipeline, probe, stream, stream_kind::Kind};
 use std::sync::Arc;
@@ -7,9 +7,9 @@ use tokio::runtime::Handle;
 /// Which of a peer's tasks run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Extent {
-    /// A member of the cluster.
+    /// All tasks run, because the peer is a member of the cluster.
     Full,
-    /// A sender that is not yet a known member. It is answered by POST only.
+    /// Only the POST workers run, because the peer is a sender that is not yet a known member.
     PostsOnly,
 }
 
@@ -26,7 +26,7 @@ impl Peer {
         let peer = Arc::new(Peer::new(common, runtime, id, urls, posts));
         pipeline::start(&peer, waiting);
         if extent == Extent::Full {
-            for kind in [Kind::MsgApp, Kind::Message] {
+            for kind in Kind::ALL {
                 let reader = peer.clone();
                 peer.spawn("peer-stream", move || {
                     let reader = reader.clone();

@@ -4,8 +4,9 @@
 //! older versions of this program took `flock`. Both are taken here, so a holder of either is detected. On
 //! other systems etcd uses `flock` too.
 //!
-//! On an SMB share the two kinds conflict with each other, unless it is mounted with `nobrl`. That refusal is kept on purpose: locks
-//! are mandatory there, so they would block this process's own readers.
+//! On an SMB share the two kinds conflict with each other, unless it is mounted with `nobrl`, so locking
+//! fails there. That failure is intended: SMB's locks are mandatory, and would block this process's own
+//! readers.
 
 use std::fs::File;
 use std::io;
@@ -15,7 +16,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 
-/// [`is_taken`] holds a shared `flock` for an instant, so a writer retries.
+/// How often a writer tries to lock. It retries because [`is_taken`] holds a shared `flock` for an instant.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(1);
 
@@ -99,15 +100,16 @@ mod range {
         }
     }
 
-    /// Kernels before 3.15 and some file systems have no such locks; etcd does without them there, too.
-    fn is_unknown(errno: Errno) -> bool {
+    /// Whether `errno` means that these locks are unsupported, as on kernels before 3.15 and on some file
+    /// systems. etcd runs without them there too.
+    fn is_unsupported(errno: Errno) -> bool {
         matches!(errno, Errno::EINVAL | Errno::ENOSYS | Errno::EOPNOTSUPP)
     }
 
     pub(super) fn take(file: &File) -> io::Result<()> {
         match fcntl(file, FcntlArg::F_OFD_SETLK(&whole())) {
             Err(Errno::EACCES) => Err(io::ErrorKind::WouldBlock.into()),
-            Err(errno) if !is_unknown(errno) => Err(errno.into()),
+            Err(errno) if !is_unsupported(errno) => Err(errno.into()),
             _ => Ok(()),
         }
     }
@@ -121,7 +123,7 @@ mod range {
     pub(super) fn is_taken(file: &File) -> io::Result<bool> {
         let mut found = whole();
         match fcntl(file, FcntlArg::F_OFD_GETLK(&mut found)) {
-            Err(errno) if !is_unknown(errno) => Err(errno.into()),
+            Err(errno) if !is_unsupported(errno) => Err(errno.into()),
             Err(_) => Ok(false),
             Ok(_) => Ok(i32::from(found.l_type) != libc::F_UNLCK),
         }

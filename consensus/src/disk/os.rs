@@ -46,7 +46,7 @@ impl Disk for OsDisk {
             }
             Open::Write => OsFile::Locked(lock::take(options.read(true).write(true).open(path)?)?),
             Open::Create => {
-                // Emptied only once the lock is ours: another process may be writing it.
+                // The file is emptied only after it is locked, because another process may be writing it.
                 let new = options.read(true).write(true).create(true).truncate(false).mode(FILE_MODE);
                 let file = lock::take(new.open(path)?)?;
                 file.set_len(0)?;
@@ -90,7 +90,8 @@ impl Disk for OsDisk {
 
 impl DiskFile for OsFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        // A scan begins at the start of its file. Any other reader wants only a few entries.
+        // A scan begins at offset 0, and profits from read-ahead. A reader that begins elsewhere wants only a
+        // few entries.
         if let OsFile::Reading { file, is_unread } = self
             && is_unread.replace(false)
             && offset > 0
@@ -116,7 +117,8 @@ impl DiskFile for OsFile {
     #[cfg(target_os = "linux")]
     fn settle(&mut self) -> io::Result<()> {
         let synced = self.sync_data();
-        // Drop the clean pages, so that they are reread from disk.
+        // After a failed sync, pages count as clean although the disk lacks them. Dropping the clean pages
+        // makes later reads return what is really on disk.
         let forget = nix::fcntl::PosixFadviseAdvice::POSIX_FADV_DONTNEED;
         synced.and(nix::fcntl::posix_fadvise(self.file(), 0, 0, forget).map_err(Into::into))
     }

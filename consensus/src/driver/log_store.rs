@@ -10,10 +10,10 @@ use crate::wal::Wal;
 ///
 /// Any error is fatal: the stored state is then unknown, and all later calls must fail too.
 pub trait LogStore {
-    /// Appends entries, then the hard state. If an entry's index was appended before, it and all after it are
-    /// replaced. With `sync`, everything appended so far survives a crash once the call returns; without, it
-    /// survives with the next synced call or not at all, but never without what was appended before it. A call may
-    /// bring nothing but `sync`.
+    /// Appends entries, and then the hard state. If an entry's index was appended before, that entry and all
+    /// later ones are replaced. With `sync`, everything appended so far survives a crash once the call
+    /// returns. Without it, the data may be lost until the next synced call, but it never survives without
+    /// the data that was appended before it. A call may consist of `sync` alone.
     ///
     /// # Errors
     /// I/O errors.
@@ -24,8 +24,8 @@ pub trait LogStore {
         sync: bool,
     ) -> io::Result<()>;
 
-    /// Appends a snapshot record, durably. The snapshot is durable already. Entries up to its index are
-    /// needed no more; ones that follow it may come next.
+    /// Appends a snapshot record, and syncs it. The snapshot itself is already durable. The entries up to its
+    /// index are no longer needed, and the next append may begin right after that index.
     ///
     /// # Errors
     /// I/O errors.

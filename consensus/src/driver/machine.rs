@@ -6,9 +6,9 @@ use crate::pb::raftpb;
 
 /// Applies committed entries.
 ///
-/// Called in log order, with each entry above [`StateMachine::applied`] once. An error means that this member's own
-/// storage failed, never that an entry was refused: that is a result like any other, the same on all
-/// members. After an error the member stops.
+/// The driver passes each entry above [`StateMachine::applied`] once, in log order. An error means that this
+/// member's own storage has failed, and the member then stops. Refusing a command is not an error: it is a
+/// result like any other, and must be the same on all members.
 pub trait StateMachine {
     /// Applies entries, or queues them for another thread; [`StateMachine::applied`] reports the progress.
     /// The result need not be durable: after a crash, entries above the durable applied index are replayed
@@ -34,10 +34,11 @@ pub trait StateMachine {
     /// repeat.
     fn applied(&self) -> u64;
 
-    /// Whether it rejected the membership change at `index`, which it applied before a restart; the log does not show that.
-    /// Return `Some(false)` if it never rejects one.
+    /// Whether the machine rejected the membership change at `index`, which it applied before a restart. The
+    /// log does not show that. Return `Some(false)` if the machine never rejects a change.
     ///
-    /// With the default, `None`, a replayed change takes effect, and a start whose membership lacks one is only warned of.
+    /// With the default, `None`, every replayed change takes effect, and a membership that lacks a change at
+    /// startup causes only a warning.
     fn rejected(&self, _index: u64) -> Option<bool> {
         None
     }

@@ -86,13 +86,15 @@ impl<L: LogStore> Driver<L> {
             self.node.expect_changes(&ready.committed, &|index| {
                 index <= applied && machine.rejected(index) == Some(true)
             });
-            // A `Ready` with a snapshot, which could lower the applied index, has no committed entries.
+            // The machine already has the entries up to `applied`. Filtering by that index is safe although a
+            // snapshot could lower it, because a `Ready` with a snapshot has no committed entries.
             ready.committed.retain(|entry| entry.index() > applied);
             steps.add(ready);
             while let Some(step) = steps.pop() {
                 match step {
                     Step::Work(Work::Send(messages)) => transport.send(messages),
-                    // This kind of machine keeps a snapshot durably by restoring it.
+                    // A driver has no snapshot files. Its state machine makes the snapshot durable by
+                    // restoring it.
                     Step::Work(Work::SaveSnapshot(snapshot)) => machine.restore(&snapshot)?,
                     Step::Work(Work::RecordSnapshot(record)) => self.log.save_snapshot(&record)?,
                     Step::Work(Work::Append { entries, hard_state, sync }) => {
@@ -102,12 +104,13 @@ impl<L: LogStore> Driver<L> {
                     Step::Work(Work::ChangeMembers(entry)) => machine.apply(vec![entry])?,
                     Step::Persisted(number) => self.node.persisted(number),
                     // The machine reports its own progress, and the caller trims the log.
-                    Step::Work(_) | Step::HandedOver(_) => {}
+                    Step::Work(_) | Step::QueuedForApply(_) => {}
                 }
             }
             self.node.applied_with_changes(machine.applied())?;
         }
-        // Again, now that the replayed changes show whether there are peers.
+        // The check is repeated, because only the replayed membership changes show whether this member has
+        // peers.
         self.node.check_log_covers(machine.applied())?;
         Ok(turn)
     }

@@ -17,7 +17,8 @@ use crate::pb::raftpb;
 ///
 /// A forwarded proposal (`MsgProp`) that arrives twice is applied twice, so do not retry a failed send.
 pub trait Transport {
-    /// Sends each message to the member in its `to`, or drops it if that has no address. The list is often empty.
+    /// Sends each message to the member in its `to` field, and drops it if that member has no address. The
+    /// list is often empty.
     fn send(&mut self, messages: Vec<raftpb::Message>);
 }
 

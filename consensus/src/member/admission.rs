@@ -1,7 +1,10 @@
 //! Decides, on the leader, when a requested membership change is proposed.
 //!
-//! A change after which no majority responds could never be undone. So each gets a *trial* of one election timeout. Within it,
-//! a majority of the resulting voters must be heard, and a learner that is to vote must have all that was committed before.
+//! A change that leaves no responsive majority could never be undone, because the next change could not
+//! commit. So the leader first puts each change on *trial*, for at most one election timeout. The change
+//! passes when a majority of the resulting voters has responded during the trial. A learner that is to be
+//! promoted must also have every entry that was committed when the trial began. A failed trial tells its
+//! requesters the *obstacle*, and they ask again until their own timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,12 +15,13 @@ use super::note::Note;
 use super::releases::Releases;
 use crate::node::{Node, Status};
 
+/// The evidence that the leader has collected for one change.
 struct Trial {
     requesters: BTreeSet<u64>,
     ends_at: Duration,
-    /// The commit index at its beginning.
+    /// The commit index when the trial began.
     commit: u64,
-    /// The members that were heard since, and the leader.
+    /// The leader, and the members that have responded since the trial began.
     heard: BTreeSet<u64>,
 }
 
@@ -44,7 +48,8 @@ impl Admission {
         }
     }
 
-    /// Proposes a change that has passed its trial, and ends overdue trials. Returns notes, each with its recipient.
+    /// Proposes the changes that have passed their trial, and ends the overdue trials. Returns the notes to
+    /// send, each with its recipient.
     pub(super) fn advance(
         &mut self,
         node: &mut Node,
@@ -57,11 +62,14 @@ impl Admission {
         }
         let mut notes = Vec::new();
         self.trials.retain(|&change, trial| {
-            // Requesters see for themselves that a change is made or invalid.
+            // The change is invalid or already in effect. Its requesters find that out from their own
+            // membership.
             let Ok(Some(next)) = members.after(change) else { return false };
             let obstacle = trial.obstacle(change, &next, &node.status(), releases);
             let is_over = now >= trial.ends_at || obstacle.is_none() && trial.propose(change, node);
             if is_over {
+                // An obstacle only sets the error for the requester's timeout. After a proposal, `TimedOut`
+                // replaces an earlier obstacle that no longer applies.
                 let note = Note::Obstacle(change, obstacle.unwrap_or(ChangeError::TimedOut));
                 notes.extend(trial.requesters.iter().map(|id| (*id, note.clone())));
             }
@@ -72,6 +80,7 @@ impl Admission {
 }
 
 impl Trial {
+    /// The reason why `change`, which would result in the membership `next`, must not be proposed yet.
     fn obstacle(
         &self,
         change: Change,
@@ -94,8 +103,8 @@ impl Trial {
         }
     }
 
-    /// Returns false if the change has to wait. Raft takes one only when all earlier changes are applied, so the membership
-    /// that was checked is the one that it changes.
+    /// Proposes `change`, and returns false if it has to wait. Raft accepts a change only when all earlier
+    /// changes are applied, so the change applies to exactly the membership that the trial has checked.
     fn propose(&self, change: Change, node: &mut Node) -> bool {
         if !node.takes_proposals() {
             return false;
@@ -103,8 +112,8 @@ impl Trial {
         if change != Change::Remove(node.id()) {
             return node.propose_conf_change(&change.to_raft()).is_ok();
         }
-        // A leader that removed itself would lose the commands that reach it meanwhile. It hands over instead, and the
-        // requester asks its successor.
+        // A leader that removed itself would lose the commands that reach it meanwhile. It transfers the
+        // leadership instead, and the requester then asks the new leader.
         let peers = node.status().progress.into_iter();
         let candidates =
             peers.filter(|peer| peer.id != node.id() && !peer.learner && self.heard.contains(&peer.id));

@@ -1,14 +1,18 @@
 //! Applies entries to the state, and matches them with the requests that wait.
 //!
-//! A command's entry is the proposer's run, the request's number in that run, and the command. A run is one opening of one member. Its
-//! id is random, so that no entry of another member or from before a restart completes a request.
+//! A command's entry consists of the proposer's *run* id, the request's number within that run, and the
+//! command. A run lasts from the opening of a member until it is dropped. The run id is random, so an entry
+//! of another member, or from before a restart, cannot complete a request that has the same number.
+//!
+//! The log of a new cluster begins with the common initial state; see `initial_state`. A member is
+//! *bootstrapped* once it has that state.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 
-use super::founding::Assembly;
+use super::initial_state::Assembly;
 use super::membership::{Change, Membership};
 use super::snapshot::{self, FIRST, Position};
 use super::{MemberError, Replicated};
@@ -16,11 +20,12 @@ use crate::pb::raftpb::{Entry, Snapshot};
 use crate::replica::Host;
 use crate::replica::order::snapshot_record;
 
-/// Names a proposal, a read, a membership change or a handover until its member is dropped.
+/// Identifies a proposal, a read, a membership change or a leadership transfer. It is valid until its member
+/// is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub(super) u64);
 
-/// The result of a proposal or a read. Each gets exactly one, unless the member stops.
+/// The result of a proposal or a read. Each request gets exactly one reply, unless the member stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply<T> {
     /// The command is durable on a majority, and was applied with this output.
@@ -34,20 +39,23 @@ pub enum Reply<T> {
 /// The requests that a turn has completed.
 pub type Replies<T> = Vec<(RequestId, Reply<T>)>;
 
+/// The replicated state, the membership, and the requests that wait for either.
 pub(super) struct Applier<S: Replicated> {
     pub(super) state: S,
     pub(super) applied: Position,
-    /// The size of the commands applied since the last snapshot. A snapshot of just the initial state would save nothing.
+    /// The total size of the commands applied since the last snapshot. The initial state does not count,
+    /// because a snapshot of only that state would save nothing.
     pub(super) applied_bytes: usize,
     pub(super) members: Membership,
     /// The index of the last membership change that this run has applied.
     pub(super) last_change: u64,
-    /// The state in a founder's first snapshot, until the cluster has a common one. A leader proposes these bytes: a slow
-    /// [`Replicated::snapshot`] after each election would cost it the leadership every time.
+    /// The state in this initial member's first snapshot, until the cluster has agreed on a common state. A
+    /// leader proposes these bytes. Calling a slow [`Replicated::snapshot`] after each election instead would
+    /// cost it the leadership every time.
     pub(super) own_state: Option<Bytes>,
     initial_state: Assembly,
     run: u64,
-    /// By request. Later requests have later deadlines.
+    /// The deadline of each pending request, by id. A higher id never has an earlier deadline.
     deadlines: BTreeMap<u64, Duration>,
     /// The index that each confirmed read waits for.
     read_indexes: BTreeMap<u64, u64>,
@@ -71,11 +79,12 @@ impl<S: Replicated> Applier<S> {
         }
     }
 
+    /// Builds the payload of the entry for request `id`.
     pub(super) fn encode(&self, id: u64, command: &[u8]) -> Bytes {
         [&self.run.to_be_bytes(), &id.to_be_bytes(), command].concat().into()
     }
 
-    /// A request that was held keeps its first deadline.
+    /// Registers a request. A request that is submitted again after being held keeps its first deadline.
     pub(super) fn wait_for(&mut self, id: u64, deadline: Duration) {
         self.deadlines.entry(id).or_insert(deadline);
     }
@@ -84,6 +93,7 @@ impl<S: Replicated> Applier<S> {
         self.read_indexes.extend(reads.into_iter().map(|id| (id, index)));
     }
 
+    /// Applies an ordinary entry: a command, a part of the initial state, or a new leader's empty entry.
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<(), MemberError> {
         let mut data = entry.data();
         if !self.initial_state.take_entry(data) {
@@ -91,7 +101,8 @@ impl<S: Replicated> Applier<S> {
             let (Ok(run), Ok(id)) = (data.try_get_u64(), data.try_get_u64()) else {
                 return Err(MemberError::ForeignEntry(entry.index()));
             };
-            // Earlier releases log no initial state, and one that came later would erase their commands.
+            // A command ends the bootstrap. Earlier releases log no initial state, and restoring a state that
+            // is logged after their commands would erase those commands.
             self.own_state = None;
             let output = self.state.apply(data).map_err(MemberError::Machine)?;
             if run == self.run {
@@ -100,14 +111,16 @@ impl<S: Replicated> Applier<S> {
         } else if let Some(state) = self.initial_state.finish()
             && self.own_state.take().is_some_and(|own| own != state)
         {
-            // Equal bytes were restored at the opening, and a slow restore can cause an election.
+            // This is the first complete initial state, and it differs from this member's own. An equal state
+            // is not restored again, because a slow restore can cause an election.
             self.state.restore(&state).map_err(MemberError::Machine)?;
         }
         self.applied = Position { term: entry.term(), index: entry.index() };
         Ok(())
     }
 
-    /// Applies a membership change, and returns it if it has an effect.
+    /// Applies a membership change, and returns it if it has an effect. An invalid change has none; all
+    /// members reach that verdict from the same log.
     pub(super) fn apply_change(&mut self, entry: &Entry) -> Result<Option<Change>, MemberError> {
         let change = Change::decode(entry.data()).ok_or(MemberError::ForeignEntry(entry.index()))?;
         self.applied = Position { term: entry.term(), index: entry.index() };
@@ -118,16 +131,18 @@ impl<S: Replicated> Applier<S> {
         Ok(Some(change))
     }
 
-    /// Whether the state is the cluster's, and no longer just the one that this member was opened with.
-    pub(super) fn is_founded(&self) -> bool {
+    /// Whether this member has the cluster's state, and not just the state that it was opened with.
+    pub(super) fn is_bootstrapped(&self) -> bool {
         self.applied.index > 0 && self.own_state.is_none()
     }
 
-    /// A snapshot counts as founded, and cannot hold a part of an initial state.
+    /// Whether a snapshot may be taken now. A member that restores a snapshot counts as bootstrapped, and a
+    /// snapshot has no room for a partly received initial state.
     pub(super) fn can_snapshot(&self) -> bool {
-        self.is_founded() && !self.initial_state.has_begun()
+        self.is_bootstrapped() && !self.initial_state.has_begun()
     }
 
+    /// Replaces the state and the membership with those of `snapshot`.
     pub(super) fn restore(&mut self, snapshot: &Snapshot) -> Result<(), MemberError> {
         let contents = snapshot::decode(snapshot)
             .ok_or_else(|| MemberError::ForeignEntry(snapshot_record(snapshot).index()))?;
@@ -135,10 +150,11 @@ impl<S: Replicated> Applier<S> {
         self.applied = contents.at;
         self.applied_bytes = 0;
         self.members = contents.members;
-        // A sole founder has nobody to agree with.
-        let is_founded = self.applied.index > FIRST.index || self.members.voters.len() == 1;
+        // The first snapshot holds only this member's own state. That is the cluster's state if there is no
+        // other initial member to agree with.
+        let is_bootstrapped = self.applied.index > FIRST.index || self.members.voters.len() == 1;
         self.own_state =
-            snapshot.data.as_ref().filter(|_| !is_founded).map(|data| data.slice_ref(contents.state));
+            snapshot.data.as_ref().filter(|_| !is_bootstrapped).map(|data| data.slice_ref(contents.state));
         self.initial_state = Assembly::default();
         Ok(())
     }

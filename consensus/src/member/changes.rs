@@ -1,7 +1,9 @@
 //! The membership changes that were requested at this member, which are made in order.
 //!
-//! A change begins with a linearizable read, so that it is validated against the current membership. It is then sent to the
-//! leader at every heartbeat, until the local membership shows it. That survives lost messages, elections and snapshots.
+//! A change begins with a linearizable read, so that it is validated against the current membership and not
+//! against a stale copy. The member then sends the change to the leader at every heartbeat interval, until
+//! its own membership shows the change. Repeating the request makes it survive lost messages, elections and
+//! snapshots.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -9,25 +11,27 @@ use std::time::Duration;
 use super::membership::{Change, Membership};
 use super::{ChangeError, MemberConfig, Reply, RequestId};
 
-/// The results of membership changes and handovers.
+/// The results of membership changes and leadership transfers.
 pub type ChangeResults = Vec<(RequestId, Result<(), ChangeError>)>;
 
 struct Pending {
-    /// Also the id of its read.
+    /// The id of the change, which its linearizable read shares.
     id: RequestId,
     change: Change,
+    /// Whether the read has completed, so that the local membership is recent enough to judge the change.
     has_read: bool,
-    /// Set by its first turn.
+    /// When the change fails. It is set in the next turn, because a request does not carry the time.
     deadline: Option<Duration>,
     send_at: Duration,
-    /// The result if the deadline passes.
+    /// The error to report if the deadline passes.
     obstacle: ChangeError,
 }
 
 #[derive(Default)]
 pub(super) struct Changes {
     pending: VecDeque<Pending>,
-    /// The reads without a reply yet. One may outlast its change.
+    /// The reads of changes that have no reply yet. A read may outlast its change, and its reply must still
+    /// be kept from the caller.
     reads: BTreeSet<RequestId>,
     pub(super) results: ChangeResults,
 }
@@ -45,7 +49,8 @@ impl Changes {
         });
     }
 
-    /// Takes the reply to a change's read. Returns false for that to any other request.
+    /// Consumes `reply` if it belongs to the read of a change. Returns false if it belongs to another
+    /// request.
     pub(super) fn take_reply<T>(&mut self, id: RequestId, reply: &Reply<T>) -> bool {
         if let Some(pending) = self.pending.iter_mut().find(|pending| pending.id == id) {
             pending.has_read = matches!(reply, Reply::Readable);
@@ -59,7 +64,8 @@ impl Changes {
         }
     }
 
-    /// Ends the changes that are made, invalid or overdue. Returns the next one, if it is time to send it.
+    /// Completes the changes that are in effect, invalid or overdue. Returns the oldest remaining change, if
+    /// it is time to send that change to the leader.
     pub(super) fn advance(
         &mut self,
         members: &Membership,
@@ -86,7 +92,8 @@ impl Changes {
         }
     }
 
-    /// Ends all changes, because this member was removed. It may not have received the entry that says so.
+    /// Completes all changes, because this member was removed. A request for that removal succeeds, although
+    /// this member may never receive its entry.
     pub(super) fn end_by_removal(&mut self, own_id: u64) {
         for Pending { id, change, obstacle, .. } in self.pending.drain(..) {
             self.results.push((id, if change == Change::Remove(own_id) { Ok(()) } else { Err(obstacle) }));

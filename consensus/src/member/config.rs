@@ -13,19 +13,22 @@ use crate::wal::WalOptions;
 pub struct MemberConfig {
     /// This member.
     pub id: u64,
-    /// The founders: the members with which the cluster began, whoever has joined or left since. No id is 0.
-    /// Members that differ in this setting ignore each other.
+    /// The initial members, with which the cluster was bootstrapped. The set stays the same when members join
+    /// or leave. No id is 0. Members that differ in this setting ignore each other.
     pub members: BTreeSet<u64>,
-    /// The heartbeat interval; 100 ms. An election begins after 10 to 20 of them without a leader.
+    /// The heartbeat interval; 100 ms by default. An election begins after 10 to 20 intervals without a
+    /// leader.
     pub heartbeat: Duration,
-    /// How long a request waits for its result, and a leader before it first asks whether a snapshot has arrived; 5 s.
+    /// How long a request waits for its result; 5 s by default. A leader also waits this long before it first
+    /// asks whether a snapshot has arrived.
     pub timeout: Duration,
-    /// A snapshot is taken after so many entries; 10,000.
+    /// A snapshot is taken after this many entries; 10,000 by default.
     pub snapshot_entries: u64,
-    /// A snapshot is also taken after entries of this total size; 64 MiB.
+    /// A snapshot is also taken after entries of this total size; 64 MiB by default.
     pub snapshot_bytes: usize,
-    /// While a member catches up from a snapshot, the leader's log may take this much memory, plus the snapshot's size; 256 MiB.
-    /// It should hold twice `snapshot_bytes`, and all commands that arrive during a transfer. Beyond it, the member starts over.
+    /// While a member catches up from a snapshot, the leader's log may take this much memory, plus the
+    /// snapshot's size; 256 MiB by default. The limit should cover twice `snapshot_bytes`, and all commands
+    /// that arrive during a transfer. If the log exceeds it, the member needs another snapshot.
     pub catch_up_bytes: usize,
     /// Settings of the log's files.
     pub wal: WalOptions,
@@ -34,7 +37,7 @@ pub struct MemberConfig {
 }
 
 impl MemberConfig {
-    /// The default settings for member `id` of the cluster that `members` have founded.
+    /// The default settings for member `id` of the cluster whose initial members are `members`.
     pub fn new(id: u64, members: impl IntoIterator<Item = u64>) -> MemberConfig {
         MemberConfig {
             id,
@@ -49,7 +52,7 @@ impl MemberConfig {
         }
     }
 
-    pub(super) fn is_founder(&self) -> bool {
+    pub(super) fn is_initial_member(&self) -> bool {
         self.members.contains(&self.id)
     }
 
@@ -60,7 +63,7 @@ impl MemberConfig {
     pub(super) fn validate(&self) -> Result<(), MemberError> {
         let heartbeats = Duration::from_millis(1)..=Duration::from_secs(3600);
         let rules = [
-            (!self.members.is_empty(), "members must name the founders"),
+            (!self.members.is_empty(), "members must name the initial members"),
             (self.id != 0 && !self.members.contains(&0), "no member may have the id 0"),
             (heartbeats.contains(&self.heartbeat), "heartbeat must be between 1 ms and 1 hour"),
             (!self.timeout.is_zero(), "timeout must not be 0"),

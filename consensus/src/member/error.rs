@@ -14,7 +14,7 @@ pub enum MemberError {
     /// A setting is out of range.
     #[error("invalid settings: {0}")]
     InvalidConfig(&'static str),
-    /// The directory was made with another id, other founders or another format.
+    /// The directory was created with another id, other initial members or another format.
     #[error("{} belongs to {found:?}, not to {expected:?}", dir.display())]
     WrongDirectory {
         /// The directory.
@@ -45,7 +45,7 @@ pub enum MemberError {
     /// An earlier turn failed. Drop the member, and open it again.
     #[error("the member has stopped after an earlier failure")]
     Stopped,
-    /// A command of so many bytes was refused. The member remains usable.
+    /// A command of this many bytes was refused. The member remains usable.
     #[error("a command of {0} bytes exceeds the limit of 8 MiB")]
     TooLarge(usize),
     /// The cluster has removed this id, and all voters know it. Drop the member; its directory can be deleted.
@@ -56,8 +56,8 @@ pub enum MemberError {
     NotFound(PathBuf),
 }
 
-/// Why a membership change or a handover has failed. The last five reasons are given when the timeout ends: the change may still take effect
-/// then, and can be repeated.
+/// Why a membership change or a leadership transfer has failed. The last five reasons are reported when the
+/// timeout ends. The change may then still take effect, and it is safe to repeat it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeError {
@@ -85,7 +85,7 @@ pub enum ChangeError {
     /// There was no result in time.
     #[error("timed out")]
     TimedOut,
-    /// No other voter has taken over the leadership. A sole voter gets this at once.
+    /// No other voter has taken over the leadership. A sole voter gets this error at once.
     #[error("no other voter has taken over")]
     NoSuccessor,
 }

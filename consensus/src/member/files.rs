@@ -1,15 +1,18 @@
 //! A member's directory: the log in `wal/`, and the snapshot that it continues in `snap/`.
 //!
-//! **Every start is from a snapshot.** A founder's new directory gets one of its initial state, and a member that joins applies
-//! nothing before the leader's. So a state that has survived the process by its own means is replaced too, and no command
-//! is applied to it twice.
+//! **Every startup begins from a snapshot.** The new directory of an initial member gets a snapshot of its
+//! initial state, and a member that joins applies nothing before it has the leader's snapshot. So even a
+//! state that persists itself is replaced at startup, and no command is applied to it twice.
 //!
-//! **Creation can be repeated.** The log comes first, because its lock keeps other processes out. A founder's counts as new
-//! until it has the record of the first snapshot; before that the member has sent nothing.
+//! **An interrupted creation can be repeated.** The log is created first, because its lock keeps other
+//! processes out. An initial member's log counts as new until it has the record of the first snapshot. Until
+//! then the member has sent no message, so starting over breaks no promise.
 //!
-//! **A directory of format 1 stays so until the membership changes.** After that, an earlier release must not open it, as it
-//! would take the founders for the voters. The log's header cannot be changed, but that release stops at the change's entry, and
-//! does not find the later snapshots, which are in `snap2/`.
+//! **A directory of format 1 stays readable by earlier releases until the membership changes.** After a
+//! change, an earlier release must not run on it, because that release would take the initial members for the
+//! voters. The format in the log's header cannot be changed. Instead, the earlier release stops at the entry
+//! of the change, and cannot skip that entry because the later snapshots are in `snap2/`, where it does not
+//! look.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -19,10 +22,10 @@ use super::snapshot::{self, FIRST, Position};
 use super::{MemberConfig, MemberError, Membership, Replicated};
 use crate::disk::Disk;
 use crate::node::RestoredLog;
-use crate::pb::raftpb::Snapshot;
+use crate::pb::{raftpb::Snapshot, walpb};
 use crate::replica::order::snapshot_record;
 use crate::snap::{SnapError, SnapStore};
-use crate::wal::Wal;
+use crate::wal::{Wal, WalError};
 
 /// The format version of new directories, and of their entries and snapshots.
 const FORMAT: u32 = 2;
@@ -37,8 +40,10 @@ pub(super) enum IfMissing {
 pub(super) struct Files {
     pub(super) wal: Wal,
     snaps: SnapStore,
-    /// `snap2/`, in a directory that began in format 1.
+    /// The snapshots in `snap2/`. Present only in a directory that was created in format 1.
     extended_snaps: Option<SnapStore>,
+    /// The highest snapshot index whose record is synced in the WAL.
+    recorded_index: u64,
     is_purge_failing: bool,
 }
 
@@ -64,6 +69,8 @@ impl Files {
         if !Wal::try_exists(&*disk, &wal_dir)? {
             may_create()?;
             create_durably(&*disk, &dir.join("snap"))?;
+            // Snapshots prove that this member has run. With a new log it would forget its votes and
+            // acknowledgements.
             if !snaps.positions()?.is_empty() || has_files(&*disk, &extended_dir)? {
                 return Err(MemberError::MissingLog(dir.to_owned()));
             }
@@ -78,7 +85,9 @@ impl Files {
             let found = replay.metadata.escape_ascii().to_string();
             return Err(MemberError::WrongDirectory { dir: dir.to_owned(), found, expected });
         }
-        if replay.start.index() == 0 && config.is_founder() {
+        // An initial member's log has no snapshot record only if its creation is unfinished. A later snapshot
+        // file shows that the log was replaced instead.
+        if replay.start.index() == 0 && config.is_initial_member() {
             for store in extended_snaps.iter().chain([&snaps]) {
                 if store.positions()?.iter().any(|(_, index)| *index > FIRST.index) {
                     return Err(MemberError::MissingLog(dir.to_owned()));
@@ -86,13 +95,15 @@ impl Files {
             }
             may_create()?;
             let first =
-                snapshot::encode(state, FIRST, &Membership::of_founders(&config.members), &config.members)?;
+                snapshot::encode(state, FIRST, &Membership::initial(&config.members), &config.members)?;
+            // The file must be durable before the record that names it.
             snaps.save(&first)?;
             wal.save_snapshot(&snapshot_record(&first))?;
             wal.close()?;
             (wal, replay) = Wal::open_newest(disk, &wal_dir, config.wal)?;
         }
-        Ok((Files { wal, snaps, extended_snaps, is_purge_failing: false }, replay.into()))
+        let recorded_index = replay.start.index();
+        Ok((Files { wal, snaps, extended_snaps, recorded_index, is_purge_failing: false }, replay.into()))
     }
 
     pub(super) fn began_in_format_1(&self) -> bool {
@@ -106,6 +117,13 @@ impl Files {
         }
     }
 
+    /// Syncs the WAL record of a snapshot whose file is saved. A restart then begins from that snapshot.
+    pub(super) fn record(&mut self, record: &walpb::Snapshot) -> Result<(), WalError> {
+        self.wal.save_snapshot(record)?;
+        self.recorded_index = self.recorded_index.max(record.index());
+        Ok(())
+    }
+
     pub(super) fn load(&self, Position { term, index }: Position) -> Result<Snapshot, SnapError> {
         match &self.extended_snaps {
             Some(store) if store.positions()?.contains(&(term, index)) => store.load(term, index),
@@ -116,6 +134,7 @@ impl Files {
     /// Removes the WAL segments and snapshot files that the recorded snapshot at `index` has made obsolete. A failure
     /// costs only disk space: it is logged once, and the next snapshot tries again.
     pub(super) fn release(&mut self, index: u64) {
+        assert!(index <= self.recorded_index, "the log is released only up to a synced snapshot record");
         self.wal.release_to(index);
         let mut failure = self.wal.purge(1).err().map(MemberError::from);
         for store in self.extended_snaps.iter().chain([&self.snaps]) {
@@ -149,7 +168,8 @@ fn create_durably(disk: &dyn Disk, dir: &Path) -> Result<(), SnapError> {
     })?;
     for parent in dir.ancestors().skip(1) {
         let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-        // A parent that is unreadable, or on a file system without syncs, was not created here.
+        // A parent that is unreadable, or is on a file system that cannot sync directories, was not created
+        // by this call and needs no sync.
         if let Err(source) = disk.sync_dir(parent)
             && ![ErrorKind::PermissionDenied, ErrorKind::InvalidInput].contains(&source.kind())
         {

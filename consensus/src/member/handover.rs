@@ -1,7 +1,8 @@
-//! Passes the leadership on before a member stops.
+//! Transfers the leadership before a member shuts down.
 //!
-//! Commands wait during a transfer, for a whole election timeout if the successor is down. So the successor is a voter that has
-//! responded since the request, and has all that was committed before.
+//! Commands wait during a transfer, and they wait for a whole election timeout if the successor is down. So
+//! the successor must be a voter that has responded since the request, and that has every entry that was
+//! committed before the request.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,9 +12,9 @@ use crate::node::{Node, Role};
 
 struct Attempt {
     deadline: Duration,
-    /// The commit index at its beginning.
+    /// The commit index when the attempt began.
     commit: u64,
-    /// The members that were heard since its beginning, or since its last transfer.
+    /// The members that have responded since the attempt began, or since its last transfer ended.
     heard: BTreeSet<u64>,
 }
 
@@ -35,19 +36,21 @@ impl Handovers {
         }
     }
 
-    /// Starts a transfer if one is due. Returns the results, once there are any.
+    /// Starts a transfer if one is due. Returns the results of all requests once the attempt has ended, and
+    /// nothing until then.
     pub(super) fn advance(&mut self, node: &mut Node, now: Duration, timeout: Duration) -> ChangeResults {
         if self.requests.is_empty() {
             return Vec::new();
         }
-        let has_nothing_to_hand_over = self.attempt.is_none() && node.status().role != Role::Leader;
+        let is_not_leader = self.attempt.is_none() && node.status().role != Role::Leader;
         let attempt = self.attempt.get_or_insert_with(|| Attempt {
             deadline: now.saturating_add(timeout),
             commit: node.commit(),
             heard: BTreeSet::new(),
         });
-        // Stepping down is not enough: the successor may need this member's vote, and the commands that it holds.
-        let result = if has_nothing_to_hand_over || node.followed_leader().is_some() {
+        // The attempt succeeds only when another member leads. If this member stopped as soon as it had
+        // stepped down, the successor might lack its vote, and the commands that it holds would be lost.
+        let result = if is_not_leader || node.followed_leader().is_some() {
             Ok(())
         } else if now >= attempt.deadline || node.conf_state().voters == [node.id()] {
             Err(ChangeError::NoSuccessor)
@@ -61,6 +64,8 @@ impl Handovers {
 
 impl Attempt {
     fn transfer(&mut self, node: &mut Node) {
+        // A transfer or an election is in progress. If it fails, the next successor must have responded
+        // afterwards.
         if !node.takes_proposals() {
             return self.heard.clear();
         }

@@ -1,14 +1,15 @@
 //! Who belongs to the cluster, and the rules for changing that.
 //!
-//! An id only moves forward: from unused to learner, perhaps to voter, and to removed. A change that is repeated or arrives late
-//! therefore undoes nothing, and a removal that any member has applied holds for good.
+//! An id only moves forward: from unused to learner, perhaps to voter, and finally to removed. A change that
+//! is repeated or arrives late therefore undoes nothing, and a removal that any member has applied is
+//! permanent.
 
 use std::collections::BTreeSet;
 
 use super::ChangeError;
 use crate::pb::raftpb::{ConfChange, ConfChangeType, ConfState};
 
-/// The members of a cluster, as of the last entry that one of them has applied.
+/// The members of a cluster, as of the last entry that this member has applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Membership {
@@ -29,8 +30,9 @@ pub(super) enum Change {
 }
 
 impl Membership {
-    pub(super) fn of_founders(founders: &BTreeSet<u64>) -> Membership {
-        Membership { voters: founders.clone(), ..Membership::default() }
+    /// The membership of a new cluster, in which all initial members vote.
+    pub(super) fn initial(initial_members: &BTreeSet<u64>) -> Membership {
+        Membership { voters: initial_members.clone(), ..Membership::default() }
     }
 
     /// Whether `id` is a voter or a learner.

@@ -1,4 +1,5 @@
-//! Decides which messages pass between a member's replica and its peers, and handles notes.
+//! Filters the messages between a member's replica and its peers, and handles the membership messages of
+//! `note`.
 
 use std::time::Duration;
 
@@ -7,13 +8,16 @@ use super::releases::is_marked;
 use super::{ChangeError, Member, MemberError, Replicated, snapshot};
 use crate::driver::Transport;
 use crate::pb::raftpb::{Message, MessageType};
-use crate::replica::Input;
+use crate::replica::{Input, NO_LEADER};
 
 impl<S: Replicated> Member<S> {
+    /// Passes a peer's message to the replica, handles it as a note, or ignores it.
     pub(super) fn receive(&mut self, message: Box<Message>, now: Duration) -> Result<(), MemberError> {
         let from = message.from();
         let note = Note::decode(&message).filter(|_| is_marked(&message) && message.to() == self.config.id);
-        // A removed leader is followed until it has handed over.
+        // A removed member's messages must not reach raft, where they could start elections. A voter responds
+        // by confirming the removal, but never responds to a confirmation, which could loop. The exception is
+        // a removed leader, which is followed until it has transferred the leadership.
         if self.membership().removed.contains(&from) && from != self.status().leader {
             if self.is_voter() && !matches!(note, Some(Note::Removed(_))) {
                 self.notes.push((from, Note::Removed(self.membership().voters.clone())));
@@ -25,7 +29,8 @@ impl<S: Replicated> Member<S> {
             return Ok(());
         }
         self.releases.observe(&message);
-        // Peers hold their requests until the initial state is complete, unless they have met an earlier release.
+        // An entry between the chunks of the initial state would be taken for a chunk. Peers normally hold
+        // their requests until that state is complete, but a peer that has met an earlier release does not.
         let would_append = message.r#type() == MessageType::MsgProp || matches!(note, Some(Note::Request(_)));
         if would_append && self.is_proposing_initial_state() {
             tracing::warn!(from, reason = "the initial state is incomplete", "ignored a message");
@@ -47,13 +52,15 @@ impl<S: Replicated> Member<S> {
 
     fn reason_to_ignore(&self, message: &Message) -> Option<&'static str> {
         let asks_for_vote = matches!(message.r#type(), MessageType::MsgVote | MessageType::MsgPreVote);
-        // A marked stranger may have joined, and even been elected, while this member was away.
+        // An unknown sender is accepted if its message has the mark of a current release. It may have joined,
+        // and even been elected, while this member was away.
         if !is_marked(message) && !self.membership().contains(message.from()) {
             Some("unknown sender")
-        } else if self.releases.has_other_founders(message) {
-            Some("the sender has other founders in MemberConfig::members")
+        } else if self.releases.has_other_initial_members(message) {
+            Some("the sender has other initial members in MemberConfig::members")
         } else if asks_for_vote && self.applier.applied.index == 0 {
-            // Only a learner that has the log is promoted.
+            // A learner is promoted only when it has the log. So a member without a log that is asked for its
+            // vote has lost its disk, and its vote could elect a leader that lacks committed entries.
             Some("this member is taken for a voter, but has lost its log")
         } else if message.snapshot.as_ref().is_some_and(|snapshot| snapshot::decode(snapshot).is_none()) {
             Some("invalid snapshot")
@@ -78,6 +85,7 @@ impl<S: Replicated> Member<S> {
         }
     }
 
+    /// Marks and sends raft's messages, and starts to track the snapshots among them.
     pub(super) fn send(&mut self, mut messages: Vec<Message>, now: Duration, transport: &mut dyn Transport) {
         messages.retain_mut(|message| {
             self.releases.mark(message);
@@ -87,7 +95,8 @@ impl<S: Replicated> Member<S> {
             else {
                 return true;
             };
-            // An earlier release would restore the header as part of the state, and forget the membership.
+            // An earlier release would restore the snapshot's header as a part of the state, and would forget
+            // the membership. So raft is told that the transfer has failed.
             if snapshot::is_extended(snapshot) && self.releases.earlier().contains(&id) {
                 self.inbox.push(Input::SnapshotSent { id, arrived: false });
                 return false;
@@ -102,7 +111,7 @@ impl<S: Replicated> Member<S> {
     pub(super) fn exchange_notes(&mut self, now: Duration, transport: &mut dyn Transport) {
         if let Some(change) = self.changes.advance(&self.applier.members, &self.config, now) {
             match self.status().leader {
-                0 => {}
+                NO_LEADER => {}
                 leader if self.releases.earlier().contains(&leader) => {
                     self.changes.set_obstacle(change, ChangeError::EarlierRelease);
                 }
@@ -111,7 +120,9 @@ impl<S: Replicated> Member<S> {
         }
         let members = &self.applier.members;
         self.notes.extend(self.admission.advance(self.replica.node_mut(), members, &self.releases, now));
-        // A voter that has missed its removal campaigns, and is told then. Any other member has to ask.
+        // A voter that has missed its removal will campaign, and its peers then tell it. A learner never
+        // campaigns, so it has to ask. A member that knows of its removal asks too, to collect the remaining
+        // confirmations.
         if (!self.is_voter() || self.removal.is_committed()) && now >= self.ping_at {
             self.ping_at = now + self.config.election_timeout();
             let voters = if members.voters.is_empty() { &self.config.members } else { &members.voters };

@@ -1,23 +1,26 @@
 //! Raft in one call: [`Member::open`] runs your [`Replicated`] state in a directory, and owns restarts, snapshots and
 //! releasing the log. Restart with [`Member::reopen`]. You bring the [`Transport`] and the time.
 //!
-//! Queue input with [`Member::propose`], [`Member::read`] and [`Member::step`]. Call [`Member::turn`] after each batch of it,
-//! which then shares one sync, and at the latest at [`Member::deadline`]. The [crate's front page](crate) has an example.
+//! Queue input with [`Member::propose`], [`Member::read`] and [`Member::step`]. Call [`Member::turn`] after
+//! each batch of input, which then shares one sync, and no later than [`Member::deadline`]. The [crate's
+//! front page](crate) has an example.
 //!
-//! A snapshot is built in memory during a turn, and travels as one message. For more, host a [`Replica`] yourself, as this
-//! module does.
+//! A snapshot is built in memory during a turn, and travels as one message. If your state is too large for
+//! that, host a [`Replica`] yourself, as this module does.
 //!
 //! # Restarting a member
-//! Call [`Member::hand_over`] before a planned stop, which saves an election. Use [`Member::reopen`] for every start but the first.
+//! Call [`Member::hand_over`] before a planned shutdown, which avoids waiting for an election timeout. Use
+//! [`Member::reopen`] for every startup except the first.
 //!
 //! # Replacing a member
-//! **Never give an empty directory, or an old copy of one, to an id that has run.** The member would forget its votes and
-//! acknowledgements. It could then elect a second leader, or one that lacks acknowledged commands. It stops if the leader that
-//! got those acknowledgements reaches it first, but otherwise a wiped founder cannot be told from a new one. Replace it instead:
+//! **Never give an empty directory, or an old copy of a directory, to an id that has run.** The member would
+//! forget its votes and acknowledgements. It could then elect a second leader, or a leader that lacks
+//! acknowledged commands. The member stops if the leader that got those acknowledgements reaches it first.
+//! Otherwise, an initial member that was wiped looks exactly like a new one. Replace the member instead:
 //!
 //! 1. Call [`Member::add_learner`] with an id that was never used, on any member, and tell all transports its address.
 //! 2. Start it with [`Member::join`], in an empty directory.
-//! 3. [`Member::promote`] it, again while that fails with [`ChangeError::Lagging`] or [`ChangeError::TimedOut`].
+//! 3. [`Member::promote`] it. Repeat that after [`ChangeError::Lagging`] or [`ChangeError::TimedOut`].
 //! 4. [`Member::remove`] the old id. If that member is lost for good, this step can come first.
 //!
 //! [`Member::take_change_results`] has the result of each step. All need a majority of the voters, and can be repeated.
@@ -28,8 +31,8 @@ mod changes;
 mod config;
 mod error;
 mod files;
-mod founding;
 mod handover;
+mod initial_state;
 mod membership;
 mod messages;
 mod note;
@@ -86,7 +89,7 @@ pub struct Member<S: Replicated> {
     /// The requests that wait for the cluster's initial state, by id.
     held: BTreeMap<u64, Input<u64>>,
     /// The initial state that this member has begun to propose.
-    founding: Option<founding::Proposal>,
+    initial_state: Option<initial_state::Proposal>,
     handovers: Handovers,
     transfers: Transfers,
     releases: Releases,
@@ -101,11 +104,13 @@ pub struct Member<S: Replicated> {
 }
 
 impl<S: Replicated> Member<S> {
-    /// Opens or creates a founder's `dir`, and applies what its log knows to be committed. A founder that has lost its directory
-    /// [must not be opened again](self#replacing-a-member), so use [`Member::reopen`] after the first start.
+    /// Opens or creates the directory of an initial member, and applies the entries that its log shows to be
+    /// committed. A member that has lost its directory [must not be opened again](self#replacing-a-member),
+    /// so use [`Member::reopen`] after the first startup.
     ///
-    /// In a new cluster, all members adopt the `state` of the first leader that replicates its own, which can be any founder. To
-    /// begin with data that only one member has, make it the only founder. In an existing directory, the stored state replaces `state`.
+    /// In a new cluster, all members adopt the `state` of the first leader that replicates its own, and any
+    /// initial member can be that leader. To begin with data that only one member has, make that member the
+    /// only initial member. In an existing directory, the stored state replaces `state`.
     ///
     /// # Errors
     /// If the settings are invalid, or the directory is in use, damaged or another member's.
@@ -123,7 +128,7 @@ impl<S: Replicated> Member<S> {
         config: MemberConfig,
         state: S,
     ) -> Result<Self, MemberError> {
-        if !config.is_founder() {
+        if !config.is_initial_member() {
             return Err(MemberError::InvalidConfig(
                 "id must be one of members; others start with Member::join",
             ));
@@ -131,8 +136,9 @@ impl<S: Replicated> Member<S> {
         Member::start(disk, dir.as_ref(), config, state, IfMissing::Create)
     }
 
-    /// As [`Member::open`], for a member that is not a founder. `config.members` are still the founders, even if
-    /// all have left. In a new directory it waits for [`Member::add_learner`], and the leader's snapshot then replaces `state`.
+    /// As [`Member::open`], for a member that joins an existing cluster. `config.members` still lists the
+    /// initial members, even if all of them have left. In a new directory the member waits for
+    /// [`Member::add_learner`], and the leader's snapshot then replaces `state`.
     ///
     /// # Errors
     /// As [`Member::open`].
@@ -150,16 +156,17 @@ impl<S: Replicated> Member<S> {
         config: MemberConfig,
         state: S,
     ) -> Result<Self, MemberError> {
-        if config.is_founder() {
+        if config.is_initial_member() {
             return Err(MemberError::InvalidConfig(
-                "a member joins under a new id, and members are only the founders",
+                "a member joins under a new id, and members lists only the initial members",
             ));
         }
         Member::start(disk, dir.as_ref(), config, state, IfMissing::Create)
     }
 
-    /// Opens the directory of an earlier [`Member::open`] or [`Member::join`], and never creates one. Without its volume, a sole
-    /// founder would otherwise found a second cluster, and acknowledge commands that the first never gets.
+    /// Opens the directory of an earlier [`Member::open`] or [`Member::join`], and never creates one. If its
+    /// volume were not mounted, a sole initial member would otherwise bootstrap a second cluster, and
+    /// acknowledge commands that the first cluster never gets.
     ///
     /// # Errors
     /// [`MemberError::NotFound`], or as [`Member::open`].
@@ -198,7 +205,8 @@ impl<S: Replicated> Member<S> {
         let node = NodeConfig { election_seed: config.election_seed, ..NodeConfig::new(config.id) };
         let replica = ReplicaConfig {
             tick: config.heartbeat,
-            // A new directory may be a wiped one, so every start listens for a leader before it votes.
+            // A new directory may be one that was wiped, so every startup listens for a leader before it
+            // votes.
             start: Start::Joining,
             early_election: None,
             read_timeout: config.timeout,
@@ -213,7 +221,7 @@ impl<S: Replicated> Member<S> {
             inbox: Vec::new(),
             last_request: 0,
             held: BTreeMap::new(),
-            founding: None,
+            initial_state: None,
             handovers: Handovers::default(),
             transfers: Transfers::default(),
             releases: Releases::new(&config.members, !files.began_in_format_1()),
@@ -227,7 +235,8 @@ impl<S: Replicated> Member<S> {
             files,
             snapshot,
         };
-        // Only a sole voter sends anything before its first tick, and raft repeats that.
+        // The first turn replays the log, and needs no transport. Only a sole voter sends anything before its
+        // first tick, and raft repeats those messages.
         member.turn(Duration::ZERO, &mut ())?;
         Ok(member)
     }
@@ -265,9 +274,10 @@ impl<S: Replicated> Member<S> {
         self.change(Change::Promote(id))
     }
 
-    /// Queues the removal of a voter or a learner, which may be this member or the leader. If the removed member is running,
-    /// leave it so until its turn fails with [`MemberError::Removed`]: its vote may be needed until then. That takes a
-    /// confirmation from every remaining voter, so one that is down must first return or be removed too.
+    /// Queues the removal of a voter or a learner, which may be this member or the leader. If the removed
+    /// member is running, keep it running until its turn fails with [`MemberError::Removed`], because its
+    /// vote may be needed until then. That error requires a confirmation from every remaining voter, so a
+    /// voter that is down must first return or be removed too.
     pub fn remove(&mut self, id: u64) -> RequestId {
         self.change(Change::Remove(id))
     }
@@ -317,6 +327,8 @@ impl<S: Replicated> Member<S> {
         if std::mem::replace(&mut self.is_stopped, true) {
             return Err(MemberError::Stopped);
         }
+        // A round can produce input for the next one, such as a saved snapshot or a note to this member
+        // itself.
         let mut replies = self.round(now, transport)?;
         while !self.inbox.is_empty() || self.replica.node().has_ready() {
             replies.extend(self.round(now, transport)?);
@@ -349,7 +361,8 @@ impl<S: Replicated> Member<S> {
     }
 }
 
-/// Later snapshots and segments are created by path, maybe after the working directory has changed.
+/// Resolves `dir` now, because later snapshots and segments are created by path, and the working directory
+/// may change.
 fn absolute(dir: &Path) -> PathBuf {
     std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned())
 }

@@ -1,7 +1,8 @@
 //! The messages that members exchange about the membership, beside raft's.
 //!
-//! A note travels as a raft message, so that transports need not know it. Its type is one that raft never sends, and that earlier
-//! releases ignore. `index` holds the kind of note, `context` a change or the voters, and `reject_hint` an obstacle.
+//! These messages are called *notes*. A note travels as a raft message, so that transports need not know
+//! about notes. Raft never sends its message type, and earlier releases ignore that type. The field `index`
+//! holds the kind of note, `context` holds a change or the voters, and `reject_hint` holds an obstacle.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use super::membership::Change;
 use crate::pb::raftpb::{ConfState, Message, MessageType};
 
 const CARRIER: MessageType = MessageType::MsgHup;
-/// An obstacle is sent as its position here.
+/// An obstacle is encoded as its position in this array, so the order is part of the protocol.
 const OBSTACLES: [ChangeError; 4] =
     [ChangeError::TimedOut, ChangeError::Lagging, ChangeError::NoQuorum, ChangeError::EarlierRelease];
 
@@ -23,7 +24,8 @@ pub(super) enum Note {
     Request(Change),
     /// The leader's reason for not having made a change.
     Obstacle(Change, ChangeError),
-    /// Has no effect, except that a removed sender gets [`Note::Removed`], as for any message.
+    /// Asks whether the sender was removed. A voter responds to any message of a removed member with
+    /// [`Note::Removed`], so this note needs no handling of its own.
     Ping,
     /// The sender has applied the recipient's removal, and now has these voters.
     Removed(BTreeSet<u64>),

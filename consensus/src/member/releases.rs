@@ -1,47 +1,63 @@
-//! Tells peers of an earlier release from current ones, so that a cluster can be upgraded one member at a time.
+//! Detects peers that run an earlier release, so that a cluster can be upgraded one member at a time.
 //!
-//! An *earlier release* knows only format 1, and stops at a membership change or an initial state in the log. A current member
-//! *marks* its messages with flags in the field `vote`, which raft does not use between members. The upper half of that
-//! field is a checksum of the founders.
+//! An *earlier release* has a fixed membership, and knows only format 1 of the directory. It stops when it
+//! finds a membership change or an initial state in the log, so a leader must know of such peers before it
+//! proposes either.
+//!
+//! A current member therefore *marks* each message that it sends, and a message without a mark comes from an
+//! earlier release. The mark is in the field `vote`, which raft does not use between members. Its lower 32
+//! bits are flags. Its upper 32 bits are a checksum of the ids of the cluster's initial members.
 
 use std::collections::BTreeSet;
 
 use crate::pb::raftpb::{Message, MessageType};
 
+/// The flag that is set in every mark.
 const READS_FORMAT_2: u64 = 1;
+/// The flag that says that the sender still expects a common initial state in the log.
 const SHARES_INITIAL_STATE: u64 = 2;
 
+/// What this member knows about the releases of its peers. It is not stored.
 pub(super) struct Releases {
-    founders_checksum: u64,
+    initial_members_checksum: u64,
     /// The peers whose last message had no mark.
     earlier: BTreeSet<u64>,
-    /// False once any founder is known to have begun on an earlier release. Marks spread that, so that no follower waits for
-    /// an initial state which its leader will not propose.
+    /// Whether the initial members agree on their initial state through the log. It becomes false for good
+    /// once any member is known to have begun on an earlier release. The marks spread that news to all
+    /// members; a follower would otherwise wait forever for an initial state that its leader will not
+    /// propose.
     pub(super) shares_initial_state: bool,
 }
 
+/// Whether a current release has sent `message`.
 pub(super) fn is_marked(message: &Message) -> bool {
     message.vote() & READS_FORMAT_2 != 0
 }
 
 impl Releases {
-    pub(super) fn new(founders: &BTreeSet<u64>, shares_initial_state: bool) -> Releases {
-        let checksum = founders.iter().fold(0, |sum, id| crc32c::crc32c_append(sum, &id.to_be_bytes()));
-        Releases { founders_checksum: checksum.into(), earlier: BTreeSet::new(), shares_initial_state }
+    pub(super) fn new(initial_members: &BTreeSet<u64>, shares_initial_state: bool) -> Releases {
+        let checksum =
+            initial_members.iter().fold(0, |sum, id| crc32c::crc32c_append(sum, &id.to_be_bytes()));
+        Releases { initial_members_checksum: checksum.into(), earlier: BTreeSet::new(), shares_initial_state }
     }
 
+    /// Marks an outgoing message.
     pub(super) fn mark(&self, message: &mut Message) {
         let shares = if self.shares_initial_state { SHARES_INITIAL_STATE } else { 0 };
-        message.vote = Some(self.founders_checksum << 32 | shares | READS_FORMAT_2);
+        message.vote = Some(self.initial_members_checksum << 32 | shares | READS_FORMAT_2);
     }
 
-    /// Such a sender would derive other voters from the same log.
-    pub(super) fn has_other_founders(&self, message: &Message) -> bool {
-        is_marked(message) && message.vote() >> 32 != self.founders_checksum
+    /// Whether the sender was configured with other initial members. Such a sender would derive other voters
+    /// from the same log, so its quorums need not overlap with this member's.
+    pub(super) fn has_other_initial_members(&self, message: &Message) -> bool {
+        is_marked(message) && message.vote() >> 32 != self.initial_members_checksum
     }
 
+    /// Learns the sender's release from an incoming message.
     pub(super) fn observe(&mut self, message: &Message) {
-        // A relayed request names its first sender, but has the mark of its last.
+        // Followers forward proposals and read requests. A forwarded message keeps the original sender in
+        // `from`, but carries the mark of the member that forwarded it. Its mark therefore says nothing about
+        // `from`.
         if matches!(message.r#type(), MessageType::MsgProp | MessageType::MsgReadIndex) {
             return;
         }

@@ -1,8 +1,9 @@
 //! Decides when a removed member may stop.
 //!
-//! A voter that has not applied the removal still counts the removed member, and may need its vote. So the member runs until
-//! every remaining voter has confirmed the removal. A majority is not enough: after the leader's loss, the voter that has not
-//! confirmed may have the longest log, and be the only one that can win.
+//! A voter that has not applied the removal still counts the removed member, and may need its vote. So the
+//! removed member runs until every remaining voter has confirmed the removal. A majority is not enough: if
+//! the leader is lost, the voter that has not confirmed may have the longest log, and so be the only one that
+//! can win an election.
 
 use std::collections::BTreeSet;
 
@@ -20,10 +21,12 @@ impl Removal {
         self.voters = voters;
     }
 
+    /// Whether any voter has confirmed the removal. A voter confirms only a removal that it has applied.
     pub(super) fn is_committed(&self) -> bool {
         !self.voters.is_empty()
     }
 
+    /// Whether every remaining voter has confirmed the removal, so that this member may stop.
     pub(super) fn is_known_to_all(&self) -> bool {
         self.is_committed() && self.voters.is_subset(&self.confirmed_by)
     }

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use super::{Member, MemberError, Replicated, Replies, founding, snapshot};
+use super::{Member, MemberError, Replicated, Replies, initial_state, snapshot};
 use crate::driver::Transport;
 use crate::pb::raftpb::Entry;
 use crate::replica::order::snapshot_record;
 use crate::replica::{Event, Host, Input, ReplicaError, Work};
 
 impl<S: Replicated> Member<S> {
-    /// One round of the replica. It may leave input or work for another.
+    /// Runs one round of the replica: passes it the queued input, and carries out all its work in order. The
+    /// round may leave input or work for another round.
     pub(super) fn round(
         &mut self,
         now: Duration,
@@ -32,7 +33,7 @@ impl<S: Replicated> Member<S> {
         if self.awaits_initial_state() {
             self.propose_initial_state(now)?;
         } else {
-            self.founding = None;
+            self.initial_state = None;
             self.inbox.extend(std::mem::take(&mut self.held).into_values());
         }
         Ok(replies)
@@ -43,7 +44,7 @@ impl<S: Replicated> Member<S> {
             Input::Step(message) => return self.receive(message, now),
             Input::Propose { id, .. } | Input::Read(id) => {
                 self.applier.wait_for(id, now.saturating_add(self.config.timeout));
-                // No request overtakes one that is held.
+                // Once a request is held, later requests are held too, so that they keep their order.
                 if self.awaits_initial_state() || !self.held.is_empty() {
                     self.held.insert(id, input);
                     return Ok(());
@@ -54,20 +55,23 @@ impl<S: Replicated> Member<S> {
         Ok(self.replica.input(input, now, &self.applier)?)
     }
 
+    /// Whether requests must wait, because this member does not have the cluster's state yet. A member that
+    /// joins gets that state in a snapshot, and an initial member gets it through the log.
     fn awaits_initial_state(&self) -> bool {
         let is_joining = self.applier.applied.index == 0;
         is_joining
             || self.is_proposing_initial_state()
-            || !self.applier.is_founded() && self.releases.shares_initial_state
+            || !self.applier.is_bootstrapped() && self.releases.shares_initial_state
     }
 
     pub(super) fn is_proposing_initial_state(&self) -> bool {
-        let is_current = |proposal: &founding::Proposal| self.replica.node().leads_in(proposal.term);
-        self.founding.as_ref().is_some_and(is_current) && !self.applier.is_founded()
+        let is_current = |proposal: &initial_state::Proposal| self.replica.node().leads_in(proposal.term);
+        self.initial_state.as_ref().is_some_and(is_current) && !self.applier.is_bootstrapped()
     }
 
-    /// Proposes the next part of this member's state if it leads and has applied its whole log, which therefore holds no
-    /// complete initial state.
+    /// Proposes the next part of this member's initial state, if this member leads and has applied its whole
+    /// log. An unapplied entry could be the end of an earlier leader's initial state, which would take
+    /// precedence.
     fn propose_initial_state(&mut self, now: Duration) -> Result<(), MemberError> {
         let node = self.replica.node_mut();
         if node.leads_in(node.term())
@@ -75,9 +79,10 @@ impl<S: Replicated> Member<S> {
             && node.status().last_index == self.applier.applied.index
             && let Some(state) = &self.applier.own_state
         {
-            self.founding.take_if(|proposal| proposal.term != node.term());
-            let proposal =
-                self.founding.get_or_insert_with(|| founding::Proposal::new(node.term(), state.clone()));
+            self.initial_state.take_if(|proposal| proposal.term != node.term());
+            let proposal = self
+                .initial_state
+                .get_or_insert_with(|| initial_state::Proposal::new(node.term(), state.clone()));
             node.propose(proposal.next_batch(now, self.config.heartbeat)).map_err(ReplicaError::from)?;
         }
         Ok(())
@@ -92,7 +97,7 @@ impl<S: Replicated> Member<S> {
         match work {
             Work::Send(messages) => self.send(messages, now, transport),
             Work::SaveSnapshot(snapshot) => self.files.save(&snapshot)?,
-            Work::RecordSnapshot(record) => self.files.wal.save_snapshot(&record)?,
+            Work::RecordSnapshot(record) => self.files.record(&record)?,
             Work::Append { entries, hard_state, sync } => {
                 self.files.wal.append(&entries, hard_state.as_ref(), sync)?;
             }
@@ -103,7 +108,8 @@ impl<S: Replicated> Member<S> {
             }
             Work::Apply(entries) => entries.iter().try_for_each(|entry| self.applier.apply(entry))?,
             Work::ChangeMembers(entry) => self.change_members(&entry)?,
-            // A new member accepts only a snapshot that lists it.
+            // A new member accepts only a snapshot that lists it, so a snapshot from before the last
+            // membership change may be useless.
             Work::OfferSnapshot if self.applier.last_change > self.snapshot.index => self.take_snapshot()?,
             Work::OfferSnapshot => {
                 self.inbox.push(Input::OfferSnapshot(Box::new(self.files.load(self.snapshot)?)))
@@ -138,12 +144,13 @@ impl<S: Replicated> Member<S> {
         Ok(())
     }
 
-    /// Saves a snapshot, and offers it to raft at once: under load, one offered only on request could be outdated by the next
-    /// heartbeat, every time.
+    /// Saves a snapshot, and offers it to raft at once. If it were offered only on request, then under load
+    /// it could be outdated by the next heartbeat, every time.
     fn take_snapshot(&mut self) -> Result<(), MemberError> {
         let applier = &mut self.applier;
         let snapshot =
             snapshot::encode(&applier.state, applier.applied, &applier.members, &self.config.members)?;
+        // The file is synced before `SnapshotSaved` makes the replica record it and release the log.
         self.files.save(&snapshot)?;
         self.snapshot = applier.applied;
         applier.applied_bytes = 0;

@@ -1,7 +1,8 @@
 //! The contents of a member's snapshot: the state and the membership.
 //!
-//! Raft's metadata has no place for removed ids. So once the membership has changed, the data are *extended*: [`MAGIC`], the
-//! number of removed ids and the ids, in eight bytes each, precede the state. Until then, earlier releases can read them.
+//! Raft's metadata has no place for removed ids. So once the membership has changed, the data is *extended*
+//! by a header: [`MAGIC`], the number of removed ids, and those ids, with eight bytes for each number. Until
+//! the first change there is no header, so that earlier releases can read the snapshot.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +21,7 @@ pub(super) struct Position {
     pub(super) index: u64,
 }
 
-/// The position of the snapshot that each founder takes of its own initial state.
+/// The position of the snapshot that each initial member takes of its own initial state.
 pub(super) const FIRST: Position = Position { term: 1, index: 1 };
 
 pub(super) struct Contents<'a> {
@@ -37,10 +38,11 @@ pub(super) fn encode(
     state: &impl Replicated,
     at: Position,
     members: &Membership,
-    founders: &BTreeSet<u64>,
+    initial_members: &BTreeSet<u64>,
 ) -> Result<Snapshot, MemberError> {
     let mut data = state.snapshot().map_err(MemberError::Machine)?;
-    if *members != Membership::of_founders(founders) || data.starts_with(MAGIC) {
+    // A state that happens to begin with `MAGIC` needs a header too, or it would be decoded as having one.
+    if *members != Membership::initial(initial_members) || data.starts_with(MAGIC) {
         let mut header = MAGIC.to_vec();
         header.put_u64(members.removed.len() as u64);
         members.removed.iter().for_each(|id| header.put_u64(*id));

@@ -1,7 +1,8 @@
-//! Follows the snapshots that a leader has sent, until their recipients have caught up.
+//! Tracks the snapshots that a leader has sent, until their recipients have caught up.
 //!
-//! A recipient needs all entries after its snapshot. If they were compacted during a slow transfer, it would need another
-//! snapshot, and so on forever. A slow recipient is as silent as a dead one, so the entries are kept up to a size, not for a time.
+//! A recipient needs all entries after its snapshot. If those entries were compacted during a slow transfer,
+//! it would need another snapshot, and might never catch up. A slow recipient is as silent as a dead one, so
+//! no timeout can tell them apart. The leader therefore keeps the entries until they exceed a size.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,19 +13,20 @@ use crate::replica::order::snapshot_record;
 
 /// The wait for a snapshot doubles with each repetition, up to this multiple of the timeout.
 const MAX_BACKOFF: u32 = 16;
-/// About the memory of an entry without its payload.
+/// The approximate memory that an entry takes without its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 struct Transfer {
-    /// The index of the first snapshot that was sent. It may arrive even after it was taken for lost.
+    /// The index of the first snapshot that was sent. That snapshot may still arrive after it was presumed
+    /// lost, so the entries after it are kept.
     index: u64,
     size_bytes: usize,
     backoff: u32,
-    /// When raft stops waiting for the last snapshot; `None` once it has.
+    /// When to stop waiting for the last snapshot that was sent; `None` once the wait has ended.
     deadline: Option<Duration>,
 }
 
-/// By recipient.
+/// The transfers in progress, by recipient.
 #[derive(Default)]
 pub(super) struct Transfers(BTreeMap<u64, Transfer>);
 
@@ -37,21 +39,25 @@ impl Transfers {
         transfer.backoff = MAX_BACKOFF.min(2 * transfer.backoff);
     }
 
-    /// Ends raft's wait for snapshots that are overdue or no longer needed. A transport reports no loss, so it would wait forever.
+    /// Ends raft's wait for snapshots that are overdue or no longer needed. The transport does not report
+    /// lost messages, so raft would otherwise wait forever.
     pub(super) fn end_waits(&mut self, node: &mut Node, now: Duration) {
         self.0.retain(|&id, transfer| {
             let Some(matched) = matched(node, id) else { return false };
             let has_arrived = matched >= transfer.index;
             if transfer.deadline.take_if(|deadline| has_arrived || now >= *deadline).is_some() {
-                // Reporting a success makes raft probe the recipient before it sends another snapshot. Reporting a failure
-                // makes it continue from what the recipient has acknowledged.
+                // The report is inverted on purpose. If the snapshot is overdue, reporting a success makes
+                // raft probe the recipient before it sends another snapshot. If the recipient has caught up,
+                // reporting a failure makes raft continue from what the recipient has acknowledged, and not
+                // from the last snapshot.
                 node.report_snapshot(id, !has_arrived);
             }
             true
         });
     }
 
-    /// The index up to which the log can be compacted, at most `wanted`. Gives up on recipients that cost too much memory.
+    /// Returns the index up to which the log can be compacted, which is at most `wanted`. Stops keeping
+    /// entries for a recipient once the log exceeds `limit_bytes` plus the size of its snapshot.
     pub(super) fn compactable(&mut self, node: &mut Node, wanted: u64, limit_bytes: usize) -> u64 {
         let entries = (node.commit() + 1).saturating_sub(node.first_index()) as usize;
         let log_bytes = node.log_bytes() + entries * ENTRY_OVERHEAD_BYTES;

@@ -7,7 +7,8 @@
 //!   compacted ... base_index | evicted: only in the WAL ... evicted_index | in memory ... last()
 //! ```
 //!
-//! A WAL that is short of space may purge entries that are still in memory. Those are compacted when they leave it.
+//! A WAL that is short of space may purge entries that are still in memory. Such entries are *unpinned*. They
+//! cannot be read from disk any more, so they are compacted instead of evicted when they leave memory.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -37,7 +38,8 @@ pub(crate) struct UnreadableEntry {
     pub(crate) cause: String,
 }
 
-/// Log entries with consecutive indexes after a base that is known by index and term only.
+/// The log: entries with consecutive indexes. They follow the *base*, which is the last compacted entry, and
+/// of which only the index and the term are known.
 pub(super) struct LogCache {
     initial: RaftState,
     base_index: u64,
@@ -51,7 +53,8 @@ pub(super) struct LogCache {
     /// The total payload size of `entries`.
     bytes: usize,
     pub(super) append_content: AppendContent,
-    /// Raft panics at an error of its storage, so a failed read returns no entries and is reported here.
+    /// The `raft` crate panics when its storage returns an error. So a failed read returns no entries, and
+    /// the failure is recorded here.
     unreadable: Cell<Option<UnreadableEntry>>,
     /// The snapshot for followers whose next entry is compacted.
     snapshot: Option<Snapshot>,
@@ -112,6 +115,7 @@ impl LogCache {
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
         let kept = self.count_before(first.index);
+        // A new leader may replace uncommitted entries that have already left memory.
         if self.is_evicted(first.index) {
             self.evicted_index = first.index - 1;
         }
@@ -209,7 +213,8 @@ impl LogCache {
         taken
     }
 
-    /// Keeps the failure with the highest index, which decides whether the member can continue.
+    /// Records a failed read. Only the failure with the highest index is kept, because the member can
+    /// continue only if all unreadable entries are already applied.
     fn note_unreadable(&self, index: u64, cause: String) {
         let higher = self.unreadable.take().filter(|earlier| earlier.index > index);
         self.unreadable.set(higher.or(Some(UnreadableEntry { index, cause })));

@@ -22,7 +22,7 @@ pub(super) struct AppendResponse {
     acknowledged: Option<u64>,
     previous_next: u64,
     was_paused: bool,
-    /// Whether it accepts a probe without acknowledging any of its entries.
+    /// Whether the response accepts a probe without acknowledging any new entry.
     accepts_empty_probe: bool,
 }
 
@@ -44,7 +44,8 @@ impl Node {
         })
     }
 
-    /// Sends a lagging or [busy](super::shedding) follower what its response calls for. Reads no file.
+    /// Sends a lagging or [busy](super::shedding) follower the append that its response calls for. It reads
+    /// no file.
     pub(super) fn continue_catch_up(&mut self, response: AppendResponse) {
         let AppendResponse { from, acknowledged, previous_next, was_paused, accepts_empty_probe } = response;
         let Some(next) = self.follower(from).map(|progress| progress.next_idx) else { return };
@@ -52,6 +53,8 @@ impl Node {
             return;
         }
         let Some(acknowledged) = acknowledged else {
+            // The follower has rejected an append. If that has not moved its next index, the rejection was
+            // outdated, and probing again would only multiply the messages.
             let is_stale = next == previous_next;
             if !is_stale {
                 self.send_append(from, AppendContent::Nothing);
@@ -70,7 +73,8 @@ impl Node {
         }
     }
 
-    /// A follower that can take evicted entries now: the first after the id `previous`, in a circle.
+    /// A follower that can take evicted entries now. Followers take turns: this is the first one with an id
+    /// above `previous`, or else the one with the lowest id.
     pub(crate) fn next_to_catch_up(&self, previous: u64) -> Option<u64> {
         let waiting = self.followers_where(|progress| {
             self.is_evicted(progress.next_idx) && !progress.is_paused() && self.can_take_more(progress)
@@ -111,7 +115,8 @@ impl Node {
         raft.prs().get(id).filter(|_| raft.state == StateRole::Leader && id != raft.id)
     }
 
-    /// Sorted, so that simulations repeat.
+    /// The ids of the followers that `is_wanted` selects. They are sorted, so that simulations are
+    /// reproducible.
     fn followers_where(&self, is_wanted: impl Fn(&Progress) -> bool) -> Vec<u64> {
         let members = self.raw.raft.prs().iter().map(|(id, _)| *id);
         let mut wanted: Vec<u64> = members.filter(|id| self.follower(*id).is_some_and(&is_wanted)).collect();

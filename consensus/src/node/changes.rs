@@ -8,7 +8,7 @@ use raft::eraftpb;
 use super::{Node, NodeError, convert};
 use crate::pb::raftpb::{self, EntryType};
 
-/// The driver's state of membership changes.
+/// The membership changes that a driver has yet to apply.
 #[derive(Default)]
 pub(super) struct Changes {
     /// Committed, but not yet applied to raft.
@@ -47,7 +47,8 @@ impl Node {
 
     /// Like [`Node::applied_to`], but first applies the recorded changes up to `index`.
     pub(crate) fn applied_with_changes(&mut self, index: u64) -> io::Result<()> {
-        // A leader's snapshot sets the membership as soon as it arrives.
+        // A leader's snapshot sets the membership as soon as it arrives. The changes that it covers must not
+        // be applied on top of that newer membership.
         let restored = self.raw.snap().map_or(self.snapshot_index, |snapshot| snapshot.get_metadata().index);
         self.changes.pending.retain(|entry| entry.index() > restored);
         while let Some(entry) = self.changes.pending.front().filter(|entry| entry.index() <= index) {

@@ -103,11 +103,11 @@ impl From<Replay> for RestoredLog {
     }
 }
 
-/// The log that every member of a new cluster begins with: one entry for each of them.
+/// Returns the log with which every initial member of a new cluster begins. It has one entry for each member.
 ///
 /// `members` are pairs of an id and a description that is logged with it (for etcd: JSON of the id, the name
-/// and the peer addresses). All members must make the same log, so they are sorted here. Append the entries
-/// and the hard state to the write-ahead log, synced, before the node runs.
+/// and the peer addresses). They are sorted here, because all members must build the same log. Append the
+/// entries and the hard state to the write-ahead log, and sync them, before the node runs.
 pub fn bootstrap(members: &[(u64, Bytes)]) -> RestoredLog {
     let mut members = members.to_vec();
     members.sort_by_key(|(id, _)| *id);

@@ -1,16 +1,19 @@
-//! A leader that has removed itself.
+//! Keeps a *departed* leader, which is a leader that has applied its own removal, working until it has a
+//! successor.
 //!
 //! The removal takes effect when the leader applies it, before the followers learn that it is committed. If
 //! the leader stopped then, a two-member cluster would be stuck: the remaining member still needs its vote.
 //! So it keeps sending heartbeats and missing entries, but commits nothing and accepts no proposals or
 //! reads. It repeatedly asks an up-to-date member to take over.
 //!
-//! That member may be down, or ignore a removed sender, while the heartbeats keep all others from electing anyone. So the leader
-//! steps down after an election timeout in which no follower has advanced. It still votes then, and a refusal carries the commit index.
+//! That member may be down, or may ignore a removed sender, while the heartbeats keep all other members from
+//! electing anyone. So the leader steps down after an election timeout in which no follower has made
+//! progress. It still answers vote requests after that, and its rejections carry the commit index, from which
+//! a candidate learns of the removal.
 //!
-//! An entry appended after its own removal could prevent that: a member with a longer log grants no vote,
-//! so if it crashed before replicating the entry, a two-member cluster would be stuck permanently. It
-//! therefore accepts no proposals once its removal is proposed.
+//! An entry that the leader appended after its removal could prevent the election, because a member with a
+//! longer log grants no vote. If the leader crashed before replicating that entry, a two-member cluster would
+//! be stuck permanently. The leader therefore accepts no proposals once its removal is proposed.
 //!
 //! The `raft` crate has no such state. It panics when a removed leader learns that an entry is persisted,
 //! locally or on a follower, so both events are intercepted.
@@ -42,7 +45,8 @@ pub(super) fn proposes_removal(message: &raftpb::Message, id: u64) -> bool {
 }
 
 impl Node {
-    /// A tick of a departed leader.
+    /// Handles a tick of a departed leader: sends heartbeats, and asks a voter that has the whole log to
+    /// campaign.
     pub(super) fn tick_departed(&mut self) {
         self.departed_ticks += 1;
         if self.departed_ticks > self.election_ticks() {
@@ -69,13 +73,15 @@ impl Node {
     pub(super) fn step_departed(&mut self, message: Message) -> Option<Message> {
         let raft = &mut self.raw.raft;
         if message.msg_type == MessageType::MsgReadIndex {
-            // With one voter left, raft would assume that it is this node and respond at once.
+            // The request is dropped. With one voter left, raft would assume that this node is that voter,
+            // and would respond without confirming its leadership.
             return None;
         }
         let confirmation = message.msg_type == MessageType::MsgAppendResponse && !message.reject;
         if !confirmation || message.term != raft.term {
             return Some(message);
         }
+        // This repeats raft's handling of an acknowledgement, except that it commits nothing.
         let from = message.from;
         let progress = raft.mut_prs().get_mut(from)?;
         progress.recent_active = true;
@@ -95,13 +101,13 @@ impl Node {
     /// Records an accepted proposal; `removal` says whether it removes this member.
     pub(super) fn note_leaving(&mut self, removal: bool) {
         if removal && self.raw.raft.state == StateRole::Leader {
-            self.leaving_in = self.raw.raft.term;
+            self.own_removal_term = self.raw.raft.term;
         }
     }
 
     /// Whether this member is the leader and its own removal is pending.
     pub(super) fn is_leaving(&self) -> bool {
         let raft = &self.raw.raft;
-        raft.state == StateRole::Leader && self.leaving_in == raft.term && raft.has_pending_conf()
+        raft.state == StateRole::Leader && self.own_removal_term == raft.term && raft.has_pending_conf()
     }
 }

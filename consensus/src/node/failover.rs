@@ -35,8 +35,9 @@ impl Node {
         raft.term
     }
 
-    /// Whether a campaign before the election timeout is harmless: it begins with a pre-vote, which members that hear the leader
-    /// ignore, and a heartbeat has had the time to reveal a lost disk.
+    /// Whether a campaign before the election timeout is harmless. It must begin with a pre-vote, which the
+    /// members that still hear the leader ignore. After a restart, a heartbeat must also have had the time to
+    /// reveal a lost disk.
     pub(crate) fn may_campaign_early(&self) -> bool {
         let raft = &self.raw.raft;
         raft.pre_vote && raft.check_quorum && !self.loss_guard.is_listening()

@@ -29,7 +29,8 @@ pub(super) fn accept<S: Storage>(
 
 fn check_envelope(id: u64, message: &raftpb::Message, kind: MessageType) -> Result<(), NodeError> {
     let forwarded = matches!(kind, MessageType::MsgPropose | MessageType::MsgReadIndex);
-    // A request forwarded to a former leader comes back if this member is now the leader.
+    // Only a forwarded request may name this member as its sender: a request that was forwarded to a former
+    // leader comes back if this member is now the leader.
     if message.from() == 0 || (message.from() == id && !forwarded) {
         return Err(NodeError::BadMessage("missing or invalid sender"));
     }
@@ -41,7 +42,8 @@ fn check_envelope(id: u64, message: &raftpb::Message, kind: MessageType) -> Resu
     if counters.into_iter().any(|counter| counter > MAX_COUNTER) {
         return Err(NodeError::BadMessage("term or index out of range"));
     }
-    // Raft treats a message without a term as local.
+    // Forwarded requests have no term, and all other messages must have one. Raft treats a message without a
+    // term as local, and skips its checks of the term.
     if forwarded != (message.term() == 0) {
         return Err(NodeError::BadMessage("missing or unexpected term"));
     }
@@ -66,7 +68,8 @@ fn check_entries(message: &raftpb::Message, kind: MessageType) -> Result<(), Nod
         MessageType::MsgAppend => {
             let (mut index, mut term) = (message.index(), message.log_term());
             if (index == 0) != (term == 0) {
-                // Raft reports term 0 for a missing entry, and would find a match.
+                // Raft reports term 0 for a missing entry, so such an append would seem to match a log that
+                // lacks the previous entry.
                 return Err(NodeError::BadMessage("invalid previous index or term"));
             }
             for entry in &message.entries {
@@ -99,7 +102,8 @@ fn check_against_log<S: Storage>(
         MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse
             if node.raft.state != StateRole::Leader && log.persisted != log.last_index() =>
         {
-            // A candidate requests votes only once its log is durable.
+            // A candidate requests votes only once its log is durable, so this response answers no current
+            // request. Raft would panic if it won an election with entries that are not persisted.
             Err(NodeError::BadMessage("unsolicited vote response"))
         }
         MessageType::MsgTransferLeader if node.raft.state != StateRole::Leader => {

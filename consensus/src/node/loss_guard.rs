@@ -10,9 +10,10 @@
 //! * **A restarted member defers vote requests** for a few ticks, so that a leader's heartbeat can arrive
 //!   first.
 //!
-//! If a majority was rolled back, it elects a leader that lacks committed entries and writes others in their place, perhaps
-//! in the same term. Raft skips appends below the commit index unread, so a member that still has the old entries would
-//! diverge in silence. It compares them instead, and halts if they differ.
+//! If a majority was rolled back, it elects a leader that lacks committed entries, and that leader writes
+//! other entries in their place, perhaps in the same term. Raft does not read appends below the commit index,
+//! so a member that still has the old entries would diverge without noticing. The node therefore compares
+//! such appends with its log, and halts if they differ.
 
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{GetEntriesContext, INVALID_ID, StateRole};
@@ -48,7 +49,7 @@ impl LossGuard {
         self.lost.is_some() || self.diverged_at.is_some() || self.unlisted_peer.is_some()
     }
 
-    /// Whether vote requests are still deferred after a start.
+    /// Whether vote requests are still deferred after startup.
     pub(super) fn is_listening(&self) -> bool {
         self.listening_ticks > 0
     }
@@ -85,8 +86,10 @@ impl Node {
         checked
     }
 
-    /// Whether `message` asks for a vote that raft would grant, although the candidate's log ends before a committed entry. Only a lost
-    /// disk lets such a candidate win. It could then commit nothing, and its heartbeats would keep the sound members from electing another.
+    /// Whether `message` asks for a vote that raft would grant, although the candidate's log ends before a
+    /// committed entry. Raft compares the last terms first, and this candidate's is higher. Such a log can
+    /// exist only after a disk was lost. If the candidate won, it could commit nothing, and its heartbeats
+    /// would keep the healthy members from electing another leader.
     pub(super) fn is_from_stale_candidate(&self, message: &Message) -> bool {
         let log = &self.raw.raft.raft_log;
         convert::is_vote_request(message.msg_type)
@@ -102,8 +105,9 @@ impl Node {
         if !current || message.commit <= last {
             return Ok(());
         }
-        // This holds even if this member leads that term, which it then owes to the loss. The other leader is safe: it has
-        // acknowledged nothing to this one, so the heartbeats that it gets commit nothing.
+        // The loss is proved even if this member leads the heartbeat's term: it can have won that term only
+        // because votes were forgotten. The other leader does not halt in turn. It has acknowledged nothing
+        // to this member, so this member's heartbeats to it carry no commit index.
         self.loss_guard.lost = Some(LostEntries { leader: message.from, confirmed: message.commit, last });
         Err(NodeError::BadMessage("heartbeat commits entries that the local log has lost"))
     }
@@ -135,7 +139,7 @@ impl Node {
         if low >= high {
             return None;
         }
-        // In one read, because they may be on disk.
+        // The local entries are fetched in one read, because they may be on disk.
         let own = log.slice(low, high, raft::NO_LIMIT, GetEntriesContext::empty(false)).ok()?;
         let overlap = sent.iter().skip_while(|entry| entry.index < low);
         own.iter().zip(overlap).find(|(own, sent)| !is_same(own, sent)).map(|(own, _)| own.index)
@@ -152,14 +156,15 @@ impl Node {
         self.loss_guard.lost
     }
 
-    /// Defers vote requests for `ticks`, so that a leader's heartbeat can arrive first. Call it on every
-    /// start except the first of a new cluster.
+    /// Defers vote requests for `ticks`, so that a leader's heartbeat can arrive first. Call it at every
+    /// startup, except when bootstrapping a new cluster.
     pub fn listen_first(&mut self, ticks: usize) {
         self.loss_guard.listening_ticks = ticks;
     }
 }
 
-/// Each founder encodes the bootstrap membership changes itself, so only the payloads of normal entries must be equal.
+/// Whether two entries are the same. Only the payloads of normal entries are compared, because each initial
+/// member encodes the bootstrap membership changes itself, and the encodings may differ.
 fn is_same(own: &Entry, sent: &Entry) -> bool {
     (own.term, own.entry_type) == (sent.term, sent.entry_type)
         && (own.entry_type != EntryType::EntryNormal || own.data == sent.data)

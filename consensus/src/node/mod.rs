@@ -11,9 +11,9 @@
 //!                              └── persisted, applied_to <──────────────────────┘
 //! ```
 //!
-//! An entry goes through three states: *appended* (it has an index, and is in the `Ready` that hands it out
-//! to be written), *committed* (a majority has it on disk) and *applied*. With a single voter the majority is
-//! that member's disk, so [`Node::persisted`] commits, and the next `Ready` has the committed entries.
+//! An entry goes through three states: *appended* (it has an index, and a `Ready` has emitted it to be
+//! written), *committed* (a majority has it on disk) and *applied*. With a single voter the majority is that
+//! member's disk, so [`Node::persisted`] commits the entry, and the next `Ready` emits it as committed.
 //!
 //! The algorithm comes from the `raft` crate, whose types stay inside this module (see `convert`). A batch
 //! of proposals is one message; payloads are never copied.
@@ -71,14 +71,16 @@ pub struct Node {
     timeouts: Option<Timeouts>,
     /// The hard state last emitted.
     emitted: eraftpb::HardState,
-    /// The last `Ready` that must be on disk before even a leader's messages leave.
+    /// The number of the last `Ready` that must be on disk before even a leader's messages are sent; see
+    /// [`Node::must_precede_messages`].
     holding_number: u64,
     persisted_number: u64,
     /// Index of the last snapshot emitted.
     snapshot_index: u64,
     /// The term in which this member, as the leader, accepted the proposal of its own removal.
-    leaving_in: u64,
-    /// The ticks for which a removed leader has had no follower advance.
+    own_removal_term: u64,
+    /// How many ticks have passed since a follower last made progress, while this member leads although it
+    /// was removed.
     departed_ticks: usize,
     loss_guard: LossGuard,
     sole_listening: Option<sole_voter::Listening>,
@@ -98,7 +100,8 @@ impl Node {
             return;
         }
         for request in self.loss_guard.tick() {
-            // The candidate may have been removed since.
+            // These vote requests were deferred after startup. Raft may refuse one, because its candidate may
+            // have been removed since.
             let _ = self.raw.step(request);
         }
         self.sole_listening = self.sole_listening.and_then(sole_voter::Listening::tick);
@@ -108,7 +111,7 @@ impl Node {
         if departure::departed(&self.raw) {
             self.tick_departed();
         } else {
-            // A driver may add a removed id again.
+            // The count starts afresh, because a driver may add a removed id again and remove it once more.
             self.departed_ticks = 0;
             if self.may_be_elected() {
                 self.raw.tick();
@@ -193,6 +196,8 @@ impl Node {
             return Err(NodeError::BadMessage("the local log has lost entries or diverged"));
         }
         let mut message = inbound::accept(&self.raw, message)?;
+        // The checks for a lost disk come before raft sees the message, because raft would panic on that
+        // evidence or overlook it.
         self.check_for_loss(&message)?;
         if self.is_from_stale_candidate(&message) {
             let candidate = format!("{from:x}");
@@ -203,6 +208,7 @@ impl Node {
         if message.msg_type == eraftpb::MessageType::MsgTimeoutNow && !self.may_be_elected() {
             return Err(NodeError::CannotCampaign);
         }
+        // Flow control needs the follower's progress from before raft processes the message.
         let response = self.append_response(&message);
         let message = match departure::departed(&self.raw) {
             true => self.step_departed(message),
@@ -263,8 +269,8 @@ impl Node {
         if let Some(state) = raw.hs() {
             self.emitted = state.clone();
         }
-        // A member that acted on a change and then lost the commit index would restart with the former voters, and might wait for
-        // one that is gone.
+        // The commit of a membership change is synced. A member that acted on the change and then lost the
+        // commit index would restart with the former voters, and might wait for a voter that is gone.
         let changes_members = raw.committed_entries().iter().any(changes::is_change);
         let mut ready = Ready {
             number: raw.number(),
@@ -282,6 +288,8 @@ impl Node {
             committed: raw.take_committed_entries().into_iter().map(convert::entry_out).collect(),
             read_states: raw.take_read_states().into_iter().filter_map(reads::read_state).collect(),
         };
+        // A leader's messages normally leave before its sync. They wait here, also in later `Ready`s, until
+        // the hard state that they would reveal is durable.
         if self.holding_number > self.persisted_number {
             let early = std::mem::take(&mut ready.messages);
             ready.persisted_messages.splice(0..0, early);
@@ -312,6 +320,7 @@ impl Node {
     /// Reports that the [`Ready`] of this number, and all earlier ones, are on disk.
     pub fn persisted(&mut self, number: u64) {
         self.persisted_number = self.persisted_number.max(number);
+        // The `raft` crate would panic, because it has no progress record for a leader that was removed.
         if !departure::departed(&self.raw) {
             self.raw.on_persist_ready(number);
             self.release_reads();
@@ -323,6 +332,7 @@ impl Node {
     pub fn applied_to(&mut self, index: u64) {
         let log = &self.raw.raft.raft_log;
         let index = index.min(log.committed).min(log.persisted);
+        assert!(log.applied <= log.committed, "only committed entries are applied");
         if index > log.applied {
             self.raw.advance_apply_to(index);
         }
@@ -388,9 +398,10 @@ impl Node {
         self.raw.store().first()
     }
 
-    /// A sole voter wins its election at once, and raft requires a new leader's log to be persisted; with
-    /// more voters that holds by the time their votes arrive. Also, no node campaigns before a leader's
-    /// snapshot is applied: raft would look for entries that it replaced.
+    /// Whether this member may campaign. A sole voter wins its election at once, and raft requires a new
+    /// leader's log to be persisted, so a sole voter must wait for its disk. With more voters, the log is
+    /// persisted by the time the votes arrive. No member campaigns before it has applied a leader's snapshot,
+    /// because raft would look for entries that the snapshot has replaced.
     fn may_be_elected(&self) -> bool {
         let raft = &self.raw.raft;
         if self.loss_guard.is_halted() || raft.raft_log.applied < self.snapshot_index {

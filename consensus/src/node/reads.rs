@@ -1,9 +1,10 @@
 //! ReadIndex requests.
 //!
-//! A leader confirms a read by heartbeats that carry the request's context, and raft matches the responses by that alone. The
-//! duplicate of an old request would bring its context back, and the duplicates of its responses would then confirm all reads
-//! before it in the queue, even at a deposed leader. So the leader appends a *round number* to the context of each request that it
-//! takes, and strips it from the answer.
+//! A leader confirms a read by sending heartbeats that carry the request's context, and raft matches the
+//! responses by that context alone. A duplicate of an old request would put its context in the queue again.
+//! Duplicates of the old heartbeat responses would then confirm that request and all reads before it, even at
+//! a deposed leader. So the leader appends a unique *round number* to the context of each request that it
+//! accepts, and strips the number from its answer.
 
 use bytes::Bytes;
 use raft::StateRole;
@@ -39,7 +40,7 @@ impl Node {
         Ok(())
     }
 
-    /// Numbers `message` if it is a peer's request.
+    /// Adds a round number to `message`, if it is a peer's ReadIndex request.
     pub(super) fn number_read(&mut self, message: &mut Message) {
         if message.msg_type == MessageType::MsgReadIndex {
             for entry in message.entries.iter_mut() {
@@ -48,8 +49,9 @@ impl Node {
         }
     }
 
-    /// A follower only forwards a request, and leaves its context as it is. The numbers may begin anew at a restart, because a
-    /// leader then needs a new term.
+    /// Appends the next round number to `context` if this member leads. A follower only forwards the request,
+    /// and leaves the context unchanged. The numbers may restart with the process: the member then needs a
+    /// new term to lead, and raft ignores the responses of earlier terms.
     fn with_round_number(&mut self, context: &[u8]) -> Vec<u8> {
         if self.raw.raft.state != StateRole::Leader {
             return context.to_vec();
@@ -59,7 +61,7 @@ impl Node {
     }
 }
 
-/// Gives an answer the context that its request came with.
+/// Removes the round number from a ReadIndex response, so that the requester recognizes its context.
 pub(super) fn strip_round_number(mut message: raftpb::Message) -> raftpb::Message {
     if message.r#type() == raftpb::MessageType::MsgReadIndexResp {
         for context in message.entries.iter_mut().filter_map(|entry| entry.data.as_mut()) {

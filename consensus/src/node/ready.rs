@@ -57,10 +57,11 @@ pub struct ReadState {
 ///    [`Node::applied_to`](super::Node::applied_to) later. Membership changes among them go through
 ///    [`Node::apply_conf_change`](super::Node::apply_conf_change).
 ///
-/// Further `Ready`s may be taken before earlier ones are persisted, but steps 2 to 5 must run in order of
-/// `number`. Such a driver passes on `committed` at once, as those entries are already durable. It must
-/// apply their membership changes before any other call to the node: a leader's snapshot replaces the
-/// membership, and an older change must not be applied on top. It reports a change to nobody before step 3 is done.
+/// Further `Ready`s may be taken before earlier ones are persisted, but steps 2 to 5 must run in the order of
+/// `number`. A driver that does so passes on `committed` at once, as those entries are already durable. It
+/// must apply their membership changes before any other call to the node, because a leader's snapshot
+/// replaces the membership, and an older change must not be applied on top of it. It must not report a change
+/// to anyone before step 3 is done.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ready {
     /// The sequence number, to be passed to [`Node::persisted`](super::Node::persisted).

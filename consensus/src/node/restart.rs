@@ -1,5 +1,5 @@
-//! Checks that a [`Driver`](crate::Driver)'s node and state machine belong together. Their owner restores each by itself,
-//! and raft would run on with a pair that does not fit.
+//! Checks that a [`Driver`](crate::Driver)'s node and state machine belong together. The driver's owner
+//! restores the two separately, and raft would not notice a mismatch.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -18,8 +18,9 @@ fn mismatch(text: String) -> io::Error {
 }
 
 impl Node {
-    /// Checks that the state machine has applied every proposal up to the index at which the node resumes. Other
-    /// entries may be missing: a founding member can start after those of [`bootstrap`](super::bootstrap).
+    /// Checks that the state machine has applied every proposal up to the index at which the node resumes.
+    /// Other entries may be missing: an initial member can start after the entries of
+    /// [`bootstrap`](super::bootstrap).
     pub(crate) fn check_machine_has_prefix(&self, applied: u64) -> io::Result<()> {
         let start = self.raw.raft.raft_log.applied;
         let is_proposal =
@@ -83,7 +84,8 @@ impl Node {
         Ok(())
     }
 
-    /// Reports a node that has halted: it would otherwise just have no work, forever.
+    /// Fails if the node has halted. A halted node has no work, so its driver would otherwise wait forever
+    /// without an error.
     pub(crate) fn check_running(&self) -> io::Result<()> {
         if let Some(lost) = self.lost_entries() {
             let text = format!(

@@ -36,14 +36,16 @@ pub(super) fn is_shed(message: &Message) -> bool {
 impl Node {
     /// Passes a shed append to raft, and withholds a rejection that would only make the leader resend entries.
     pub(super) fn step_shed(&mut self, append: Message) -> raft::Result<()> {
-        // Raft would acknowledge the commit index, although the entries below it were not compared; see `loss_guard`.
+        // The append is dropped. Raft would respond by acknowledging its commit index, although `loss_guard`
+        // had no entries to compare with the committed ones.
         if append.index < self.commit() {
             return Ok(());
         }
         let (term, earlier_messages) = (append.term, self.raw.raft.msgs.len());
         self.raw.step(append)?;
         let messages = &mut self.raw.raft.msgs;
-        // The response to a deposed leader has a later term.
+        // Only a response in the append's term counts. The response to a deposed leader has a later term, and
+        // must be sent so that this leader steps down.
         match messages.get(earlier_messages).filter(|response| response.term == term) {
             Some(response) if !response.reject => self.shed_matched_in = Some(term),
             Some(_) if self.shed_matched_in == Some(term) => messages.truncate(earlier_messages),

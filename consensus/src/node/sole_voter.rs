@@ -1,25 +1,26 @@
 //! Keeps a sole voter from leading beside the cluster that it has forgotten.
 //!
-//! The first member of a cluster that grew is configured as its only voter. If it loses its disk, it derives the same ids again, and
-//! needs nobody's vote. It knows no peer to ask, but the others still address it. So it can listen for them before it campaigns,
-//! and it halts when it hears a leader that its membership does not list.
+//! The first member of a cluster that has grown is still configured as the only voter. If it loses its disk,
+//! it derives the same member and cluster ids again, and needs nobody's vote to lead. It knows no peer that
+//! it could ask, but the other members still send to it. So it can listen for them before it campaigns, and
+//! it halts when it hears a leader that its membership does not list.
 
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
 use super::{Node, NodeError};
 
-/// Who proves to a listening sole voter that its cluster exists without it.
+/// Which peers prove to a listening sole voter that its cluster has other members.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Witness {
-    /// Only a leader. A restore must be able to start beside old members that have lost their quorum.
+    /// Only a leader. A restored member must be able to start beside old members that have lost their quorum.
     Leader,
     /// Any peer.
     AnyPeer,
 }
 
-/// The time before a sole voter campaigns.
+/// The state of a sole voter that listens for peers before it campaigns.
 #[derive(Clone, Copy)]
 pub(super) struct Listening {
     ticks: usize,
@@ -27,7 +28,7 @@ pub(super) struct Listening {
 }
 
 impl Listening {
-    /// What is left after one more tick.
+    /// The state after one more tick; `None` once the time is over.
     pub(super) fn tick(self) -> Option<Self> {
         (self.ticks > 1).then(|| Listening { ticks: self.ticks - 1, ..self })
     }
@@ -55,7 +56,7 @@ impl Node {
         self.loss_guard.unlisted_peer
     }
 
-    /// Whether the time of [`Node::listen_before_leading`] still runs.
+    /// Whether this member is still listening; see [`Node::listen_before_leading`].
     pub(crate) fn listens_before_leading(&self) -> bool {
         self.sole_listening.is_some()
     }
@@ -65,7 +66,8 @@ impl Node {
         use MessageType::{MsgAppend, MsgHeartbeat, MsgSnapshot};
         let raft = &self.raw.raft;
         let is_from_leader = matches!(message.msg_type, MsgHeartbeat | MsgAppend | MsgSnapshot);
-        // A removed leader's last messages may still arrive, but they have an earlier term than its successor.
+        // A rival needs at least this member's term. The last messages of a removed leader may still arrive,
+        // but they have an earlier term than its successor, and prove nothing.
         let is_from_rival = is_from_leader && raft.state == StateRole::Leader && message.term >= raft.term;
         if !(is_from_rival || self.listens_before_leading()) || !self.is_unlisted_by_sole_voter(message.from)
         {

@@ -51,7 +51,8 @@ impl Node {
             log.entries.into_iter().map(convert::entry_in).collect(),
         );
         let mut raw = RawNode::new(&config, store, &logger::logger())?;
-        // Raised only now, so that the first `Ready` logs it.
+        // The commit index is raised only after raft has started, so that raft sees a change and the first
+        // `Ready` logs it.
         raw.raft.raft_log.commit_to(proven_commit);
         Ok(Node {
             raw,
@@ -62,7 +63,7 @@ impl Node {
             holding_number: 0,
             persisted_number: 0,
             snapshot_index: 0,
-            leaving_in: 0,
+            own_removal_term: 0,
             departed_ticks: 0,
             loss_guard: LossGuard::default(),
             sole_listening: None,
@@ -89,29 +90,32 @@ fn check_entries(log: &RestoredLog, wal: Option<&WalEntries>) -> Result<u64, Nod
     Ok(last_on_disk + log.entries.len() as u64)
 }
 
-/// The commit index that the membership changes after `commit` prove: a leader logs a change only once the previous one is committed.
+/// Returns the commit index that the membership changes after `commit` prove. A leader logs a change only
+/// once the previous change is committed, so all changes in the log but the last are committed.
 ///
-/// Raft is safe only while a candidate's voters are at most one change behind its log. Otherwise their majority need not overlap
-/// with that of the real voters, and can elect a leader that lacks committed entries. An append brings the commit index that
-/// ensures this, but it is written after the entries, so a torn write loses it.
+/// Raft is safe only while a candidate's voters are at most one change behind its log. Otherwise their
+/// majority need not overlap with a majority of the real voters, and can elect a leader that lacks committed
+/// entries. An append normally brings the commit index that ensures this. But the commit index is written
+/// after the entries, so a torn write can lose it.
 ///
 /// Two kinds of changes come from no leader:
 ///
-/// * **Those of a founding or a restore**, with which a log begins. They prove nothing: a founder that applied only the first would
-///   be the sole voter.
-/// * **Those of a forced start**, which declares them all committed. If that write is torn, a part of them takes effect.
+/// * **The changes of a bootstrap or a restore**, with which a log begins. They prove nothing, and are
+///   skipped. An initial member that applied only the first of them would take itself for the sole voter.
+/// * **The changes of a forced new cluster**, which declares them all committed. If that write is torn, only
+///   some of them take effect.
 fn proven_commit(log: &RestoredLog, wal: Option<&WalEntries>, commit: u64) -> Result<u64, NodeError> {
     let on_disk = wal.into_iter().flat_map(|wal| wal.read(commit + 1..=wal.last_index().unwrap_or(0)));
     let in_memory = log.entries.iter().filter(|entry| entry.index() > commit).cloned().map(Ok);
     let (mut proven, mut last_change) = (commit, commit);
-    let mut is_founding = commit == 0;
+    let mut is_bootstrap = commit == 0;
     for entry in on_disk.chain(in_memory) {
         let entry = entry.map_err(|error| NodeError::InvalidLog(error.to_string()))?;
         if entry.r#type() == raftpb::EntryType::EntryNormal {
-            is_founding = false;
+            is_bootstrap = false;
             continue;
         }
-        if !is_founding {
+        if !is_bootstrap {
             proven = last_change;
         }
         last_change = entry.index();

@@ -1,8 +1,11 @@
 //! Limits the time that a leader spends on reading evicted entries for lagging followers.
 //!
-//! The thread that reads them also commits writes and sends heartbeats, and a read from a slow disk takes a thousand times as
-//! long as a cached one. So the allowance is in time and not in bytes, and all followers share it: reads get half of the time,
-//! and end a round after half a tick and one more read. The host's next `now` tells how long a read took.
+//! An *evicted* entry has left memory, and must be read from the WAL. The thread that reads it also commits
+//! writes and sends heartbeats, and a read from a slow disk takes a thousand times as long as a cached read.
+//! So the budget is measured in time and not in bytes, and all followers share it. Reads get half of the
+//! thread's time, and delay one round by at most half a tick and one more read.
+//!
+//! The replica has no clock. It learns how long a read took from the `now` of the host's next call.
 
 use crate::node::Node;
 use std::time::Duration;
@@ -14,7 +17,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct CatchUpPace {
     /// The most unused time that carries over.
     burst: Duration,
-    /// The earliest time of the next read. Each read advances it by twice its duration.
+    /// The earliest time of the next read. Each read advances this time by twice the read's duration.
     next_read_at: Duration,
     /// The start of a read that is not charged yet.
     reading_since: Option<Duration>,
@@ -40,8 +43,9 @@ impl CatchUpPace {
         self.is_awaited.then_some(self.next_read_at)
     }
 
-    /// Has `node` read one append, if a follower can take one and time is left. Returns whether that has made work, after which
-    /// this must be called again.
+    /// Has `node` read one append from the WAL, if a follower can take it and the budget allows it. Returns
+    /// whether that has given raft work. If so, the caller must call again after that work, so that the read
+    /// is charged.
     pub(super) fn read_next(&mut self, node: &mut Node, now: Duration) -> bool {
         if let Some(since) = self.reading_since.take() {
             self.next_read_at = (self.next_read_at + 2 * now.saturating_sub(since)).min(now + MAX_PAUSE);

@@ -1,4 +1,4 @@
-//! Ticks raft's clock, and shortens the wait for the first election after a start.
+//! Ticks raft's clock, and shortens the wait for the first election after startup.
 //!
 //! Without help, a cluster that starts has no leader for a whole election timeout. [`ReplicaConfig::early_election`] enables
 //! two shortcuts. A member drops both as soon as it knows a leader, so that it does not disturb a working cluster.
@@ -11,13 +11,15 @@ use super::{NO_LEADER, ReplicaConfig, Start};
 use crate::node::Node;
 use std::time::Duration;
 
-/// Ticks allowed for peers to connect after a start. Until then a member skips no ticks, and only a founder votes.
+/// The ticks that peers get to connect after startup. Until then a member skips no ticks. It also defers its
+/// vote, unless it is bootstrapping a new cluster: a leader's heartbeat may still reveal that its disk was
+/// wiped.
 const SETTLE_TICKS: usize = 3;
 
 pub(super) struct Timer {
     pub(super) next_tick: Duration,
     tick: Duration,
-    /// The rest of [`SETTLE_TICKS`].
+    /// How many of the [`SETTLE_TICKS`] remain.
     settling_ticks: usize,
     /// The ticks of the election timeout that are skipped once the member has settled.
     ticks_to_skip: usize,
@@ -30,7 +32,7 @@ impl Timer {
         if config.start != Start::Founding {
             node.listen_first(SETTLE_TICKS);
         }
-        let is_lowest_founder =
+        let is_lowest_initial_member =
             config.start == Start::Founding && node.conf_state().voters.iter().min() == Some(&node.id());
         Timer {
             next_tick: config.tick,
@@ -38,7 +40,7 @@ impl Timer {
             settling_ticks: SETTLE_TICKS,
             // Settling and skipping together leave one tick of the timeout.
             ticks_to_skip: config.early_election.map_or(0, |ticks| ticks.saturating_sub(SETTLE_TICKS + 1)),
-            campaigns_first: is_lowest_founder && config.early_election.is_some(),
+            campaigns_first: is_lowest_initial_member && config.early_election.is_some(),
         }
     }
 
@@ -53,6 +55,8 @@ impl Timer {
             return;
         }
         self.next_tick = now + self.tick;
+        // A sole voter may first have to listen for peers that it has forgotten. It takes no shortcut during
+        // that time, and campaigns as soon as the time is over.
         let has_listened = node.listens_before_leading();
         node.tick();
         if node.listens_before_leading() {

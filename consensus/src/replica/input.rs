@@ -4,12 +4,13 @@ use crate::pb::{raftpb, walpb};
 use bytes::Bytes;
 use std::time::Duration;
 
-/// The kind of start.
+/// Whether a member bootstraps a new cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// The very first start of a member of a new cluster.
+    /// The very first startup of an initial member of a new cluster.
     Founding,
-    /// Any other start: the member defers its vote until a leader's heartbeat can have arrived.
+    /// Any other startup. The member defers its vote until a leader's heartbeat has had time to arrive,
+    /// because that heartbeat would reveal a lost disk.
     Joining,
 }
 
@@ -18,16 +19,17 @@ pub enum Start {
 pub struct ReplicaConfig {
     /// The length of a tick.
     pub tick: Duration,
-    /// What kind of start this is.
+    /// Whether this member bootstraps a new cluster.
     pub start: Start,
-    /// The election timeout in ticks, if the first election after the start should come early; `None` waits a full timeout.
+    /// The election timeout in ticks, if the first election after startup should come early. With `None` the
+    /// member waits for a full timeout.
     pub early_election: Option<usize>,
     /// Reads fail after this time without a quorum, and lost proposals of this age are not repeated.
     pub read_timeout: Duration,
     /// The base of ReadIndex ids. They must not collide with those of another member or an earlier run,
     /// whose responses would be stale.
     pub first_read_id: u64,
-    /// Applied entries that stay in memory for members that lag.
+    /// How many applied entries stay in the log for members that lag.
     pub catchup_entries: u64,
 }
 
@@ -40,7 +42,8 @@ pub enum Input<R> {
         id: u64,
         /// The entry's payload.
         data: Bytes,
-        /// If set, the proposal fails unless this member still leads in this term. A leader sets it for its own decisions.
+        /// If set, the proposal fails unless this member still leads in this term. A leader sets it for its
+        /// own decisions, such as the expiry of a lease.
         term: Option<u64>,
     },
     /// A membership change for the log, named by its `id`.
@@ -87,8 +90,10 @@ pub trait Host<R> {
     /// Whether this member was removed from the cluster.
     fn is_removed(&self) -> bool;
 
-    /// Whether this peer has declared that it checks the stamps of proposals, and that it may be replaced before its election
-    /// timeout. A host that returns `true` must give each proposal a payload of its own.
+    /// Whether `peer` has declared two abilities: it appends a proposal that is stamped with a term only in
+    /// that term, and it is safe to replace it before its election timeout. A host that returns `true` must
+    /// give each proposal a unique payload, because stamped proposals are recognized in the log by their
+    /// payloads.
     #[doc(hidden)]
     fn declares_failover(&self, _peer: u64) -> bool {
         false
@@ -100,8 +105,10 @@ pub trait Host<R> {
         self.is_awaited(id)
     }
 
-    /// Marks proposals that are about to be appended or forwarded, after which the host must not withdraw them. Returns those
-    /// that it has withdrawn already, which are dropped. Marking and withdrawing must exclude each other.
+    /// Marks the proposals that are about to be appended or forwarded, after which the host must not withdraw
+    /// them. Returns the ids that the host has withdrawn already, which the replica then drops. Marking and
+    /// withdrawing must exclude each other: a withdrawn proposal is repeated by its client, and could
+    /// otherwise be applied twice.
     #[doc(hidden)]
     fn mark_sent(&self, _ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
         Vec::new()
@@ -111,7 +118,8 @@ pub trait Host<R> {
     #[doc(hidden)]
     fn mark_unsent(&self, _id: u64) {}
 
-    /// Whether this member proposes again what it has appended as the leader, and lost. Later proposals may overtake these.
+    /// Whether this member proposes again the entries that it has appended as the leader, once a later leader
+    /// has replaced them. Later proposals may overtake the repeated ones.
     #[doc(hidden)]
     fn repeats_appended(&self) -> bool {
         false

@@ -20,10 +20,11 @@ const MAX_LAG_FACTOR: u64 = 4;
 /// A smaller log is not worth a check of its size.
 const UNCHECKED_BYTES: usize = 1 << 20;
 
-/// Unapplied entries may take this multiple of the memory limit. Evicting them frees little, because pending requests share
-/// their payloads.
+/// Unapplied entries may take this multiple of the memory limit. Evicting them frees little memory, because
+/// the pending requests share their payloads.
 const UNAPPLIED_FACTOR: usize = 4;
-/// The size of the WAL that is kept even if no member is known to need it. After an election this member may have to serve it.
+/// How much of the WAL is kept even if no member is known to need it. This member may become the leader, and
+/// must then serve followers that lag.
 const SPARE_WAL_BYTES: u64 = 128 << 20;
 /// A follower no longer counts as catching up after this long a silence.
 const SILENCE_LIMIT: Duration = Duration::from_secs(30);
@@ -91,6 +92,8 @@ impl LogKeeping {
         let Some(memory_bytes) = self.memory_bytes else { return };
         let Some(wal) = node.wal() else { return limit_without_wal(node, applied, memory_bytes) };
         if wal.bytes_after(0) > memory_bytes.min(UNCHECKED_BYTES) as u64 {
+            // Entries that nobody needs are compacted. Entries beyond the WAL's limit are only unpinned:
+            // their segments may be purged, but followers can still get those that are in memory.
             let over_limit = wal.purgeable_over(self.wal_bytes);
             let unneeded = unneeded_index(wal, &node.status(), applied);
             node.compact(unneeded);
@@ -105,7 +108,8 @@ impl LogKeeping {
     }
 }
 
-/// The index up to which entries are applied, lacked by no follower, and beyond [`SPARE_WAL_BYTES`].
+/// The index up to which entries can be compacted at no cost: they are applied, every follower has them, and
+/// they are older than the last [`SPARE_WAL_BYTES`].
 fn unneeded_index(wal: &WalEntries, status: &Status, applied: u64) -> u64 {
     let is_only_member = matches!(status.progress[..], [only] if only.id == status.id);
     if is_only_member {
@@ -121,8 +125,8 @@ fn unneeded_index(wal: &WalEntries, status: &Status, applied: u64) -> u64 {
 /// Otherwise returns an error, which stops the member.
 pub(super) fn handle_unreadable_entry(node: &mut Node) -> Result<(), NodeError> {
     let Some(UnreadableEntry { index, cause }) = node.take_unreadable() else { return Ok(()) };
-    let handed_over = node.status().applied;
-    if index > handed_over {
+    let queued_for_apply = node.status().applied;
+    if index > queued_for_apply {
         return Err(NodeError::InvalidLog(format!("cannot read entry {index}: {cause}")));
     }
     tracing::error!(
@@ -130,7 +134,7 @@ pub(super) fn handle_unreadable_entry(node: &mut Node) -> Result<(), NodeError> 
         error = cause,
         "cannot read an entry from the write-ahead log; members that lack it get a snapshot"
     );
-    node.compact(handed_over);
+    node.compact(queued_for_apply);
     Ok(())
 }
 

@@ -10,8 +10,9 @@
 //!                request a read index         into an ordered list of work   end the round
 //! ```
 //!
-//! The host never reports that a write is finished: asking for the next piece of work says so. The order of the work is
-//! therefore all that keeps a vote or an acknowledgement from leaving before it is durable.
+//! The host never reports that a write is finished: asking for the next piece of work implies it. Only the
+//! order of the work therefore keeps a vote or an acknowledgement from being sent before it is durable. The
+//! module `order` defines that order.
 //!
 //! The server's raft thread is one host, the simulator of `oxetcd-sim` another. `docs/design/replication.md` follows a
 //! write and a read through a cluster.
@@ -51,7 +52,7 @@ use std::time::Duration;
 use succession::Succession;
 
 /// The leader's id in raft's public state while no leader is known.
-const NO_LEADER: u64 = 0;
+pub(crate) const NO_LEADER: u64 = 0;
 /// The most unacknowledged bytes for a follower that catches up: enough for 160 MB/s at a round trip of 100 ms.
 const MAX_CATCH_UP_WINDOW_BYTES: u64 = 16 << 20;
 
@@ -69,7 +70,8 @@ pub enum ReplicaError {
 /// Where the replica is in its round.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// The first round emits the entries committed before the start, which may change the voters.
+    /// The first round, which emits the entries that were committed before startup. They may change the
+    /// voters.
     Replaying,
     /// Between rounds: the next call of [`Replica::work`] begins one.
     TakingInput,
@@ -86,13 +88,13 @@ pub struct Replica<R> {
     phase: Phase,
     steps: Steps<R>,
     timer: Timer,
-    /// Present while this member takes its leader for dead.
+    /// Present while this member suspects that its leader has died, and runs early pre-votes.
     succession: Option<Succession>,
     proposals: Proposals,
     reads: ReadRound<R>,
     /// The leader, as last reported by [`Event::Leader`].
     leader: Option<u64>,
-    /// As last reported by [`Event::LocalReads`].
+    /// Whether local reads are on, as last reported by [`Event::LocalReads`].
     local_reads: bool,
     /// Index of the newest snapshot record in the log.
     snapshot_index: u64,
@@ -105,7 +107,7 @@ pub struct Replica<R> {
 }
 
 impl<R> Replica<R> {
-    /// Takes over a node that was just made from its log.
+    /// Creates a replica from a node that was just created from its log.
     pub fn new(mut node: Node, config: ReplicaConfig) -> Self {
         Replica {
             timer: Timer::new(&mut node, &config),
@@ -128,8 +130,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Keeps at most `limit_bytes` of applied entries in memory, or four times as much for a follower that lags. One that lags
-    /// further gets a snapshot, during which all entries are kept.
+    /// Keeps at most `limit_bytes` of applied entries in memory, or four times as much for a follower that
+    /// lags. A follower that lags further gets a snapshot, and all entries are kept during its transfer.
     #[must_use]
     pub fn with_log_limit(mut self, limit_bytes: usize) -> Self {
         self.keeping.memory_bytes = Some(limit_bytes);
@@ -149,7 +151,8 @@ impl<R> Replica<R> {
         &self.node
     }
 
-    /// The raft state, for changes between rounds. If one leaves work, a round must follow.
+    /// The raft state, for changes between rounds. If a change gives raft work, the host must run another
+    /// round.
     pub(crate) fn node_mut(&mut self) -> &mut Node {
         &mut self.node
     }
@@ -202,13 +205,15 @@ impl<R> Replica<R> {
         Ok(())
     }
 
-    /// Takes, as an input of a round, the news that the streams of peer `id` have ended and that it refuses connections.
-    /// Report each loss once, and after the messages that those streams have brought.
+    /// Reports that the streams of peer `id` have ended, and that the peer refuses connections. If that peer
+    /// is the leader, this member starts an early election. The call counts as an input of a round. Report
+    /// each loss once, and only after the messages that those streams have delivered.
     #[doc(hidden)]
     pub fn peer_refused(&mut self, id: u64, now: Duration, host: &dyn Host<R>) {
         #[cfg(feature = "sabotage")]
         self.tamper_with_refusal();
-        // etcd's leader renews leases without a quorum, and so relies on the election timeout.
+        // Only a leader that has declared it may be replaced early. etcd's leader renews leases without a
+        // quorum, which is safe only if no successor is elected before the election timeout.
         if host.declares_failover(id)
             && let Some(succession) = Succession::begin(&mut self.node, id, now, self.config.tick)
         {
@@ -216,7 +221,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Takes, as an input of a round, the news that an unknown peer has tried to connect; see [`Node::dialed_by`].
+    /// Reports that an unknown peer has tried to connect; see [`Node::dialed_by`]. The call counts as an
+    /// input of a round.
     ///
     /// # Errors
     /// When the member has to stop.
@@ -226,7 +232,7 @@ impl<R> Replica<R> {
         self.check_log_is_intact()
     }
 
-    /// The next piece of work; `None` ends the round. The previous one must be finished.
+    /// Returns the next piece of work; `None` ends the round. The host must have finished the previous piece.
     ///
     /// # Errors
     /// When the member has to stop.
@@ -234,8 +240,9 @@ impl<R> Replica<R> {
         loop {
             match self.steps.pop() {
                 Some(Step::Work(work)) => return Ok(Some(work)),
+                // The host has finished all earlier work, so the append before this step is done.
                 Some(Step::Persisted(number)) => self.node.persisted(number),
-                Some(Step::HandedOver(index)) => self.node.applied_to(index),
+                Some(Step::QueuedForApply(index)) => self.node.applied_to(index),
                 None if self.phase == Phase::TakingInput => self.begin_round(now, host)?,
                 None if self.phase == Phase::Finishing => {
                     self.phase = Phase::TakingInput;
@@ -252,14 +259,15 @@ impl<R> Replica<R> {
     /// Applies the change of a [`Work::ChangeMembers`], and returns the new membership.
     ///
     /// # Errors
-    /// [`NodeError::ConfChangeRefused`], on every member alike: nothing has changed.
+    /// [`NodeError::ConfChangeRefused`]. Every member refuses the same changes, and nothing has changed.
     pub fn change_members(&mut self, change: &ConfChange) -> Result<ConfState, NodeError> {
         let members = self.node.apply_conf_change(change)?;
         self.proposals.note_change(change);
         Ok(members)
     }
 
-    /// Logs the record of a local snapshot, and then releases the log before it.
+    /// Logs the record of a local snapshot, and then releases the log before it. In the opposite order, a
+    /// crash could leave neither the entries nor the record that replaces them.
     fn record_snapshot(&mut self, record: walpb::Snapshot) {
         // The leader may have sent a newer snapshot meanwhile. A restart uses the last record, so an older one must not follow.
         if record.index() <= self.snapshot_index {
@@ -277,7 +285,8 @@ impl<R> Replica<R> {
                 self.proposals.hold(message, now);
                 return Ok(());
             }
-            // Queued proposals go first: the revocation of a lease must not overtake a later grant of the same id.
+            // This member's queued proposals go first. They may include the revocation of a lease, which
+            // would otherwise be appended after a later grant of the same id, and revoke the new lease.
             self.proposals.flush(&mut self.node, now, host)?;
             let Some(admitted) = stamped::admit(message, &self.node) else { return Ok(()) };
             message = admitted;
@@ -316,7 +325,8 @@ impl<R> Replica<R> {
         self.phase = Phase::Working;
         self.keeping.limit_size(&mut self.node, host.applied());
         if self.timer.is_late(now) {
-            // After a stall, the retries of clients should not queue behind their own first attempts.
+            // This member has stalled, and its clients may have timed out and retried. Their retries should
+            // not queue behind their abandoned first attempts.
             self.proposals.drop_abandoned(now, &|id| host.is_awaited(id));
             if self.is_leader() {
                 self.steps.report(Event::LateHeartbeat);
@@ -337,7 +347,7 @@ impl<R> Replica<R> {
         self.request_read_index(Resend::IfOverdue, now, host)
     }
 
-    /// Passes the queued proposals to raft, and fails those that have missed their term.
+    /// Passes the queued proposals to raft, and fails those that were bound to a term that has ended.
     fn propose(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         self.proposals.flush(&mut self.node, now, host)?;
         for id in self.proposals.take_rejected() {
@@ -348,7 +358,8 @@ impl<R> Replica<R> {
 
     /// Turns one `Ready` of raft into steps.
     fn plan(&mut self, mut ready: Ready, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
-        // This comes first, because raft has made this `Ready` without the entries that it could not read.
+        // This check comes first. If raft could not read an unapplied entry, this `Ready` lacks that entry,
+        // and none of its work may be carried out.
         log_keeping::handle_unreadable_entry(&mut self.node)?;
         #[cfg(feature = "sabotage")]
         self.tamper(&mut ready);
@@ -359,7 +370,7 @@ impl<R> Replica<R> {
         if let Some(state) = ready.soft_state {
             self.report_leader(state, now, host)?;
         }
-        // A quorum has responded, so reads need not wait for this member's disk.
+        // A quorum has confirmed these read indexes, so the reads need not wait for this member's disk.
         for state in std::mem::take(&mut ready.read_states) {
             if let Some(reads) = self.reads.complete(state.id) {
                 self.steps.push(Work::ServeReads { index: state.index, reads });
@@ -369,8 +380,9 @@ impl<R> Replica<R> {
             self.snapshot_index = order::snapshot_record(snapshot).index();
         }
         self.pace_evicted_entries(&ready);
+        // This must see every committed entry, so it runs before `apply_early` takes them out of `ready`.
         self.proposals.settle(&ready);
-        self.steps.hand_over_early(&mut ready);
+        self.steps.apply_early(&mut ready);
         self.steps.add(ready);
         Ok(())
     }
@@ -407,7 +419,8 @@ impl<R> Replica<R> {
     fn end_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         if self.phase == Phase::Replaying {
             self.phase = Phase::Working;
-            // The voters are known only now. A sole voter has no leader to wait for.
+            // The replayed membership changes are applied, so the voters are known now. A sole voter has no
+            // leader to wait for, and campaigns at once.
             if self.is_sole_voter() && !self.node.listens_before_leading() {
                 self.node.campaign()?;
             }

@@ -1,6 +1,7 @@
 //! The order of saving, sending and applying, for [`Replica`](super::Replica) and [`Driver`](crate::Driver).
 //!
-//! Each `Ready` of raft becomes these steps. A crash may come between any two of them.
+//! Raft returns its work as a `Ready`, which becomes the following steps. The host finishes each step before
+//! it takes the next, and a crash may come between any two of them.
 //!
 //! | Step | Why here |
 //! |---|---|
@@ -11,8 +12,9 @@
 //! | Restore the snapshot, and release the older log. | A restart no longer needs that part of the log. |
 //! | Apply the committed entries. | A membership change follows the sync of the hard state that commits it. |
 //!
-//! Raft emits a committed entry only once an earlier `Ready` has made it durable here. A replica therefore applies ordinary
-//! entries before the append, so that they do not wait for the sync of later ones; see [`Steps::hand_over_early`].
+//! Raft emits a committed entry only once an earlier `Ready` has made it durable here. A replica therefore
+//! applies ordinary entries before the append, so that they do not wait for the sync of later entries; see
+//! [`Steps::apply_early`].
 
 use super::{Event, Work};
 use crate::node::Ready;
@@ -26,7 +28,7 @@ pub(crate) enum Step<R> {
     /// The `Ready` of this number is on disk.
     Persisted(u64),
     /// Entries up to this index are queued for the state machine, and their membership changes are applied.
-    HandedOver(u64),
+    QueuedForApply(u64),
 }
 
 /// The queue of pending steps.
@@ -39,14 +41,16 @@ impl<R> Default for Steps<R> {
 }
 
 impl<R> Steps<R> {
-    /// Takes from `ready` the committed entries that need not wait for its sync, and queues them behind a leader's messages.
+    /// Queues a leader's messages and the committed entries of `ready` ahead of its sync, and removes both
+    /// from `ready`. This saves the clients of those entries one sync.
     ///
-    /// A membership change waits, because a member that acted on it and then lost the commit index would restart with the former
-    /// voters. Entries after a snapshot need that restored first.
-    pub(super) fn hand_over_early(&mut self, ready: &mut Ready) {
+    /// There are two exceptions. A membership change must wait for the sync: a member that acted on the
+    /// change and then lost the commit index would restart with the former voters. Entries that follow a
+    /// snapshot must wait until the snapshot is restored.
+    pub(super) fn apply_early(&mut self, ready: &mut Ready) {
         if ready.must_sync && ready.snapshot.is_none() && !ready.committed.iter().any(changes_members) {
             self.send(std::mem::take(&mut ready.messages));
-            self.hand_over(std::mem::take(&mut ready.committed));
+            self.queue_committed(std::mem::take(&mut ready.committed));
         }
     }
 
@@ -63,30 +67,33 @@ impl<R> Steps<R> {
         if sync || hard_state.is_some() || !entries.is_empty() {
             self.push(Work::Append { entries, hard_state, sync });
         }
+        // Votes and acknowledgements follow the append, and so does the report that lets a leader count its
+        // own copy towards the quorum.
         self.send(ready.persisted_messages);
         self.0.push_back(Step::Persisted(ready.number));
         if let Some(snapshot) = snapshot {
             let index = snapshot_record(&snapshot).index();
             self.push(Work::Restore(Box::new(snapshot)));
             self.push(Work::ReleaseLog(index));
-            self.0.push_back(Step::HandedOver(index));
+            self.0.push_back(Step::QueuedForApply(index));
         }
-        self.hand_over(ready.committed);
+        self.queue_committed(ready.committed);
     }
 
     /// Queues committed entries for the state machine. Each membership change is a step of its own.
-    fn hand_over(&mut self, mut entries: Vec<Entry>) {
+    fn queue_committed(&mut self, mut entries: Vec<Entry>) {
         let Some(last) = entries.last().map(Entry::index) else { return };
         while let Some(at) = entries.iter().position(changes_members) {
             let later = entries.split_off(at + 1);
             let change = entries.remove(at);
             self.apply(std::mem::replace(&mut entries, later));
-            // Whether a change is valid depends on everything before it.
+            // The state machine validates the change, and its verdict depends on all earlier entries. Every
+            // member must reach the same verdict, so the change waits until those entries are applied.
             self.push(Work::AwaitApplied(change.index().saturating_sub(1)));
             self.push(Work::ChangeMembers(change));
         }
         self.apply(entries);
-        self.0.push_back(Step::HandedOver(last));
+        self.0.push_back(Step::QueuedForApply(last));
     }
 
     fn apply(&mut self, entries: Vec<Entry>) {
@@ -118,7 +125,7 @@ pub(super) fn changes_members(entry: &Entry) -> bool {
     entry.r#type() == EntryType::EntryConfChange
 }
 
-/// The log's record of a snapshot.
+/// Returns the WAL record that refers to `snapshot`.
 pub fn snapshot_record(snapshot: &raftpb::Snapshot) -> walpb::Snapshot {
     let metadata = snapshot.metadata.clone().unwrap_or_default();
     walpb::Snapshot { index: metadata.index, term: metadata.term, conf_state: metadata.conf_state }

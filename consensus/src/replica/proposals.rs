@@ -4,12 +4,14 @@
 //! transferred, they wait until there is one or their clients give up, so an election causes delay but no
 //! errors. The same applies to proposals forwarded by other members.
 //!
-//! A proposal that has left this member is never reported as failed: a paused former leader can still pass it on, and it would
-//! then overwrite its client's next write. It is proposed again only if it was not delivered, or if [`stamped`] or
-//! [`Appended`] proves it lost.
+//! A proposal that has left this member is never reported as failed. A paused former leader could still pass
+//! it on, and it would then overwrite its client's next write. Such a proposal is proposed again only if the
+//! transport returns it as undelivered, or if it is provably *lost*, which means that it can never commit.
+//! [`stamped`] proves that for forwarded proposals, and [`Appended`] for those that this member appended as
+//! the leader.
 //!
-//! The host may withdraw a queued request from another thread, and tell its client to repeat it. So **no request leaves the queue
-//! without [`Host::mark_sent`]**.
+//! The host may withdraw a queued request from another thread, and tell its client to repeat it. So **no
+//! request is proposed without [`Host::mark_sent`]**; it could otherwise be applied twice.
 
 use super::Host;
 use super::appended::Appended;
@@ -39,13 +41,13 @@ const RETURNED_FOR: Duration = Duration::from_secs(5);
 struct Request {
     id: u64,
     data: Bytes,
-    /// If set, it is proposed only while this member leads in this term.
+    /// If set, the request is proposed only while this member leads in this term.
     term: Option<u64>,
-    /// Its position in the order of arrival.
+    /// The request's position in the order of arrival.
     sequence: u64,
-    /// It is not repeated after this time.
+    /// The request is not repeated after this time.
     deadline: Duration,
-    /// Whether a leader has lost it.
+    /// Whether an earlier attempt was proved lost.
     is_repeat: bool,
 }
 
@@ -55,7 +57,8 @@ impl Request {
         self.term.is_some_and(|term| !node.leads_in(term))
     }
 
-    /// Whether the request was lost and its client has given up. It could now overwrite that client's next write.
+    /// Whether the request was lost and its client has given up. Repeating it now could overwrite that
+    /// client's next write.
     fn is_late_repeat<R>(&self, now: Duration, host: &dyn Host<R>) -> bool {
         self.is_repeat && (now >= self.deadline || !host.is_client_waiting(self.id))
     }
@@ -69,12 +72,16 @@ struct FailedDelivery {
 
 /// Proposals that wait for the next batch.
 pub(super) struct Proposals {
+    /// This member's requests that are not proposed yet, in the order of arrival.
     waiting: VecDeque<Request>,
+    /// The requests that were forwarded with a stamp, and have neither committed nor been proved lost.
     stamped: Stamped<Request>,
+    /// The same for the requests that this member appended as the leader.
     appended: Appended<Request>,
     /// The ids of the requests that have returned to the queue since the last flush.
     requeued: Vec<u64>,
-    /// The member that the latest membership change has removed. A leader commits no change after its own removal.
+    /// The member that the latest membership change has removed. Only the latest matters: a leader commits no
+    /// further change after its own removal.
     removed: Option<u64>,
     last_sequence: u64,
     /// Whether lost requests were queued since the last flush.
@@ -143,7 +150,8 @@ impl Proposals {
         self.removed = is_removal.then(|| change.node_id());
     }
 
-    /// Whether there is a leader that would append a proposal. A removed one sends heartbeats until it has a successor.
+    /// Whether there is a leader that would append a proposal. A removed leader keeps sending heartbeats
+    /// until it has a successor, but drops proposals.
     pub(super) fn has_leader(&self, node: &Node) -> bool {
         node.takes_proposals() && self.removed.is_none_or(|id| node.followed_leader() != Some(id))
     }
@@ -159,7 +167,8 @@ impl Proposals {
     /// Requeues proposals that did not reach the leader.
     pub(super) fn requeue(&mut self, message: raftpb::Message, node: &Node, now: Duration) {
         if stamped::has_stamp(&message) {
-            // A late report about a former leader must not pause the proposals to its successor.
+            // The pause applies to the term of the stamp, so that a late report about a former leader does
+            // not delay the proposals to its successor.
             self.failed_delivery = Some(FailedDelivery { term: message.term(), at: now });
             let requests = self.stamped.take_undelivered(message);
             return self.put_back(requests);
@@ -182,7 +191,8 @@ impl Proposals {
     /// Queues the requests that the committed entries of `ready` prove lost.
     pub(super) fn settle(&mut self, ready: &Ready) {
         if ready.snapshot.is_some() {
-            // A snapshot does not show which proposals it contains.
+            // A snapshot does not show which proposals it contains, so none of the open ones can be proved
+            // lost any more.
             self.stamped.retain(|_| false);
             self.appended.retain(|_| false);
         }
@@ -244,6 +254,7 @@ impl Proposals {
         self.has_new_repeats = false;
         self.added_count = 0;
         self.added_bytes = 0;
+        // No attempt of these requests can commit, so the host may withdraw them again while they wait.
         self.requeued.drain(..).for_each(|id| host.mark_unsent(id));
         if !self.has_leader(node) || self.is_paused(node, now) {
             self.drop_abandoned(now, awaited);
@@ -314,12 +325,15 @@ impl Proposals {
             }
             if !batch.is_empty() && node.followed_leader().is_some_and(|id| host.declares_failover(id)) {
                 let term = node.forward_stamped(batch);
-                // A follower has rejected every request that is bound to a term.
+                // The requests that are bound to a term were rejected above, because a follower leads in no
+                // term.
                 for request in self.waiting.drain(..count).filter(|request| request.term.is_none()) {
                     self.stamped.record(request.data.clone(), term, request);
                 }
                 continue;
             }
+            // The leader notes the index of each request, so that it can repeat the requests that a later
+            // leader replaces. Requests that are bound to a term are never repeated.
             let first_index = node.next_proposal_index().filter(|_| host.repeats_appended());
             match node.propose(batch) {
                 Err(NodeError::ProposalDropped) => return Ok(()),

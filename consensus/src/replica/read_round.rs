@@ -3,12 +3,14 @@
 //! A read is linearizable once the state machine has applied everything that was committed when the read
 //! arrived. The leader provides that index after confirming its leadership with a quorum (ReadIndex).
 //!
-//! An answer serves the rounds that began before its request was sent, and no later one: its index may predate their reads.
-//! An unanswered request is repeated under a new id, because raft would count the acknowledgements that it collected for the
-//! old one.
+//! A *round* is a batch of reads that share one request to the leader. A response serves the rounds that
+//! began before its request was sent. It must not serve a later round, because its index may predate that
+//! round's reads. An unanswered request is repeated under a new id, because raft would otherwise count the
+//! acknowledgements that it had collected for the old id.
 //!
-//! Reads that arrive during a round form the next. Between near members that begins when the answer comes, which makes large
-//! batches. Between far members it begins after [`SPACING`], so that a read does not wait for two round trips.
+//! Reads that arrive during a round form the next round. If the members are close to each other, the next
+//! round begins when the response arrives, which makes large batches. If they are far apart, it begins after
+//! [`SPACING`], so that a read does not wait for two round trips.
 
 use crate::node::{Node, NodeError};
 use std::{collections::VecDeque, time::Duration};
@@ -78,7 +80,8 @@ impl<R> ReadRound<R> {
         all
     }
 
-    /// Sends one request, if a new round is due or those in flight need a repetition. Returns whether a round was overdue.
+    /// Sends one request, if a new round is due or the rounds in flight need a repetition. The one request
+    /// covers all rounds in flight. Returns whether a round was overdue.
     ///
     /// # Errors
     /// The permanent errors of [`Node::read_index`].
@@ -110,6 +113,8 @@ impl<R> ReadRound<R> {
     fn start_round(&mut self, now: Duration, is_abandoned: &dyn Fn(&R) -> bool) {
         self.waiting.retain(|waiter| !is_abandoned(waiter));
         if !self.waiting.is_empty() {
+            let has_own_id = self.rounds.back().is_none_or(|newest| newest.first_id <= self.last_id);
+            assert!(has_own_id, "each round begins with a request id of its own");
             let waiters = std::mem::take(&mut self.waiting);
             self.rounds.push_back(Round { first_id: self.last_id + 1, began: now, sent_at: None, waiters });
         }
@@ -142,7 +147,8 @@ impl<R> ReadRound<R> {
         self.take_oldest(|round| now.saturating_sub(round.began) >= timeout)
     }
 
-    /// Ends the rounds that began before request `id` was sent, and returns their reads. An id of another run ends none.
+    /// Ends the rounds that began before request `id` was sent, and returns their reads. An id from before a
+    /// restart is outside the range of this process's ids, and ends no round.
     pub(super) fn complete(&mut self, id: u64) -> Option<Vec<R>> {
         let last_id = self.last_id;
         self.take_oldest(|round| (round.first_id..=last_id).contains(&id))

@@ -43,8 +43,8 @@ impl<R> Replica<R> {
         Ok(())
     }
 
-    /// Settles the reads that need no ReadIndex round: a removed member fails them, and a sole voter serves them.
-    /// Also turns local reads on once they are safe.
+    /// Completes the reads that need no ReadIndex round: a removed member fails them, and a sole voter serves
+    /// them. Also enables local reads once they are safe.
     pub(super) fn serve_without_quorum(&mut self, host: &dyn Host<R>) {
         let has_reads = !self.reads.is_empty();
         let may_begin_local_reads = self.is_leader() && !self.local_reads;
@@ -67,8 +67,9 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Whether this sole voter has applied every acknowledged write, and will apply each later write before it is acknowledged.
-    /// A learner could apply an entry, and respond to its client, before this member does.
+    /// Whether this sole voter has applied every acknowledged write, and will apply each later write before
+    /// it is acknowledged. That does not hold if there is a learner, which could apply an entry and respond
+    /// to its client before this member has applied it.
     fn applies_every_write_first(&self, commit: u64, host: &dyn Host<R>) -> bool {
         host.applied() >= commit && self.node.conf_state().learners.is_empty()
     }

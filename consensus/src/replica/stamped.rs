@@ -1,8 +1,9 @@
 //! Finds the forwarded proposals that can never commit, so that they can be proposed again.
 //!
-//! A follower *stamps* a proposal with the leader's term. The receiver appends it only while it leads in that term, and never
-//! forwards it (see [`admit`]), so it becomes an entry of that term or none at all. Terms never fall along the log. Once an entry
-//! of a later term has committed and the proposal has not, it is therefore lost for good.
+//! A follower *stamps* a proposal with the leader's term, and keeps a *record* of it. The receiver appends
+//! the proposal only while it leads in that term, and never forwards it (see [`admit`]). So the proposal
+//! becomes an entry of that term, or no entry at all. Terms never decrease along the log. Once an entry of a
+//! later term has committed and the proposal has not, the proposal is therefore *lost*: it can never commit.
 //!
 //! Dropping a record is always safe: the client then waits for the entry or its timeout. Keeping the record of a proposal that
 //! has committed would apply it twice, so **every committed entry must pass through [`Stamped::settle`], in order**.
@@ -12,18 +13,20 @@ use crate::pb::raftpb::{Entry, Message};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Whether a forwarded proposal has a stamp. Raft's own have no term.
+/// Whether a forwarded proposal has a stamp. The proposals that raft itself forwards have no term.
 pub(super) fn has_stamp(proposal: &Message) -> bool {
     proposal.term() != 0
 }
 
-/// Returns a peer's proposal as raft takes it, or `None` if it is stamped with a term in which `node` does not lead.
-/// The result has no stamp, so it must be passed to raft at once and never be queued.
+/// Removes the stamp from a peer's proposal, so that raft accepts it. Returns `None` if the stamp names a
+/// term in which `node` does not lead. The result must be passed to raft at once: if it were queued, it could
+/// be appended in another term.
 pub(super) fn admit(proposal: Message, node: &Node) -> Option<Message> {
     (!has_stamp(&proposal) || node.leads_in(proposal.term())).then(|| Message { term: None, ..proposal })
 }
 
-/// A payload, which is all that an entry shows of its proposal. The checksum comes first to keep comparisons short.
+/// Identifies a proposal by its payload, because a committed entry carries no proposal id. The checksum comes
+/// first to keep comparisons short.
 type Key = (u32, Bytes);
 
 fn key(payload: Bytes) -> Key {
@@ -36,10 +39,11 @@ struct Attempt<P> {
     proposal: P,
 }
 
-/// This member's stamped proposals whose fate is unknown. A proposal is either here or in the queue, never in both.
+/// This member's stamped proposals whose outcome is unknown. A proposal is either here or in the queue of
+/// proposals, never in both.
 pub(super) struct Stamped<P> {
     attempts: BTreeMap<Key, Attempt<P>>,
-    /// The term of the newest committed entry. No attempt has a lower one.
+    /// The term of the newest committed entry. No attempt has a lower term.
     committed_term: u64,
 }
 
@@ -53,8 +57,9 @@ impl<P> Stamped<P> {
         self.attempts.insert(key(payload), Attempt { term, proposal });
     }
 
-    /// Takes the proposals of a message that never left this member. The report can come so late that a proposal was
-    /// found lost and sent again, so it counts only for an attempt of the same term.
+    /// Returns the proposals of a message that never left this member, and drops their records. The
+    /// transport's report can come so late that a proposal was proved lost and sent again. The report
+    /// therefore counts only for an attempt of the same term; the newer attempt may still commit.
     pub(super) fn take_undelivered(&mut self, message: Message) -> Vec<P> {
         let term = message.term();
         let take = |entry: Entry| {
@@ -65,7 +70,8 @@ impl<P> Stamped<P> {
         message.entries.into_iter().filter_map(take).collect()
     }
 
-    /// Drops the records of the proposals among the next `committed` entries, and takes the proposals that are lost.
+    /// Drops the records of the proposals among the next `committed` entries, and returns the proposals that
+    /// are lost.
     pub(super) fn settle(&mut self, committed: &[Entry]) -> Vec<P> {
         for entry in committed {
             if self.attempts.is_empty() {
@@ -73,6 +79,8 @@ impl<P> Stamped<P> {
             }
             self.attempts.remove(&key(entry.data.clone().unwrap_or_default()));
         }
+        // Only the first commit of a later term proves anything new. All committed entries of earlier terms
+        // have passed through the loop above by then.
         let term = committed.last().map_or(0, Entry::term);
         if term <= self.committed_term {
             return Vec::new();

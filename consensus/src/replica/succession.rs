@@ -10,7 +10,8 @@
 use crate::node::Node;
 use std::time::Duration;
 
-/// The first follower waits for this fraction of a tick, in which the others usually notice the death too.
+/// The first follower waits for this fraction of a tick, during which the others usually notice the leader's
+/// death too.
 const FIRST_DELAY_DIVISOR: u32 = 10;
 
 /// A follower's early pre-votes after the loss of one leader.
@@ -30,7 +31,8 @@ impl Succession {
             return None;
         }
         let voters = node.conf_state().voters;
-        // A learner has no rank.
+        // The rank is this member's place in the order of asking. A learner has none, and runs no early
+        // election.
         let rank = voters.iter().filter(|id| **id != lost).position(|id| *id == node.id())?;
         node.forget_leader();
         Some(Succession {
@@ -55,8 +57,8 @@ impl Succession {
         }
     }
 
-    /// Leaves `candidate`, which has just got this member's pre-vote, a tick to win. If two requests have crossed, both are
-    /// granted, and the member with the higher id withdraws.
+    /// Gives `candidate`, which has just got this member's pre-vote, one tick to win. If the requests of two
+    /// members have crossed, both are granted, and the member with the higher id withdraws.
     pub(super) fn give_way(&mut self, node: &mut Node, candidate: u64, now: Duration) {
         self.next_pre_vote = now + self.tick;
         if candidate < node.id() {

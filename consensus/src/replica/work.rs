@@ -9,7 +9,7 @@ use crate::wal::{Wal, WalError};
 /// One piece of work. If a write fails, the member stops.
 #[derive(Debug)]
 pub enum Work<R> {
-    /// Pass these to the network, without waiting for it.
+    /// Pass these messages to the network, without waiting for their delivery.
     Send(Vec<Message>),
     /// Make a leader's snapshot durable.
     SaveSnapshot(Box<Snapshot>),
@@ -35,7 +35,8 @@ pub enum Work<R> {
     /// Validate this committed change against the state machine. If it is valid, pass it to
     /// [`Replica::change_members`](super::Replica::change_members). Then queue the entry for the state machine.
     ChangeMembers(Entry),
-    /// A peer needs a snapshot: bring an [`Input::OfferSnapshot`](super::Input::OfferSnapshot) soon.
+    /// A peer needs a snapshot. Pass the replica an [`Input::OfferSnapshot`](super::Input::OfferSnapshot)
+    /// soon.
     OfferSnapshot,
     /// Serve reads as soon as the state machine has applied `index`.
     ServeReads {

@@ -5,22 +5,55 @@
 //! WAL record is written after the file, so a file without a record is left over from a crash. A
 //! damaged file is renamed to `.broken` and skipped.
 
-mod error;
-
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-pub use error::SnapError;
-use error::io_error;
 use prost::Message;
+use thiserror::Error;
 
 use crate::disk::{Disk, DiskFile, Open};
 use crate::pb::{raftpb, snappb, walpb};
 
 const SUFFIX: &str = ".snap";
 const DATABASE_SUFFIX: &str = ".snap.db";
+
+/// Why a snapshot file could not be read or written.
+#[derive(Debug, Error)]
+pub enum SnapError {
+    /// An I/O operation failed.
+    #[error("snap: cannot {action} {}: {source}", path.display())]
+    Io {
+        /// The operation, as a verb.
+        action: &'static str,
+        /// On which file or directory.
+        path: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+    /// The file is damaged.
+    #[error("snap: {} is corrupt: {reason}", path.display())]
+    Corrupt {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: &'static str,
+    },
+}
+
+impl From<SnapError> for io::Error {
+    fn from(error: SnapError) -> io::Error {
+        match error {
+            SnapError::Io { ref source, .. } => io::Error::new(source.kind(), error),
+            SnapError::Corrupt { .. } => io::Error::new(io::ErrorKind::InvalidData, error),
+        }
+    }
+}
+
+fn io_error<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> SnapError + use<'a> {
+    move |source| SnapError::Io { action, path: path.to_owned(), source }
+}
 
 /// The snapshot files of a directory.
 pub struct SnapStore {
@@ -43,7 +76,8 @@ impl SnapStore {
         let path = self.path(metadata.term(), metadata.index());
         let data = snapshot.encode_to_vec();
         let wrapper = snappb::Snapshot { crc: Some(crc32c::crc32c(&data)), data: Some(data.into()) };
-        // If this fails, an earlier file of the same snapshot is still whole, and must stay.
+        // A failure to create the file returns without removing it: an earlier file of the same snapshot may
+        // still be intact.
         let file = self.disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
         let done = self.write(file, &path, &wrapper.encode_to_vec());
         if done.is_err() {
@@ -59,7 +93,8 @@ impl SnapStore {
         self.disk.sync_dir(&self.dir).map_err(io_error("sync", &self.dir))
     }
 
-    /// The newest snapshot that is not damaged; with `in_log`, the newest that the log has a record of.
+    /// Returns the newest snapshot that is not damaged. With `in_log`, only the snapshots that have one of
+    /// those WAL records count.
     ///
     /// # Errors
     /// [`SnapError::Io`] if the directory cannot be listed, or a file cannot be read. Files that are damaged are renamed, not reported.
@@ -71,7 +106,8 @@ impl SnapStore {
             let path = self.dir.join(name);
             let snapshot = match self.read(&path) {
                 Ok(snapshot) => snapshot,
-                // The next attempt may succeed, and an older snapshot would lack acknowledged entries.
+                // An I/O error may be transient, so the file is not skipped. Starting from an older snapshot
+                // could lose acknowledged entries.
                 Err(error @ SnapError::Io { .. }) => return Err(error),
                 Err(error) => {
                     tracing::warn!(%error, "skipping a damaged snapshot file");
@@ -122,7 +158,8 @@ impl SnapStore {
             snappb::Snapshot::decode(Bytes::from(bytes)).map_err(|_| corrupt("not a snapshot file"))?;
         let crc = wrapper.crc();
         let data = wrapper.data.unwrap_or_default();
-        // No checksum of a snapshot is zero in practice; a file of zeros must not pass for one.
+        // The checksum of empty data is zero, so an empty file would pass the check below. A real snapshot
+        // has a checksum of zero only by rare chance.
         if data.is_empty() || crc == 0 {
             return Err(corrupt("empty"));
         }
@@ -177,7 +214,8 @@ impl SnapStore {
         self.remove(names.iter().filter(old))
     }
 
-    /// Tries all files, so that one which cannot be removed does not keep the others. Returns the first error.
+    /// Removes the files, and returns their number. A failure does not keep it from trying the other files;
+    /// the first error is returned at the end.
     fn remove<'a>(&self, names: impl Iterator<Item = &'a String>) -> Result<usize, SnapError> {
         let (mut removed, mut outcome) = (0, Ok(()));
         for path in names.map(|name| self.dir.join(name)) {

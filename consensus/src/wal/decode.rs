@@ -1,17 +1,18 @@
 //! Decodes WAL records, and tells a torn write from corruption.
 //!
-//! Segments are preallocated with zeros, so a log ends at a length of zero. When the machine stops in the middle of a
-//! write, the disk keeps any of the sectors: a **torn** record shows at least one 512-byte sector of zeros. Only bytes
-//! never reported as durable can be torn, so cutting them off is safe. Anything else that is wrong is **corruption**,
-//! and guessing there would lose acknowledged writes.
+//! Segments are preallocated with zeros, so a length field of zero ends the log. If the machine stops during
+//! a write, the disk may keep any subset of its 512-byte sectors. A **torn** record therefore has at least
+//! one sector of zeros. Only bytes that were never reported as durable can be torn, so cutting them off is
+//! safe. Any other damage is **corruption**, and cutting it off could lose acknowledged writes.
 //!
-//! etcd treats as torn any length that points beyond the file, and any bad record with a zero sector. A
-//! corrupt length field often looks like that, and everything after it would be cut off silently. But an
-//! aligned length cannot tear, and the record's header repeats it. So here the zeros must precede the first
-//! invalid byte, or the record counts as corrupt.
+//! etcd treats as torn any length that points beyond the file, and any invalid record with a sector of zeros.
+//! A corrupt length field often looks like that, and all later records would then be cut off silently. But an
+//! aligned length field cannot tear, and the record's header repeats the length. So this decoder requires the
+//! zeros to begin at or before the first invalid byte, and otherwise reports corruption.
 //!
-//! Bytes that are no frame at all may have replaced acknowledged records. They are cut off as **junk** only after a **seal**: a
-//! checksum record that marks the end of a stopped member's log, and that the next start removes.
+//! Bytes that do not form a frame may have overwritten acknowledged records. They are cut off as **junk**
+//! only if they follow a **seal**, which proves that the log ended there. A seal is a checksum record that a
+//! member writes at shutdown, and that the next startup removes.
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +25,8 @@ use crate::disk::DiskFile;
 
 /// The unit of atomic disk writes.
 const SECTOR_BYTES: u64 = 512;
-/// The checksum that a reader starts with if it has not read the previous segment. As in etcd, it is also that of an empty log.
+/// The checksum that a reader starts with if it has not read the previous segment. As in etcd, it is also the
+/// checksum of an empty log.
 pub(super) const UNKNOWN_CRC: u32 = 0;
 /// Size of the read buffer.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -94,7 +96,8 @@ impl SegmentReader {
         self.crc
     }
 
-    /// Where the last good record ends, not counting a seal.
+    /// Where the last valid record ends. A final seal is excluded, so that a writer that resumes here removes
+    /// the seal.
     pub(crate) fn offset(&self) -> u64 {
         self.seal.unwrap_or(self.offset)
     }
@@ -138,6 +141,8 @@ impl SegmentReader {
             Ok(found) if !cut_short => found,
             // The record is valid so far, but the file ends inside it.
             Ok(_) => return Ok(Next::Torn),
+            // The record's header is incomplete because the file ends, or a blank sector explains its first
+            // invalid byte.
             Err(at) if at >= body.len() && cut_short => return Ok(Next::Torn),
             Err(at) if is_torn_at(start, body, at) => return Ok(Next::Torn),
             // The length points beyond the file and the body is malformed, so it may not be a length at all.
@@ -167,7 +172,9 @@ impl SegmentReader {
             return Ok(());
         }
         let crc = crc32c::crc32c_append(self.crc, &self.window[data]);
-        // etcd appends to an empty segment without a header. Its first record can be checked only after the previous segment.
+        // The first record of a segment is normally a checksum record. But etcd appends to an empty segment
+        // without writing that header, and such a first record can be verified only by a reader that has read
+        // the previous segment.
         let is_verifiable = self.offset > 0 || self.crc != UNKNOWN_CRC;
         if is_verifiable && crc != found.crc {
             return Err(self.corrupt(self.offset, "checksum mismatch"));
@@ -176,7 +183,8 @@ impl SegmentReader {
         Ok(())
     }
 
-    /// Handles a zero length. It marks the end only if the rest of its sector is zero too.
+    /// Handles a length of zero. It marks the end of the log only if the rest of its sector is zero too.
+    /// Sectors are written atomically, so other bytes there mean that the length was overwritten.
     fn end_of_records(&mut self) -> Result<Next<'_>, WalError> {
         let rest = SECTOR_BYTES - self.offset % SECTOR_BYTES;
         let range = self.bytes(self.offset, rest as usize)?;
@@ -186,9 +194,10 @@ impl SegmentReader {
         }
     }
 
-    /// Handles bytes that are no frame. They are junk only if a seal precedes them and no record follows them.
+    /// Handles bytes that do not form a frame. They are junk only if a seal precedes them and no record
+    /// follows them.
     ///
-    /// The seal alone is no proof, because etcd does not remove a seal before it appends.
+    /// The seal alone is no proof, because etcd appends after a seal without removing it.
     fn junk_or_corrupt(&mut self, reason: &'static str) -> Result<Next<'_>, WalError> {
         let is_junk = self.seal.is_some() && !self.has_later_record()?;
         if is_junk { Ok(Next::Torn) } else { Err(self.corrupt(self.offset, reason)) }
@@ -236,8 +245,8 @@ impl SegmentReader {
     }
 }
 
-/// Decodes a record's message, which must span all of the record's data: a flipped type byte, which no checksum covers,
-/// would otherwise make one kind of message out of another.
+/// Decodes a record's message, which must span all of the record's data. No checksum covers the record's
+/// type, so without this check a flipped bit could turn one kind of message into another.
 pub(super) fn decode<M: Message + Default>(record: &Record<'_>, path: &Path) -> Result<M, WalError> {
     match M::decode(record.data) {
         Ok(message) if message.encoded_len() == record.data.len() => Ok(message),

@@ -1,12 +1,13 @@
 //! Encodes WAL records.
 //!
-//! A record is a frame: eight bytes of length, a `walpb.Record`, zeros up to the next multiple of eight. The
-//! length's lower 56 bits count the record; its top byte is zero, or 0x80 plus the number of padding bytes.
-//! Thanks to the alignment a length never straddles two sectors, so it is on disk whole or not at all.
+//! A record is stored as a *frame*: a length field of eight bytes, a `walpb.Record`, and zeros up to the next
+//! multiple of eight. The field's lower 56 bits hold the record's length. Its top byte is zero, or 0x80 plus
+//! the number of padding bytes. Because of this alignment, a length field never spans two sectors, so it
+//! reaches the disk completely or not at all.
 //!
-//! The checksum in a record is that of the data of all records since the log was created: a record is only
-//! valid after its predecessors. An entry is written straight into the batch buffer, without a message, a
-//! vector or a copy of its own: its small fields go through a stack array, its payload is copied once.
+//! A record's checksum covers the data of all records since the log was created, so a record is valid only
+//! after its predecessors. Entries are encoded by hand, straight into the batch's buffer, so that an entry
+//! needs no allocation and its payload is copied only once.
 
 use bytes::{BufMut, Bytes};
 use prost::Message;
@@ -73,7 +74,8 @@ impl Encoder {
         }
     }
 
-    /// Appends a record with the checksum so far. Such a record begins each segment, and seals the log of a stopped member.
+    /// Appends a record that holds the rolling checksum. Such a record begins each segment, and seals the log
+    /// at shutdown.
     pub(crate) fn crc_record(&mut self) {
         self.frame(CRC, &[], &[]);
     }

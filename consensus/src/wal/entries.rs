@@ -14,8 +14,8 @@ use oxetcd_limits::CodePath;
 
 /// The entries of a log, read on demand.
 ///
-/// A handle that came with a [`Wal`](super::Wal) follows its appends, whose entries can be read once they are synced. That WAL
-/// purges no segment that the handle still refers to. Clones share their state.
+/// A handle that was returned with a [`Wal`](super::Wal) sees that WAL's appends, and can read their entries
+/// once they are synced. The WAL purges no segment that the handle still refers to. Clones share their state.
 #[derive(Clone)]
 pub struct WalEntries(Arc<Mutex<Indexed>>);
 
@@ -44,7 +44,7 @@ impl WalEntries {
         self.lock().index.run_of(index).map(|run| run.term)
     }
 
-    /// About the size on disk of the entries after `index`.
+    /// The approximate size on disk of the entries after `index`.
     pub fn bytes_after(&self, index: u64) -> u64 {
         self.lock().index.bytes_after(index)
     }
@@ -81,7 +81,7 @@ impl WalEntries {
         })
     }
 
-    /// The entry at `index`, and those after it in its run.
+    /// Reads the entry at `index`, and the later entries of its [`Run`].
     fn rest_of_run(&self, index: u64) -> Result<Vec<Entry>, WalError> {
         let log = self.lock();
         let run = log.index.run_of(index).ok_or(WalError::NoSegmentFor(index))?;

@@ -16,7 +16,7 @@ use oxetcd_limits::Limit;
 /// A run ends at this size. Reading an entry begins at the start of its run.
 const RUN_BYTES: u64 = 256 << 10;
 
-/// The place of one record, or of several in a row.
+/// The location of one record, or of several consecutive records.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Extent {
     pub(super) segment: SegmentName,
@@ -33,7 +33,8 @@ pub(super) struct Run {
     pub(super) last: u64,
     pub(super) term: u64,
     pub(super) extent: Extent,
-    /// The size of all earlier runs, discarded ones included. Only differences have a meaning.
+    /// The total size of all earlier runs, including discarded ones. Only the difference between two such
+    /// values is meaningful.
     bytes_before: u64,
 }
 
@@ -56,7 +57,8 @@ pub(super) struct LogIndex {
     runs: VecDeque<Run>,
     /// Whether replaced entries follow the last run in its file. The run must not grow then, or it would span them.
     is_truncated: bool,
-    /// The oldest segment that the last purge would have kept even without this index.
+    /// The sequence number of the oldest segment that the last purge would have kept even if this index did
+    /// not refer to it.
     pub(super) retained_segment: u64,
 }
 

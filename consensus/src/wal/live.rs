@@ -1,6 +1,7 @@
 //! Reads a log that another process may be writing, without locking it.
 //!
-//! Records are only appended, so the bytes up to the end of a valid record never change, and can be copied at leisure.
+//! Records are only appended, so the bytes up to the end of a valid record never change. They can be copied
+//! while the writer continues.
 
 use super::{
     Wal,
@@ -41,10 +42,12 @@ impl Wal {
         Err(WalError::NotFound(dir.to_owned()))
     }
 
-    /// The segments, each with a length in bytes, that go with a copy of the state at the index `applied`.
+    /// Returns the segments to copy together with a state whose applied index is `applied`, each with the
+    /// number of bytes to copy.
     ///
-    /// They end before the first record of a later snapshot, from which that state could not start. A damaged segment has the length
-    /// `u64::MAX`, so that its copy shows the damage too.
+    /// The copy ends before the first record of a later snapshot, because a member would start from that
+    /// snapshot, and the copied state is older. A damaged segment has the length `u64::MAX`, so that it is
+    /// copied whole and the copy shows the damage too.
     ///
     /// # Errors
     /// When a segment cannot be read, as after its owner has purged it.
@@ -72,7 +75,8 @@ impl Wal {
                     Ok(Next::Record(_)) => {}
                     Ok(Next::End) => break reader.offset(),
                     Err(error @ WalError::Io { .. }) => return Err(error),
-                    // A record that is being written can look like any damage.
+                    // A record that is being written can look like any kind of damage. It is left out if it
+                    // is in the last segment, and the copy already reaches `applied`.
                     _ if names.last() == Some(name) && last_index >= applied => break reader.offset(),
                     _ => break u64::MAX,
                 }

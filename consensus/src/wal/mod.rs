@@ -17,20 +17,19 @@
 //! one `fdatasync` however many entries it has. An append that need not be durable yet (a moved commit index)
 //! stays in the buffer and is written with the next synced append.
 //!
-//! **Segments.** A segment is cut when it has reached its size: the file is truncated to what was written and
-//! synced, the next one gets its header under a temporary name, is synced and then renamed. So a segment
-//! with a real name is always whole up to its header, and only the last one can have a torn end. The next
-//! file is preallocated in advance (as `0.tmp`), so that a full disk is met at a cut, not in
-//! the middle of a batch, and a sync has no new file length to write.
+//! **Segments.** A segment is *cut* when it has reached its size: its file is truncated to the written bytes,
+//! and synced. The next segment then gets its header under a temporary name, is synced, and is renamed. So a
+//! segment with a real name always has a complete header, and only the last segment can have a torn end. The
+//! next file is preallocated (as `0.tmp`), so that a full disk shows at a cut and not in the middle of a
+//! batch, and so that a sync need not write a new file length.
 //!
-//! **Failure.** After a failed write or sync the disk's contents are unknown: the page cache may have dropped the bytes
-//! and report success the next time. So the first error poisons the log, every later call fails, and the member has to
-//! stop and read its log again, from the disk: see `settle`.
+//! **Failure.** After a failed write or sync, the disk's contents are unknown: the kernel may have dropped
+//! the bytes, and may report success the next time. So the first error *poisons* the log, which makes every
+//! later call fail. The member has to stop, and read its log from the disk again; see `settle`.
 //!
 //! **Locking.** Opening a log locks and repairs it. [`Wal::read_newest`] does neither.
 
 mod decode;
-mod directory;
 mod encode;
 mod entries;
 mod error;
@@ -38,7 +37,6 @@ mod index;
 mod live;
 mod name;
 mod open;
-mod options;
 mod replay;
 mod segments;
 mod settle;
@@ -48,7 +46,6 @@ use encode::Encoder;
 pub use entries::WalEntries;
 pub use error::WalError;
 use index::Extent;
-pub use options::WalOptions;
 pub use replay::Replay;
 use segments::Segments;
 
@@ -64,6 +61,22 @@ const ZEROED_BYTES: u64 = 256 << 10;
 const SMALL_APPEND_BYTES: u64 = 16 << 10;
 const PAGE_BYTES: usize = 4096;
 
+/// Settings of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WalOptions {
+    /// A segment is closed once it has reached this many bytes; new ones are preallocated to it.
+    pub segment_bytes: u64,
+    /// Whether to fsync. `false` is faster, but a power cut loses the last writes (`--unsafe-no-fsync`).
+    pub fsync: bool,
+}
+
+impl Default for WalOptions {
+    /// 64,000,000-byte segments, with fsync.
+    fn default() -> WalOptions {
+        WalOptions { segment_bytes: Limit::WalSegmentBytes.cap(64_000_000), fsync: true }
+    }
+}
+
 /// A write-ahead log, open for appending.
 pub struct Wal {
     segments: Segments,
@@ -73,7 +86,7 @@ pub struct Wal {
     /// The index of the last entry or snapshot. The next segment is named after the index that follows.
     last_index: u64,
     encoder: Encoder,
-    /// Bytes of the last segment that are written; the encoder's pending bytes go here.
+    /// How many bytes of the last segment are written. The encoder's pending bytes go to this offset.
     offset: u64,
     /// The end of the synced part of the last segment.
     synced: u64,
@@ -122,9 +135,9 @@ impl Wal {
 
     /// Appends a snapshot record, durably. The snapshot itself must be durable before.
     ///
-    /// A record above the commit index belongs to a leader's snapshot. A hard state that commits it is part
-    /// of the same write: without one the record is ignored, and with entries between the two, a torn write
-    /// could leave a gap.
+    /// A record above the commit index belongs to a leader's snapshot. A restart ignores such a record, so a
+    /// hard state that commits it is part of the same write. If that hard state came only after further
+    /// entries, a torn write could keep those entries but not the hard state, and the log would have a gap.
     ///
     /// # Errors
     /// [`WalError::NoConfState`] for a record without membership; [`WalError::Io`], after which the log is
@@ -154,7 +167,8 @@ impl Wal {
         self.poison_on_error(done)
     }
 
-    /// Unlocks the segments that hold nothing above `index`, so that they may be removed.
+    /// Unlocks the segments that hold nothing above `index`, so that they may be removed. The caller must
+    /// first have saved the record of a snapshot at `index` or later, from which a restart can begin.
     pub fn release_to(&mut self, index: u64) {
         self.segments.release_to(index);
     }
@@ -200,7 +214,8 @@ impl Wal {
         Ok(())
     }
 
-    /// As [`Wal::close`], but marks the end first, so that the next start can cut off junk after it.
+    /// As [`Wal::close`], but first writes a seal, which marks the end of the log. The next startup can then
+    /// cut off junk that follows the seal.
     ///
     /// # Errors
     /// As [`Wal::close`].
@@ -210,9 +225,11 @@ impl Wal {
         self.close()
     }
 
-    /// Stops a member before it logs a gap, which its next start would refuse, or a second vote in one term.
+    /// Panics before a member logs a gap, which its next startup would refuse, a lower term, or a second vote
+    /// in one term.
     ///
-    /// Only a member's log has an index. Tools and tests may write any records.
+    /// Only a member's own log is checked, which is recognized by its [`WalEntries`]. Tools and tests may
+    /// write any records.
     fn assert_continues(&self, entries: &[raftpb::Entry], hard_state: Option<&raftpb::HardState>) {
         if let Some(first) = entries.first().map(raftpb::Entry::index) {
             assert!(
@@ -231,7 +248,7 @@ impl Wal {
 
     /// Buffers `entries`, and adds their future places in the segment to the index.
     fn put_entries(&mut self, entries: &[raftpb::Entry]) -> Result<(), WalError> {
-        // A batch is never split: the segment is cut after it.
+        // All entries go to the current segment, because a segment is cut only after a whole batch.
         let segment = self.segments.last()?.name;
         let mut indexed = self.entries.as_ref().map(WalEntries::lock);
         for entry in entries {
@@ -294,7 +311,8 @@ impl Wal {
         let is_preallocated = step_end <= self.options.segment_bytes;
         if is_new_step && is_worthwhile && is_preallocated {
             CodePath::WalZeroedAhead.taken();
-            // Page by page: one large write would be cached as one unit, which each append would then dirty.
+            // The zeros are written page by page. The kernel would cache one large write as one unit, and
+            // each later append would then dirty all of it.
             for offset in (end.next_multiple_of(PAGE_BYTES as u64)..step_end).step_by(PAGE_BYTES) {
                 self.segments.last()?.write(&[0; PAGE_BYTES], offset)?;
             }
@@ -307,8 +325,8 @@ impl Wal {
         if self.options.fsync
             && let Err(error) = self.segments.last()?.sync()
         {
-            // Cut off the unsynced bytes, which were never acknowledged. Some kernels refuse to read them, and that would stop
-            // the next start.
+            // Cut off the unsynced bytes, which were never acknowledged. Some kernels refuse to read them
+            // after a failed sync, which would make the next startup fail.
             let _ = self.segments.last()?.truncate(self.synced);
             return Err(error);
         }
@@ -325,7 +343,8 @@ impl Wal {
         }
     }
 
-    /// Closes the last segment and opens the next.
+    /// Syncs and closes the last segment, and only then starts the next. In any other order, a crash could
+    /// leave a hole in the middle of the log.
     fn cut(&mut self) -> Result<(), WalError> {
         CodePath::WalCut.taken();
         self.write()?;
@@ -337,6 +356,7 @@ impl Wal {
         self.synced = 0;
         self.put_header();
         self.write_and_sync()?;
+        assert!(self.encoder.pending().is_empty(), "a segment gets its name only after its header");
         self.segments.name_last(self.last_index.saturating_add(1))
     }
 }

@@ -1,4 +1,4 @@
-//! Creates, opens and reads a WAL.
+//! Finds, creates, opens and reads a WAL.
 //!
 //! Opening for writing has four steps. The log is not repaired until the scan has accepted it.
 //!
@@ -10,21 +10,46 @@
 //! The *indexed* variants leave the entries on disk, and return a [`WalEntries`]. The others load all entries into memory.
 
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::encode::Encoder;
 use super::entries::{WalEntries, read_all};
 use super::error::{WalError, io_error};
 use super::index::LogIndex;
+use super::name::{SegmentName, list_segments};
 use super::replay::{self, Replay, Tail};
-use super::segments::{Segments, remove_temporaries};
+use super::segments::{Segments, remove_temporaries, temporaries};
 use super::settle::{back_up_torn_segment, settle, sync_parent};
 use super::{Wal, WalOptions};
 use crate::disk::{Disk, Open};
 use crate::pb::walpb;
 
 impl Wal {
+    /// Whether a directory holds a log; `false` if it cannot be listed. To decide whether to create a log,
+    /// use [`Wal::try_exists`], which does not mistake an I/O error for a new member.
+    pub fn exists(disk: &dyn Disk, dir: &Path) -> bool {
+        Wal::try_exists(disk, dir).unwrap_or(false)
+    }
+
+    /// Whether a directory holds a log. A missing directory holds none.
+    ///
+    /// # Errors
+    /// [`WalError::Io`] if the directory cannot be listed.
+    pub fn try_exists(disk: &dyn Disk, dir: &Path) -> Result<bool, WalError> {
+        Ok(!list_segments(disk, dir)?.is_empty())
+    }
+
+    /// The log's own files in `dir`; none if it cannot be listed.
+    #[doc(hidden)]
+    pub fn files(disk: &dyn Disk, dir: &Path) -> Vec<PathBuf> {
+        let names = disk.list(dir).unwrap_or_default();
+        let temporaries = temporaries(disk, dir);
+        let is_own =
+            |name: &&String| SegmentName::parse(name).is_some() || temporaries.contains(&dir.join(name));
+        names.iter().filter(is_own).map(|name| dir.join(name)).collect()
+    }
+
     /// Creates a log, atomically: its first segment is written under a temporary name. `dir` may exist, and its other files stay.
     ///
     /// # Errors
@@ -42,7 +67,8 @@ impl Wal {
         sync_parent(disk.as_ref(), dir)?;
         let mut segments = Segments::new(disk.clone(), dir, Vec::new(), options.segment_bytes);
         segments.take_next()?;
-        // Check again, now that the temporary file's lock keeps other processes out.
+        // Another process may have created the log since the first check. The temporary file's lock now keeps
+        // other processes out.
         if Wal::try_exists(disk.as_ref(), dir)? {
             return Err(WalError::Exists(dir.to_owned()));
         }
@@ -118,7 +144,8 @@ impl Wal {
             poisoned: None,
             entries: None,
         };
-        // Write the header again: a later start may begin at this segment, and needs the metadata and the hard state.
+        // A later startup may begin to read at this segment, and then needs the metadata and the hard state.
+        // So the header is written again.
         if tail.lacks_header {
             tracing::warn!(dir = %dir.display(), "the newest WAL segment has lost its header, and may have lost entries");
             wal.put_header();
@@ -239,7 +266,8 @@ fn truncate_tail(disk: &dyn Disk, dir: &Path, tail: &mut Tail, options: WalOptio
         |error: &io::Error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
     let mut allocated = allocate();
     if allocated.as_ref().is_err_and(is_full) {
-        // This segment is needed before the spare one that a crash has left.
+        // The current segment is needed first, so it takes the space of the spare segment that a crash has
+        // left.
         remove_temporaries(disk, dir);
         allocated = allocate();
     }

@@ -6,8 +6,8 @@
 //! * An entry replaces the entry at its index and all later ones.
 //! * The last hard state counts.
 //! * The start's own record must appear. If that snapshot came from a leader, it voids a conflicting log before the record.
-//!
-//! Only the last segment may be torn, because each segment is synced before the next one gets its name.
+//! * The start's own record must appear. If that snapshot came from a leader and conflicts with the entries
+//!   before the record, it discards them.
 
 use std::path::Path;
 
@@ -145,11 +145,13 @@ impl Collector {
         let entry: raftpb::Entry = decode(record, path)?;
         self.last_index = entry.index();
         if entry.index() <= start {
-            // The snapshot covers this entry, but the entry still voids all later ones that were read before it.
+            // The snapshot covers this entry, so it is not indexed. But it still replaces all entries with
+            // higher indexes that were read before it.
             self.index.clear();
             self.start_term = (entry.index() == start).then_some(entry.term());
         } else {
-            // A new leader's entries replace what an old one had left uncommitted.
+            // A new leader's entries may replace uncommitted entries of an earlier leader, so the index may
+            // go back. It must not skip ahead, which would mean that entries are missing.
             let last = self.index.last_index().unwrap_or(start);
             if entry.index() - 1 > last {
                 return Err(WalError::EntryGap { last, found: entry.index() });
@@ -256,7 +258,9 @@ pub(crate) fn refuse_in_use(disk: &dyn Disk, dir: &Path) -> Result<(), WalError>
 
 /// The newest snapshot record that is not above the last commit index; the beginning if there is none.
 ///
-/// A record above it was written by a follower that received a snapshot and stopped before committing it.
+/// A record above the commit index was written by a follower that received a snapshot, and crashed before it
+/// logged the hard state that commits it. That follower has not acknowledged the snapshot, so it can ignore
+/// the record.
 pub(crate) fn newest_snapshot(disk: &dyn Disk, dir: &Path) -> Result<walpb::Snapshot, WalError> {
     let names = list_segments(disk, dir)?;
     let mut commit = None;

@@ -68,6 +68,15 @@ impl Segment {
     }
 }
 
+/// When the log needs a new segment file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    /// The log cannot continue without the file, which may take the disk's last free space.
+    Now,
+    /// The file is a spare, and must leave room for other files.
+    Later,
+}
+
 /// The segments of a log.
 pub(super) struct Segments {
     disk: Arc<dyn Disk>,
@@ -99,11 +108,11 @@ impl Segments {
         self.held.last_mut().ok_or_else(|| WalError::NotFound(self.dir.clone()))
     }
 
-    /// Creates the next segment's file. It takes the disk's last free space only if it `is_needed` now.
-    fn prepare(&self, is_needed: bool) -> Result<(PathBuf, Box<dyn DiskFile>), WalError> {
+    /// Creates and preallocates the next segment's file, under a temporary name.
+    fn prepare(&self, need: Need) -> Result<(PathBuf, Box<dyn DiskFile>), WalError> {
         let [path, _] = temporaries(self.disk.as_ref(), &self.dir);
         let mut file = self.disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
-        if !is_needed {
+        if need == Need::Later {
             file.check_spare(self.segment_bytes).map_err(io_error("allocate", &path))?;
         }
         file.allocate(self.segment_bytes).map_err(io_error("allocate", &path))?;
@@ -113,7 +122,7 @@ impl Segments {
     /// Preallocates the next segment. A failure is only logged: space may be freed before the segment is
     /// needed.
     fn prepare_or_warn(&mut self) {
-        match self.prepare(false) {
+        match self.prepare(Need::Later) {
             Ok(next) => self.next = Some(next),
             Err(error) => tracing::warn!(%error, "failed to preallocate the next WAL segment"),
         }
@@ -124,7 +133,7 @@ impl Segments {
     pub(super) fn take_next(&mut self) -> Result<(), WalError> {
         let (path, file) = match self.next.take() {
             Some(next) => next,
-            None => self.prepare(true)?,
+            None => self.prepare(Need::Now)?,
         };
         let sequence = self.held.last().map_or(0, |last| last.name.sequence + 1);
         self.held.push(Segment { name: SegmentName { sequence, first_index: 0 }, path, file });
@@ -151,7 +160,8 @@ impl Segments {
         Ok(())
     }
 
-    /// Unlocks the segments before the last one that begins below `index`.
+    /// Unlocks the segments that precede the last segment whose first index is below `index`. That segment
+    /// stays locked, because a restart from `index` may have to read it.
     pub(super) fn release_to(&mut self, index: u64) {
         let keep_from = self.held.iter().rposition(|segment| segment.name.first_index < index).unwrap_or(0);
         self.held.drain(..keep_from);

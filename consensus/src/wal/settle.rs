@@ -1,10 +1,12 @@
 //! Syncs a WAL before its owner reads it, so that appends follow only data that is on disk.
 //!
-//! The page cache may hold more than the disk. After a failed sync its pages count as clean: they stay
-//! readable until a power cut, no later sync writes them, and on ext4 even rewriting them fails in
-//! preallocated space. Appending after them would leave a hole. Only the last segment can be affected,
-//! because a segment is closed after a successful sync. So that one is synced and then reread from disk.
-//! The other segments and the directories are only synced, as they may just have been copied here.
+//! The page cache may hold data that the disk lacks. After a failed sync, the affected pages count as clean:
+//! they stay readable until a power cut, and no later sync writes them. On ext4, even rewriting them fails in
+//! preallocated space. Appending after those pages would leave a hole on the disk.
+//!
+//! Only the last segment can be affected, because a segment is closed only after a successful sync. So the
+//! last segment is synced, dropped from the cache, and then read from the disk. The other segments and the
+//! directories are only synced, in case they were just copied here and are not durable yet.
 
 use std::{io::ErrorKind, path::Path};
 
@@ -27,7 +29,8 @@ pub(super) fn settle(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
     let path = dir.join(last.file_name());
     let mut file = disk.open(&path, Open::Write).map_err(io_error("lock", &path))?;
     if let Err(error) = file.settle() {
-        // This data was never reported as durable. If the disk still fails, the next sync reports it.
+        // The data that failed to sync was never reported as durable, so startup can continue without it. If
+        // the disk still fails, the next sync reports that.
         tracing::warn!(path = %path.display(), %error, "failed to sync the WAL; some unacknowledged writes are not on disk");
     }
     disk.sync_dir(dir).map_err(io_error("sync", dir))?;

@@ -2,7 +2,7 @@
 
 mod chaos;
 mod cluster;
-mod founding;
+mod initial_state;
 mod membership;
 mod replacement;
 mod restarts;

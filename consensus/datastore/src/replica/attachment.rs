@@ -1,8 +1,9 @@
 //! Moves leadership away from a member that reaches the log, but not the records.
 //!
-//! The log and the records have separate connections, so a rotated password or a connection limit can break only one of
-//! them. A member that cannot renew its registration, which is stored with the records, is *detached*. A detached leader
-//! still appends, but neither applies nor flushes, and so soon stops the writes of all members.
+//! The log and the key-value records have separate connections, so a rotated password or a connection limit
+//! can break only one of them. Each member regularly renews its *registration*, a row that is stored with the
+//! records. A member that cannot renew it is *detached*. A detached leader still appends, but neither applies
+//! nor flushes, and so soon stops the writes of all members.
 //!
 //! A detached leader cannot read the other registrations either, so every message says whether its sender is detached:
 //!
@@ -47,8 +48,8 @@ impl Attachment {
 }
 
 impl<R> Replica<R> {
-    /// Reports for how long this member has tried in vain to renew its registration. Time in which it has not tried, as
-    /// during a flush that waits for a shard, does not count.
+    /// Reports how long this member has been failing to renew its registration. Time in which it has not
+    /// tried, as during a flush that waits for a shard, does not count.
     #[doc(hidden)]
     pub fn set_outage(&mut self, outage: Duration) {
         self.attachment.outage = outage;

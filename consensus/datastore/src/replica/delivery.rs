@@ -23,10 +23,19 @@ use std::collections::VecDeque;
 const BACKLOG_BYTES: usize = 16 << 20;
 const BACKLOG_ENTRIES: u64 = 4096;
 
+/// How the term of a confirmed batch compares with this member's term.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BatchTerm {
+    Current,
+    New,
+}
+
+/// This member's progress through the log; see the diagram in the module's header.
 pub(super) struct Delivery {
     /// The last delivered entry.
     pub(super) index: u64,
-    /// The log's hash at `index`. It is unknown after a start, when `index` may even be in the middle of a batch.
+    /// The log's hash at `index`. It is unknown after startup, when `index` may even be in the middle of a
+    /// batch.
     hash: Option<u64>,
     /// The highest position that is known to be durable.
     confirmed: Option<Position>,
@@ -82,17 +91,19 @@ impl Delivery {
     }
 
     /// Whether a confirmation of the log up to `last` is merely late, and can be ignored.
-    fn is_outdated(&self, last: Position, is_new_term: bool) -> bool {
+    fn is_outdated(&self, last: Position, batch_term: BatchTerm) -> bool {
         match self.confirmed {
             // Within a term, messages may be reordered. A new term with a shorter log has lost commits instead.
-            Some(known) => !is_new_term && last.index < known.index,
-            // The state that this member has loaded at its start may be newer than the message.
+            Some(known) => batch_term == BatchTerm::Current && last.index < known.index,
+            // Nothing is confirmed yet. The state that this member loaded at startup may be newer than the
+            // message.
             None => last.index < self.index,
         }
     }
 
     /// Records that `batch` is delivered, which implies that it is durable.
     fn advance(&mut self, batch: &Batch) {
+        assert!(batch.last.index > self.index, "no entry is delivered twice");
         self.index = batch.last.index;
         self.hash = Some(batch.last.hash);
         self.held = None;
@@ -103,7 +114,8 @@ impl Delivery {
         }
     }
 
-    /// Drops a held row that reaches the `confirmed` position, so that the row is read again. A page after it would be empty.
+    /// Drops a held row that reaches the `confirmed` position, so that the row is read again and checked
+    /// against that position. Reading on after the row would return an empty page.
     fn drop_held_if_it_reaches(&mut self, confirmed: Position) {
         self.held.take_if(|held| held.last.index >= confirmed.index);
     }
@@ -151,9 +163,9 @@ impl<R> Replica<R> {
     }
 
     /// Takes a batch that a leader has confirmed. If it cannot be delivered now, it is read from the database later.
-    pub(super) fn confirm(&mut self, batch: &Batch, is_new_term: bool) {
+    pub(super) fn confirm(&mut self, batch: &Batch, batch_term: BatchTerm) {
         let last = batch.last;
-        if self.delivery.is_outdated(last, is_new_term) {
+        if self.delivery.is_outdated(last, batch_term) {
             return;
         }
         if let Some(known) = self.delivery.confirmed
@@ -176,6 +188,8 @@ impl<R> Replica<R> {
         if batch.last.index <= index || self.is_in_doubt() {
             return;
         }
+        // Rows are read in order, so a gap means that the database has trimmed entries that this member
+        // needs.
         if batch.previous.index > index {
             return self.emit(Output::Stop(Stop::Trimmed(index)));
         }
@@ -187,7 +201,7 @@ impl<R> Replica<R> {
         let Ok(mut entries) = batch.entries() else {
             return self.emit(Output::Stop(Stop::Damaged(batch.last.index)));
         };
-        // The state that this member has loaded at its start may contain a part of the batch.
+        // The state that this member loaded at startup may contain a part of the batch.
         let already_applied = (index - batch.previous.index) as usize;
         entries.drain(..already_applied.min(entries.len()));
         self.delivery.advance(batch);
@@ -228,8 +242,9 @@ impl<R> Replica<R> {
     /// Handles a page of the log. Delivers all rows, but holds the last row unless it ends at `confirmed`.
     pub(super) fn on_page(&mut self, after: u64, confirmed: Option<Position>, batches: Vec<Batch>) {
         let mut held = self.delivery.held.take();
-        // The row that was held when the call began came from a replaced primary, and a shorter row has been delivered in its
-        // place. The gap before this page must not be taken for a trimmed log.
+        // A row was held when this call began, but it came from a replaced primary, and a shorter row has
+        // been delivered in its place since. The page therefore begins too late. It is dropped, because the
+        // gap before it would be mistaken for a trimmed log.
         let continues_replaced_row = held.is_none() && after > self.delivery.index;
         if continues_replaced_row {
             return;

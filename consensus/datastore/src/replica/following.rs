@@ -1,12 +1,13 @@
 //! A follower: it tracks the leader, and claims the next term when the head has not changed for an election timeout, or
 //! longer on a slow database (see `pace`).
 //!
-//! The election timer restarts when the follower *observes* a new term or beat. It does not restart on every message: a
-//! leader that reaches its peers but cannot write must be replaced. The leader's messages carry the beat, so a follower
-//! polls the head only when they stop. A claim is conditional on the observed term and beat, so it fails if the leader
-//! has written since, or if another member has claimed first.
+//! The *head* is the row that every write updates, and its *beat* is a counter that every write raises. The
+//! election timer restarts when the follower *observes* a new term or beat. It does not restart on every
+//! message, because a leader that reaches its peers but cannot write must be replaced. The leader's messages
+//! carry the beat, so a follower polls the head only when they stop. A claim is conditional on the observed
+//! term and beat, so it fails if the leader has written since, or if another member has claimed first.
 
-use super::{Call, Output, Replica, WriteCall, optional_id, reads::Round};
+use super::{Call, Output, Replica, WriteCall, delivery::BatchTerm, optional_id, reads::Round};
 use crate::{Claim, Commit, Evidence, Head, Message, entry::mix};
 use oxetcd_limits::Limit;
 use std::time::Duration;
@@ -96,12 +97,12 @@ impl<R> Replica<R> {
     pub(super) fn on_commit(&mut self, from: u64, commit: Commit) {
         let Commit { batch, beat, timeout_ms, offset } = commit;
         let term = batch.term;
-        let is_new_term = term > self.term;
+        let batch_term = if term > self.term { BatchTerm::New } else { BatchTerm::Current };
         let is_own_term = term == self.term && self.leading.is_some();
         if term < self.term || is_own_term {
             return;
         }
-        self.confirm(&batch, is_new_term);
+        self.confirm(&batch, batch_term);
         if self.is_in_doubt() {
             return;
         }
@@ -125,14 +126,16 @@ impl<R> Replica<R> {
 
     /// Becomes a follower in a later term, whose claim is confirmed.
     pub(super) fn enter_term(&mut self, term: u64) {
+        assert!(term > self.term, "the term never falls");
         self.step_down();
         self.term = term;
         self.following = Following::default();
         self.reads.forget_request();
     }
 
-    /// How long to wait for a leader's next beat. A leader derives its exclusive period from its own election timeout, so a
-    /// follower with a shorter timeout must not claim sooner.
+    /// How long to wait for a leader's next beat. A leader assumes that nobody claims a term within half of
+    /// its own election timeout, and serves reads on that assumption. So a follower with a shorter timeout
+    /// must use the leader's.
     fn timeout_for_leader(&self, leader_timeout_ms: u64) -> Duration {
         self.election_timeout.max(Duration::from_millis(leader_timeout_ms))
     }
@@ -144,7 +147,8 @@ impl<R> Replica<R> {
 
     /// Records a new state of the head, and restarts the election timer with at least `patience`.
     fn observe(&mut self, term: u64, beat: u64, patience: Duration) {
-        // Up to an eighth more spreads the members' claims. Simultaneous claims are safe, but all except one are wasted.
+        // A random extra wait of up to one eighth spreads the members' claims. Simultaneous claims are safe,
+        // but all except one are wasted.
         let jitter = patience / 8 / 256 * u32::from(mix(self.config.seed ^ term) as u8);
         let claim_at = self.now.saturating_add(patience).saturating_add(jitter + self.yield_handicap());
         self.following.observed = Some(Observed { term, beat, claim_at, awaits_write: !patience.is_zero() });

@@ -1,10 +1,14 @@
 //! The leader: it appends one batch at a time, and sends each confirmed batch to the followers.
 //!
 //! # A term
-//! A new leader first appends an empty entry. Once that append is confirmed, the term is *established* and the leader
-//! *serves*. An idle leader appends empty batches, which raise the head's beat and so keep the followers from claiming.
-//! A leader without a confirmed write for the write timeout (see `pace`) is *stalled*. It stops serving, and ends its term even if
-//! the append succeeds after all: clients could not renew their leases meanwhile, and a new term renews them all.
+//! The *head* is the row that every write updates, and its *beat* is a counter that every write raises. A
+//! write is *confirmed* once the database has acknowledged its commit.
+//!
+//! A new leader first appends an empty entry. Once that append is confirmed, the term is *established* and
+//! the leader *serves*. An idle leader appends empty batches, which raise the beat and so keep the followers
+//! from claiming the next term. A leader that has had no confirmed write for the write timeout (see `pace`)
+//! is *stalled*. It stops serving, and ends its term even if the append succeeds after all. Clients could not
+//! renew their leases during the stall, and a new term renews all leases.
 //!
 //! # Linearizable reads
 //! A linearizable read needs proof that no later term has begun. A confirmed append is such a proof. A read of the head
@@ -12,7 +16,10 @@
 //! only in the *exclusive period*: half an election timeout from the start of a confirmed append, when no other member
 //! can have claimed a term. A stale read would take both a replaced primary and a clock that has stopped.
 
-use super::{Call, FollowerStatus, Following, Output, Replica, WriteCall, optional_id, reads::Round};
+use super::{
+    Call, FollowerStatus, Following, Output, Replica, WriteCall, delivery::BatchTerm, optional_id,
+    reads::Round,
+};
 use crate::{Batch, Commit, Entry, Evidence, Head, Message, Position};
 use bytes::Bytes;
 use oxetcd_limits::{CodePath, Limit};
@@ -38,6 +45,15 @@ impl Successor {
     pub(super) fn from_id(id: u64) -> Self {
         optional_id(id).map_or(Successor::Any, Successor::Member)
     }
+}
+
+/// The followers that get a broadcast.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recipients {
+    /// Every follower. Heartbeats go to all, so that a follower that returns finds the leader.
+    All,
+    /// The followers that have responded within the election timeout.
+    Responsive,
 }
 
 /// The state of a leader during one term.
@@ -144,7 +160,7 @@ impl<R> Replica<R> {
             return;
         }
         // A durable claim makes all earlier commits durable.
-        self.confirm(&Batch::new(head.term, head.last, &[]), true);
+        self.confirm(&Batch::new(head.term, head.last, &[]), BatchTerm::New);
         if self.is_in_doubt() {
             return;
         }
@@ -190,7 +206,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Ends this member's term, if it has one. A pending batch may still be in the log, so it is not proposed again.
+    /// Ends this member's term, if it has one. A pending batch is dropped and not proposed again: it may be
+    /// in the log already, and would then be applied twice.
     pub(super) fn step_down(&mut self) {
         if let Some(leading) = self.leading.take() {
             self.following =
@@ -204,6 +221,7 @@ impl<R> Replica<R> {
     pub(super) fn on_appended(&mut self, began: Duration, beat: u64) {
         let Some(leading) = &mut self.leading else { return };
         let Some(PendingAppend { batch, reads_end }) = leading.pending.take() else { return };
+        assert_eq!(batch.previous, leading.last, "a leader appends one batch at a time, at the end");
         leading.last = batch.last;
         leading.beat = beat;
         leading.is_established = true;
@@ -211,8 +229,10 @@ impl<R> Replica<R> {
         leading.extend_exclusive_period(began + self.election_timeout / 2);
         leading.offset += batch.data.len() as u64;
         let is_stalled = leading.is_stalled;
-        self.broadcast(&batch, false);
-        self.confirm(&batch, false);
+        self.broadcast(&batch, Recipients::Responsive);
+        self.confirm(&batch, BatchTerm::Current);
+        // The append was conditional on this term, so it proves that no later term had begun when the reads
+        // below `reads_end` arrived.
         self.release_reads(reads_end, batch.last.index);
         if is_stalled {
             self.step_down();
@@ -241,7 +261,8 @@ impl<R> Replica<R> {
         let is_in_doubt = self.is_in_doubt();
         let write_timeout = self.write_timeout();
         let Some(leading) = &mut self.leading else { return };
-        // The first append may wait behind the rivals' claims. No lease runs before it is confirmed, so it cannot stall.
+        // Only an established term can stall. The first append may wait long behind the claims of other
+        // members, and no lease expires before that append is confirmed.
         if leading.is_established && now >= leading.confirmed_at + write_timeout {
             leading.is_stalled = true;
         }
@@ -271,7 +292,7 @@ impl<R> Replica<R> {
             self.members.contains(id) || follower.silence(self.now) < self.election_timeout
         });
         let heartbeat = Batch::new(self.term, leading.last, &[]);
-        self.broadcast(&heartbeat, true);
+        self.broadcast(&heartbeat, Recipients::All);
     }
 
     /// Plans a resignation if this leader is cut off from most members (see `roster`) or from the records (see `attachment`).
@@ -307,8 +328,9 @@ impl<R> Replica<R> {
 
     /// Builds the next batch from the waiting proposals; `None` if no append is due.
     ///
-    /// An empty batch raises the beat, but adds no row. A stranded member delivers a row only when another row follows it. So
-    /// while a member is stranded, the first idle append adds a *closing row*, which holds one empty entry.
+    /// An empty batch raises the beat, but adds no row. A *stranded* member, which reaches the database but
+    /// not the leader, delivers a row only when another row follows it. So while any member is stranded, the
+    /// first idle append adds a *closing row*, which holds one empty entry.
     fn next_batch(&mut self, reads_need_append: bool, is_awaited: &dyn Fn(u64) -> bool) -> Option<Batch> {
         let Leading { last, is_established, is_open_ended, confirmed_at, .. } = *self.leading.as_ref()?;
         let mut entries = Vec::new();
@@ -339,6 +361,7 @@ impl<R> Replica<R> {
         if let Some(leading) = &mut self.leading {
             leading.pending = Some(PendingAppend { batch: batch.clone(), reads_end: self.reads.end() });
         }
+        assert!(self.write_lane.call.is_none(), "only one write is in flight");
         self.write_lane.call = Some(WriteCall::Append { began: self.now });
         self.emit(Output::Call(Call::Append(batch)));
     }
@@ -350,15 +373,16 @@ impl<R> Replica<R> {
         self.emit(Output::Call(Call::Resign { term: self.term }));
     }
 
-    /// Sends `batch` to the followers. Silent ones get only heartbeats.
-    fn broadcast(&mut self, batch: &Batch, is_heartbeat: bool) {
+    /// Sends the confirmed `batch` to `recipients`. A follower whose window is full gets only the batch's end
+    /// position, and reads the entries from the database.
+    fn broadcast(&mut self, batch: &Batch, recipients: Recipients) {
         let Some(leading) = &self.leading else { return };
         let Leading { beat, offset, .. } = *leading;
         let timeout_ms = self.config.member.timeout_ms;
         let offset_before_batch = offset - batch.data.len() as u64;
         let mut messages = Vec::new();
         for (id, follower) in &leading.followers {
-            if is_heartbeat || follower.silence(self.now) < self.election_timeout {
+            if recipients == Recipients::All || follower.silence(self.now) < self.election_timeout {
                 let has_room = offset_before_batch.saturating_sub(follower.offset)
                     < Limit::DatastoreWindowBytes.cap(WINDOW_BYTES);
                 CodePath::DatastoreWindowFull.taken_if(!has_room);

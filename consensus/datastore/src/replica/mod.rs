@@ -1,6 +1,16 @@
 //! One member's part in the protocol of the log on a database. It has no thread, clock or socket.
 //!
-//! `docs/design/datastore-log.md` explains the protocol, and the terms *head*, *beat*, *confirmed* and *session*.
+//! The members keep their log in a shared database, whose conditional writes replace raft's votes and
+//! quorums. `docs/design/datastore-log.md` explains the protocol. It uses these terms:
+//!
+//! * The *head* is the one row that every write updates. It holds the term, the leader, the end of the log
+//!   and the beat.
+//! * The *beat* is a counter that every write raises. It shows that the leader is alive.
+//! * A *claim* is a write that starts the next term, on the condition that the term and the beat are
+//!   unchanged.
+//! * A write is *confirmed* when the database has acknowledged its commit, which includes the synchronous
+//!   standbys.
+//! * A *session* identifies one run of a member's process.
 //!
 //! ```text
 //!             its claim of the next term is confirmed
@@ -9,9 +19,10 @@
 //!             it resigns, sees a later term, has an append refused, or comes out of a stall
 //! ```
 //!
-//! Inputs update the state, and [`Replica::poll`] starts whatever is due as a result. Calls to the database run in two
-//! [`Lane`]s, so that a slow commit does not delay a read. A lane remembers what the member knew when its call began. The
-//! response is judged by that knowledge, because it need not show commits that were confirmed while it was in flight.
+//! Inputs update the state, and [`Replica::poll`] starts whatever work is due as a result. Calls to the
+//! database run in two [`Lane`]s, so that a slow commit does not delay a read. A lane remembers what the
+//! member knew when its call began. The response is checked against that earlier knowledge, because it need
+//! not show the commits that were confirmed while the call was in flight.
 //!
 //! Each module adds one concern to [`Replica`]:
 //!
@@ -189,7 +200,8 @@ impl<R> Replica<R> {
         replica
     }
 
-    /// Proposes `entry`, which is committed at most once. With a `term`, only if this member leads in that term.
+    /// Proposes `entry`, which is committed at most once. If `term` is given, the entry is committed only if
+    /// this member leads in that term.
     pub fn propose(&mut self, now: Duration, id: u64, entry: Entry, term: Option<u64>) {
         self.now = now;
         self.queue_own(id, entry, term);
@@ -207,7 +219,8 @@ impl<R> Replica<R> {
             Message::Commit(commit) => self.on_commit(from, commit),
             Message::Ack { term, offset, index } => self.on_ack(from, term, offset, index),
             Message::Propose { term, ttl_ms, entries } => {
-                // The sender takes this member for the leader of `term`, so only a later leader is a better recipient.
+                // The sender believes that this member leads `term`. If that is wrong, the proposals may go
+                // on only to the leader of a later term, so that they cannot circle.
                 self.queue_forwarded(term.saturating_add(1), ttl_ms, entries)
             }
             Message::ReadIndex { id } => {
@@ -284,7 +297,8 @@ impl<R> Replica<R> {
         self.delivery.applied(index);
     }
 
-    /// Whether this member holds a term, or writes to the database. A stopping member polls until it does not.
+    /// Whether this member holds a term, or has a write in flight. A member that shuts down polls until this
+    /// is false.
     pub fn is_writing(&self) -> bool {
         !self.is_stopped && (self.leading.is_some() || self.write_lane.call.is_some())
     }

@@ -1,19 +1,21 @@
 //! Tells a slow database from one that is down.
 //!
-//! An election cannot replace a database whose commits take about an election timeout. It only adds commits, and every new
-//! leader would stall in turn. So waits for a commit grow with the time that commits take, which each member measures on the
-//! renewals of its registration.
+//! An election does not help if the database's commits take about an election timeout. It only adds more
+//! commits, and every new leader would stall in turn. So the timeouts grow with the time that commits take.
+//! Each member measures that time when it renews its registration, which is its row in the database.
 //!
-//! * A leader needs two slow renewals before it waits longer, because an outage must still end its term.
-//! * A follower holds back its claim at the first sign. Even a refused claim keeps the head locked for a commit.
+//! * A leader waits longer only after two slow renewals, because a real outage must still end its term.
+//! * A follower delays its claim after one slow renewal, because even a refused claim locks the head for one
+//!   commit.
 //!
-//! No wait falls below the election timeout, from which a leader derives its exclusive period. Safety therefore does not depend
-//! on these measurements, nor on members agreeing about them.
+//! No timeout falls below the election timeout, on which the leader's linearizable reads rely. Safety
+//! therefore depends neither on these measurements, nor on the members agreeing about them.
 
 use super::Replica;
 use std::time::Duration;
 
-/// A commit that just misses a sync waits for two, and a write may first wait for another's lock on the head.
+/// The write timeout, in commits. A commit that just misses a sync waits for two syncs, and a write may first
+/// have to wait for another member's lock on the head.
 const COMMITS_PER_TIMEOUT: u32 = 4;
 
 /// How long the last two renewals took.
@@ -21,7 +23,7 @@ const COMMITS_PER_TIMEOUT: u32 = 4;
 pub(super) struct Pace([Duration; 2]);
 
 impl<R> Replica<R> {
-    /// Reports how long a renewal of this member's registration took that has succeeded.
+    /// Reports how long a successful renewal of this member's registration took.
     #[doc(hidden)]
     pub fn renewed(&mut self, took: Duration) {
         self.pace = Pace([self.pace.0[1], took]);
@@ -40,7 +42,8 @@ impl<R> Replica<R> {
         self.timeout_for(later.max(self.pending_renewal())) - self.election_timeout
     }
 
-    /// It grows only up to the request timeout, beyond which no client is served anyway.
+    /// The timeout for a database whose commits take `commit`. It grows only up to the request timeout,
+    /// beyond which no client is served anyway.
     fn timeout_for(&self, commit: Duration) -> Duration {
         commit.saturating_mul(COMMITS_PER_TIMEOUT).min(self.config.request_timeout).max(self.election_timeout)
     }

@@ -8,8 +8,9 @@
 //! keeps writing to the database. A leader *yields*, that is resigns and lets the others claim first, if more members are
 //! stranded than served, counting itself as served.
 //!
-//! The stranded members may not reach each other either, so a leader waits twice as long before each further yield. The
-//! wait has no cap: each new term renews all leases, so a lease can expire only once a term outlasts it.
+//! The stranded members may not reach each other either, so a leader waits twice as long before each further
+//! yield. The wait has no upper limit. Each new term renews all leases, so a lease can expire only once a
+//! term lasts longer than its TTL.
 
 use super::{Replica, optional_id};
 use crate::{Message, Registration, Seal};

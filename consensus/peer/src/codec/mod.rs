@@ -37,8 +37,8 @@ pub enum CodecError {
     Malformed(#[from] prost::DecodeError),
 }
 
-/// Decodes a peer's message without its `responses`. etcd uses those only within a process, and two bytes of them would
-/// become a whole message in memory.
+/// Decodes a peer's message, and skips its field `responses`. etcd uses that field only within a process.
+/// Decoding it would let a peer turn every two bytes of input into a whole message in memory.
 pub(crate) fn decode_message(mut bytes: Bytes) -> Result<Message, prost::DecodeError> {
     const RESPONSES: u32 = 14;
     let mut message = Message::default();

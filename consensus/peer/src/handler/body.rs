@@ -49,7 +49,7 @@ impl Body for PeerBody {
         match &mut self.content {
             Content::Text(text) if text.is_empty() => Poll::Ready(None),
             Content::Text(text) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(text))))),
-            Content::Stream(writer) => writer.poll_piece(cx),
+            Content::Stream(writer) => writer.poll_chunk(cx),
         }
     }
 

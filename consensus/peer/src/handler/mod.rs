@@ -1,8 +1,8 @@
 //! The server side: handles peers' requests under `/raft`.
 //!
-//! A request is rejected unless its version and cluster id headers are compatible. An unknown sender's
-//! advertised URLs are tracked so that it can be answered: a joining member hears from its peers before it
-//! has read about them in the log.
+//! A request is rejected unless its version and cluster id headers are compatible. The URLs that an unknown
+//! sender advertises are tracked, so that this member can respond to it. A joining member needs that, because
+//! it hears from its peers before it has read about them in the log.
 
 mod answer;
 mod body;
@@ -19,7 +19,7 @@ use crate::{
     status::Id,
     stream::Writer,
     stream_kind::Kind,
-    table::Inner,
+    table::Registry,
 };
 use answer::{forbidden, no_content, not_allowed, probing, text};
 use bytes::Bytes;
@@ -32,7 +32,7 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Instant};
 type Answer = Response<PeerBody>;
 
 /// Handles one request.
-pub(crate) async fn handle<B>(inner: &Arc<Inner>, request: Request<B>) -> Answer
+pub(crate) async fn handle<B>(registry: &Arc<Registry>, request: Request<B>) -> Answer
 where
     B: Body<Data = Bytes> + Send + Unpin,
     B::Error: fmt::Display + Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -49,34 +49,35 @@ where
     if request.method() != method {
         return not_allowed(&method);
     }
-    // A peer that requests a stream only reads a rejection if the response has the server version.
-    let version = (method == Method::GET).then(|| inner.common.server_version_value.clone());
-    let mut answer = match checked(inner, &request) {
+    // etcd reads the reason for a rejected stream only if the response has the server version.
+    let version = (method == Method::GET).then(|| registry.common.server_version_value.clone());
+    let mut answer = match check_headers(registry, &request) {
         Err(why) => text(StatusCode::PRECONDITION_FAILED, &why.to_string()),
         Ok(()) => match path {
-            "/raft" => post(inner, request).await,
-            "/raft/snapshot" => receive_snapshot(inner, request).await,
-            _ => stream(inner, path, request.headers()),
+            "/raft" => post(registry, request).await,
+            "/raft/snapshot" => receive_snapshot(registry, request).await,
+            _ => stream(registry, path, request.headers()),
         },
     };
     if let Some(version) = version {
         answer.headers_mut().insert(SERVER_VERSION, version);
         answer.headers_mut().insert(READS_V2, HeaderValue::from_static("true"));
-        if inner.common.host.declares_failover() {
+        if registry.common.host.declares_failover() {
             answer.headers_mut().insert(headers::FAILOVER, HeaderValue::from_static("true"));
         }
     }
-    answer.headers_mut().insert(headers::CLUSTER_ID, inner.common.cluster_id_value.clone());
+    answer.headers_mut().insert(headers::CLUSTER_ID, registry.common.cluster_id_value.clone());
     answer
 }
 
-fn checked<B>(inner: &Inner, request: &Request<B>) -> Result<(), Rejection> {
-    let common = &inner.common;
+/// Checks the request's headers, and records the abilities that they declare.
+fn check_headers<B>(registry: &Registry, request: &Request<B>) -> Result<(), Rejection> {
+    let common = &registry.common;
     headers::check(request.headers(), common.server_version, common.cluster_id).inspect_err(|why| {
         let from = headers::text(request.headers(), &SERVER_FROM);
         tracing::warn!(from, %why, path = request.uri().path(), "rejected a peer request");
     })?;
-    let peer = sender(request.headers()).and_then(|id| inner.known(id));
+    let peer = sender(request.headers()).and_then(|id| registry.known(id));
     if let Some(peer) = &peer {
         peer.ability.learn(request.headers());
     }
@@ -93,10 +94,10 @@ fn checked<B>(inner: &Inner, request: &Request<B>) -> Result<(), Rejection> {
 }
 
 /// Tracks the URLs that the sender advertises.
-fn track_sender(inner: &Arc<Inner>, id: Option<u64>, headers: &HeaderMap) {
+fn track_sender(registry: &Arc<Registry>, id: Option<u64>, headers: &HeaderMap) {
     let urls = headers::text(headers, &PEER_URLS);
     if let Some(id) = id.filter(|_| !urls.is_empty()) {
-        inner.add_remote(id, &urls.split(',').map(str::to_owned).collect::<Vec<_>>());
+        registry.add_remote(id, &urls.split(',').map(str::to_owned).collect::<Vec<_>>());
     }
 }
 
@@ -105,34 +106,33 @@ fn sender(headers: &HeaderMap) -> Option<u64> {
 }
 
 /// Opens a stream, which is the body of the response.
-fn stream(inner: &Arc<Inner>, path: &str, headers: &HeaderMap) -> Answer {
-    let kinds = [Kind::MsgApp, Kind::Message];
-    let found = kinds.into_iter().find_map(|kind| Some((kind, path.strip_prefix(kind.prefix())?)));
+fn stream(registry: &Arc<Registry>, path: &str, headers: &HeaderMap) -> Answer {
+    let found = Kind::ALL.into_iter().find_map(|kind| Some((kind, path.strip_prefix(kind.prefix())?)));
     let Some((kind, from)) = found else { return text(StatusCode::NOT_FOUND, "invalid path") };
     let Some(from) = headers::parse_id(from) else { return text(StatusCode::NOT_FOUND, "invalid from") };
-    if inner.common.host.is_removed(from) {
+    if registry.common.host.is_removed(from) {
         tracing::warn!(peer = %Id(from), "rejected a stream request from a removed member");
         return text(StatusCode::GONE, "removed member");
     }
-    let is_addressee = headers::parse_id(headers::text(headers, &RAFT_TO)) == Some(inner.common.id);
-    let Some(peer) = inner.peer(from) else {
+    let is_addressee = headers::parse_id(headers::text(headers, &RAFT_TO)) == Some(registry.common.id);
+    let Some(peer) = registry.peer(from) else {
         if is_addressee {
-            inner.common.host.dialed_by_unknown(from);
+            registry.common.host.dialed_by_unknown(from);
         }
-        track_sender(inner, Some(from), headers);
+        track_sender(registry, Some(from), headers);
         tracing::debug!(peer = %Id(from), "rejected a stream request from an unknown peer");
         return text(StatusCode::NOT_FOUND, "error sender not found");
     };
     if !is_addressee {
         tracing::warn!(
-            "local-member-id" = %Id(inner.common.id),
+            "local-member-id" = %Id(registry.common.id),
             "remote-peer-id-header" = headers::text(headers, &RAFT_TO),
             "remote-peer-id-from" = %Id(from),
             "ignored streaming request; ID mismatch"
         );
         return text(StatusCode::PRECONDITION_FAILED, "to field mismatch");
     }
-    if !inner.common.host.admits(headers::parse_id(headers::text(headers, &headers::SESSION))) {
+    if !registry.common.host.admits(headers::parse_id(headers::text(headers, &headers::SESSION))) {
         tracing::debug!(peer = %Id(from), "rejected a stream request with an unknown session");
         return text(StatusCode::NOT_FOUND, "error sender not found");
     }
@@ -141,15 +141,15 @@ fn stream(inner: &Arc<Inner>, path: &str, headers: &HeaderMap) -> Answer {
 }
 
 /// Receives one message.
-async fn post<B>(inner: &Arc<Inner>, request: Request<B>) -> Answer
+async fn post<B>(registry: &Arc<Registry>, request: Request<B>) -> Answer
 where
     B: Body<Data = Bytes> + Send + Unpin,
     B::Error: fmt::Display + Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let from = sender(request.headers());
-    track_sender(inner, from, request.headers());
+    track_sender(registry, from, request.headers());
     let failed = |why| {
-        if let Some(peer) = from.and_then(|from| inner.peer(from)) {
+        if let Some(peer) = from.and_then(|from| registry.peer(from)) {
             peer.observer.receive_failed();
         }
         text(StatusCode::BAD_REQUEST, why)
@@ -163,31 +163,31 @@ where
     };
     let length = body.len() as u64;
     let Ok(message) = decode_message(body) else { return failed("error unmarshalling raft message") };
-    if let Some(peer) = inner.peer(message.from()) {
+    if let Some(peer) = registry.peer(message.from()) {
         peer.observer.received(length);
         peer.shows_up();
     }
-    step(inner, message)
+    step(registry, message)
 }
 
 /// Passes a message on to raft.
-fn step(inner: &Inner, message: Message) -> Answer {
-    match check_envelope(inner, &message) {
+fn step(registry: &Registry, message: Message) -> Answer {
+    match check_envelope(registry, &message) {
         Err(why) => forbidden(why),
         Ok(()) => {
-            inner.common.host.step(message);
+            registry.common.host.step(message);
             no_content()
         }
     }
 }
 
-fn check_envelope(inner: &Inner, message: &Message) -> Result<(), Rejection> {
+fn check_envelope(registry: &Registry, message: &Message) -> Result<(), Rejection> {
     let (from, to) = (message.from(), message.to());
-    if inner.common.host.is_removed(from) {
+    if registry.common.host.is_removed(from) {
         tracing::warn!(peer = %Id(from), "rejected a message from a removed member");
         return Err(Rejection::RemovedSender);
     }
-    if to != inner.common.id {
+    if to != registry.common.id {
         tracing::warn!(peer = %Id(from), to = %Id(to), "rejected a message addressed to another member");
         return Err(Rejection::OtherRecipient);
     }
@@ -195,21 +195,21 @@ fn check_envelope(inner: &Inner, message: &Message) -> Result<(), Rejection> {
 }
 
 /// Receives a snapshot message and its database.
-async fn receive_snapshot<B>(inner: &Arc<Inner>, request: Request<B>) -> Answer
+async fn receive_snapshot<B>(registry: &Arc<Registry>, request: Request<B>) -> Answer
 where
     B: Body<Data = Bytes> + Send + Unpin,
     B::Error: fmt::Display,
 {
     let from = sender(request.headers());
-    track_sender(inner, from, request.headers());
-    let observer = inner.observer(from);
+    track_sender(registry, from, request.headers());
+    let observer = registry.observer(from);
     let receiving = Receiving { observer, begun: Instant::now(), is_complete: false };
     receiving.observer.snapshot_receiving();
-    let received = snapshot::receive(request.into_body(), |message| accept(inner, message)).await;
+    let received = snapshot::receive(request.into_body(), |message| accept(registry, message)).await;
     let taken = match received {
         // Spawned, so that a complete snapshot is saved even if the sender disconnects.
         Ok(received) => {
-            let taking = inner.runtime().spawn(take(inner.clone(), received, receiving));
+            let taking = registry.runtime().spawn(take(registry.clone(), received, receiving));
             taking.await.unwrap_or(Err(ReceiveError::Stopping))
         }
         Err(error) => Err(error),
@@ -233,9 +233,10 @@ impl Drop for Receiving {
     }
 }
 
-/// Saves a fully received snapshot and passes its message to raft.
+/// Saves a fully received snapshot, and then passes its message to raft. Raft discards the log when it gets
+/// the message, so the database must be durable first.
 async fn take(
-    inner: Arc<Inner>,
+    registry: Arc<Registry>,
     received: Received,
     mut receiving: Receiving,
 ) -> Result<Answer, ReceiveError> {
@@ -246,15 +247,15 @@ async fn take(
     tracing::info!(from = %from, bytes = saved.bytes, ?took, "received a snapshot");
     receiving.observer.received(saved.bytes);
     receiving.observer.snapshot_written(saved.took, saved.sync);
-    Ok(step(&inner, message))
+    Ok(step(&registry, message))
 }
 
 /// Validates a snapshot message, and returns the path for its database.
-fn accept(inner: &Inner, message: &Message) -> Result<PathBuf, ReceiveError> {
-    check_envelope(inner, message)?;
+fn accept(registry: &Registry, message: &Message) -> Result<PathBuf, ReceiveError> {
+    check_envelope(registry, message)?;
     let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
     let index = metadata.map(|metadata| metadata.index()).filter(|&index| index > 0);
     let index = index.ok_or(ReceiveError::NoSnapshot)?;
     tracing::info!(from = %Id(message.from()), index, "receiving a snapshot");
-    Ok(inner.common.host.snapshot_path(index))
+    Ok(registry.common.host.snapshot_path(index))
 }

@@ -1,4 +1,4 @@
-//! Snapshots: `POST /raft/snapshot`, a framed `MsgSnap` and behind it the database, to the end of the body.
+//! Snapshot transfers. The body of `POST /raft/snapshot` is a framed `MsgSnap`, followed by the database.
 //!
 //! The body has no declared length; only chunked encoding distinguishes a complete body from a truncated
 //! one. So a read error in the database aborts the request instead of ending it.

@@ -215,8 +215,8 @@ impl BackgroundSync {
         Ok(())
     }
 
-    /// Returns the result of the running sync. None may be skipped: the kernel reports a lost write only once, so the final
-    /// sync would succeed on a file with a hole.
+    /// Waits for the running sync, and returns its result. No result may be ignored: the kernel reports a
+    /// lost write only once, so the final sync would succeed on a file with a hole.
     async fn wait(&mut self) -> io::Result<()> {
         match self.running.take() {
             Some(running) => running.await?,
@@ -235,7 +235,7 @@ async fn create(directory: &Path) -> io::Result<(File, TempFile)> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).await?;
     loop {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        // A start removes files with this prefix, and so does etcd's.
+        // Startup removes files with this prefix, in this program and in etcd.
         let path = directory.join(format!("db.tmp.received-{}-{number}", std::process::id()));
         let mut options = File::options();
         match options.write(true).create_new(true).mode(0o600).open(&path).await {
@@ -247,6 +247,7 @@ async fn create(directory: &Path) -> io::Result<(File, TempFile)> {
 }
 
 impl TempFile {
+    /// Renames the synced file to `path`, and syncs the directory so that the name is durable too.
     async fn finish(mut self, path: &Path) -> io::Result<()> {
         let Some(temp) = &self.path else { return Ok(()) };
         fs::rename(temp, path).await?;

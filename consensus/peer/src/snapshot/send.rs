@@ -1,7 +1,8 @@
-//! Sending a database.
+//! Sends a snapshot and its database.
 //!
-//! The chunks hold a view of the host's database, which keeps it from reusing space. So every wait during a transfer has a limit,
-//! and all that holds the chunks is dropped when the transfer ends.
+//! The stream of chunks holds a read view of the host's database, which keeps the database from reusing free
+//! space. So every wait during a transfer has a time limit, and everything that holds the chunks is dropped
+//! when the transfer ends.
 
 use super::STALL_TIMEOUT;
 use crate::{
@@ -65,7 +66,7 @@ pub(crate) async fn send(peer: &Peer, message: Message) -> bool {
 }
 
 async fn transfer(peer: &Peer, mut message: Message) -> Result<u64, PeerError> {
-    // This wait has no limit, so it comes before the view is opened.
+    // This wait has no time limit, so it comes before the database's read view is opened.
     peer.redial.turn().await;
     let opened = peer.common.host.open_snapshot(&message).await?;
     message.snapshot = Some(opened.snapshot.clone());

@@ -1,4 +1,5 @@
-//! The reading end: dials a stream, reads it to its end, and redials. It tells the host when the peer's process seems dead.
+//! The reading end of a stream: it dials the peer, reads the stream to its end, and dials again. It tells the
+//! host when the peer's process seems to have died.
 
 use super::unread;
 use crate::{
@@ -49,7 +50,7 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
                     "remote-peer-id" = %Id(peer.id),
                     "established TCP streaming connection with remote peer"
                 );
-                follow(peer, kind, body).await
+                read_to_end(peer, kind, body).await
             }
             Err(error) => Some(error),
         };
@@ -105,7 +106,7 @@ async fn dial_after_loss(peer: &Peer, kind: Kind) -> Result<(Connection, Incomin
     }
 }
 
-/// Requests a stream. Its body lasts only as long as the connection is kept.
+/// Requests a stream. The caller must keep the connection for as long as it reads the body.
 async fn dial(peer: &Peer, kind: Kind) -> Result<(Connection, Incoming), PeerError> {
     let mut connection = Connection::dial(peer).await?;
     let path = format!("{}{:x}", kind.prefix(), peer.common.id);
@@ -134,7 +135,7 @@ async fn dial(peer: &Peer, kind: Kind) -> Result<(Connection, Incoming), PeerErr
 }
 
 /// Reads one stream. `None` if the peer closed it cleanly.
-async fn follow(peer: &Peer, kind: Kind, mut body: Incoming) -> Option<PeerError> {
+async fn read_to_end(peer: &Peer, kind: Kind, mut body: Incoming) -> Option<PeerError> {
     let mut decoder: Box<dyn FrameDecoder> = match kind {
         Kind::MsgApp => Box::new(MsgAppDecoder::new(peer.common.id, peer.id)),
         Kind::Message => Box::new(MessageDecoder::default()),

@@ -44,7 +44,7 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Takes the peer's outbox over.
+    /// Attaches a new stream to the peer's outbox, which ends the previous stream of that kind.
     pub(crate) fn attach(peer: Arc<Peer>, kind: Kind) -> Writer {
         let link = peer.outbox(kind).attach();
         peer.status.succeeded();
@@ -61,13 +61,13 @@ impl Writer {
     }
 
     /// The next chunk; `None` when the stream has ended.
-    pub(crate) fn poll_piece(
+    pub(crate) fn poll_chunk(
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         if !self.buffer.is_empty() {
             let alive = self.peer.outbox(self.kind).record_progress(self.link);
-            return Poll::Ready(alive.then(|| Ok(self.piece())));
+            return Poll::Ready(alive.then(|| Ok(self.chunk())));
         }
         if let Poll::Ready(alive) = self.peer.outbox(self.kind).poll_take(self.link, cx, &mut self.batch) {
             if !alive {
@@ -78,14 +78,14 @@ impl Writer {
                 self.encode(&message);
             }
             self.batch = batch;
-            return Poll::Ready(Some(Ok(self.piece())));
+            return Poll::Ready(Some(Ok(self.chunk())));
         }
         loop {
             ready!(self.heartbeat.as_mut().poll(cx));
             let quiet = self.last_write.elapsed();
             if quiet >= HEARTBEAT {
                 self.encode(&link_heartbeat());
-                return Poll::Ready(Some(Ok(self.piece())));
+                return Poll::Ready(Some(Ok(self.chunk())));
             }
             self.heartbeat.as_mut().reset(self.last_write + HEARTBEAT);
         }
@@ -104,11 +104,11 @@ impl Writer {
         }
     }
 
-    fn piece(&mut self) -> Frame<Bytes> {
+    fn chunk(&mut self) -> Frame<Bytes> {
         self.last_write = Instant::now();
-        let piece = self.buffer.split_to(self.buffer.len().min(CHUNK_BYTES)).freeze();
-        self.peer.observer.sent(piece.len() as u64);
-        Frame::data(piece)
+        let chunk = self.buffer.split_to(self.buffer.len().min(CHUNK_BYTES)).freeze();
+        self.peer.observer.sent(chunk.len() as u64);
+        Frame::data(chunk)
     }
 }
 
@@ -123,7 +123,8 @@ impl Drop for Writer {
         };
         let error = io::Error::new(io::ErrorKind::ConnectionReset, "the connection was closed");
         self.peer.failed(self.kind.name(), &PeerError::Io(error));
-        // The last write may have been lost, which would leave a gap before the next append.
+        // The last write may have been lost, which would leave a gap before the next append. So on the append
+        // stream, raft is told that the peer is unreachable even if no message was queued.
         if !waiting.is_empty() || self.kind == Kind::MsgApp {
             self.peer.undelivered(waiting);
         }

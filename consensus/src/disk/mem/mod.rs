@@ -1,8 +1,9 @@
 //! An in-memory disk with realistic, reproducible failures.
 //!
-//! Two states are kept: what the process sees, and what would be found after a power cut. A file's bytes move from the
-//! first to the second with `sync_data`, names with `sync_dir`. [`MemDisk::crash`] draws, from a seed, which 512-byte
-//! sectors and which name changes made it to the medium without a sync.
+//! The disk keeps two states: what the process sees, and what a power cut would leave. `sync_data` copies a
+//! file's bytes from the first state to the second, and `sync_dir` does the same for names.
+//! [`MemDisk::crash`] uses a seed to decide which unsynced sectors and name changes have reached the disk
+//! anyway.
 
 mod content;
 mod file;
@@ -26,8 +27,9 @@ use super::{Disk, DiskFile, Open};
 pub enum Fault {
     /// The operation does nothing and fails with this kind.
     Error(io::ErrorKind),
-    /// A write leaves at most this many of its bytes, up to the end of a sector (file systems run out of space
-    /// in blocks), and fails with `StorageFull`; any other operation just fails so.
+    /// A write stores at most this many bytes, rounded down to the end of a sector, and fails with
+    /// `StorageFull`. File systems run out of space in whole blocks. Any other operation just fails with that
+    /// error.
     ShortWrite(usize),
 }
 
@@ -46,7 +48,7 @@ struct State {
     files: BTreeMap<u64, Content>,
     next_file: u64,
     locked: BTreeSet<u64>,
-    /// Open files of an earlier epoch are dead: the process that had them has crashed.
+    /// Counts the crashes. A file that was opened before the last crash is unusable.
     epoch: u64,
     fault: Option<(u64, Fault)>,
     changes: u64,

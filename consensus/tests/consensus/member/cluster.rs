@@ -36,9 +36,9 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn unstarted(founders: u64) -> Cluster {
+    pub(super) fn unstarted(size: u64) -> Cluster {
         Cluster {
-            config: config(1, founders),
+            config: config(1, size),
             disks: BTreeMap::new(),
             up: BTreeMap::new(),
             removed: BTreeSet::new(),
@@ -49,9 +49,9 @@ impl Cluster {
         }
     }
 
-    pub(super) fn of(founders: u64) -> Cluster {
-        let mut cluster = Cluster::unstarted(founders);
-        (1..=founders).for_each(|id| cluster.start(id));
+    pub(super) fn of(size: u64) -> Cluster {
+        let mut cluster = Cluster::unstarted(size);
+        (1..=size).for_each(|id| cluster.start(id));
         cluster
     }
 

@@ -118,10 +118,10 @@ fn a_change_that_would_stop_the_cluster_is_not_made() {
 
 #[test]
 fn removing_the_leader_loses_no_command() {
-    for founders in [2, 3] {
-        let mut cluster = Cluster::of(founders);
+    for size in [2, 3] {
+        let mut cluster = Cluster::of(size);
         let leader = cluster.leader();
-        let follower = leader % founders + 1;
+        let follower = leader % size + 1;
         let removal = cluster.member(leader).remove(leader);
         for _ in 0..3 * SECOND {
             cluster.member(follower).propose([1]).unwrap();
@@ -178,7 +178,7 @@ fn a_joined_member_that_was_wiped_elects_nobody() {
 }
 
 #[test]
-fn a_replacement_that_is_opened_as_a_founder_gets_no_entry() {
+fn a_replacement_that_is_opened_as_an_initial_member_gets_no_entry() {
     let mut cluster = Cluster::of(3);
     cluster.config.members = [2, 3, 4].into();
     cluster.start(4);

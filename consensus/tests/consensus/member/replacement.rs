@@ -13,7 +13,7 @@ const NEW: u64 = 4;
 struct Run {
     cluster: Cluster,
     below: Box<dyn FnMut(u64) -> u64>,
-    /// A founder that is neither absent nor removed.
+    /// An initial member that is neither absent nor removed.
     staying: u64,
     acknowledged: Vec<u8>,
 }

@@ -47,7 +47,7 @@ fn reopening_completes_no_interrupted_creation() {
 }
 
 #[test]
-fn a_handover_avoids_a_dead_voter_and_loses_no_command() {
+fn a_leadership_transfer_avoids_a_dead_voter_and_loses_no_command() {
     for offset in 0..4 {
         let mut cluster = Cluster::of(5);
         cluster.write_all(1, 0..1);
@@ -71,7 +71,7 @@ fn a_handover_avoids_a_dead_voter_and_loses_no_command() {
 }
 
 #[test]
-fn a_handover_without_a_successor_fails_and_can_be_repeated() {
+fn a_leadership_transfer_without_a_successor_fails_and_can_be_repeated() {
     let mut cluster = Cluster::of(1);
     assert_eq!(hand_over(&mut cluster, 1), Err(ChangeError::NoSuccessor));
     cluster.add_voter(1, 2);

@@ -13,10 +13,10 @@ use super::{cluster::Cluster, config, open};
 fn stored_disk(id: u64) -> MemDisk {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/consensus/member/format1/{id}"));
     let disk = MemDisk::new();
-    for folder in ["wal", "snap"] {
-        let dir = Path::new("/var/data").join(folder);
+    for directory in ["wal", "snap"] {
+        let dir = Path::new("/var/data").join(directory);
         disk.create_dir(&dir).unwrap();
-        for file in fs::read_dir(stored.join(folder)).unwrap().map(Result::unwrap) {
+        for file in fs::read_dir(stored.join(directory)).unwrap().map(Result::unwrap) {
             let mut copy = disk.open(&dir.join(file.file_name()), Open::Create).unwrap();
             copy.write_at(&fs::read(file.path()).unwrap(), 0).unwrap();
             copy.sync_data().unwrap();
@@ -100,7 +100,7 @@ fn an_earlier_release_that_has_missed_a_change_gets_no_snapshot() {
 }
 
 #[test]
-fn founders_beside_an_earlier_release_log_no_initial_state() {
+fn initial_members_beside_an_earlier_release_log_no_initial_state() {
     for earlier in 1..=3 {
         let mut cluster = Cluster::of(3);
         pose_as_earlier(&mut cluster, earlier);

@@ -28,7 +28,7 @@ fn a_logged_change_proves_that_the_one_before_it_is_committed() {
         (".ccc.", 1, 3),
         (".c.c", 2, 2),
         (".c.c", 4, 4),
-        // A founding, or the first entries of a member that joins.
+        // A bootstrap, or the first entries of a member that joins.
         ("cc", 0, 0),
         ("ccc..", 0, 0),
         ("ccc.c", 0, 3),
@@ -42,7 +42,7 @@ fn a_logged_change_proves_that_the_one_before_it_is_committed() {
 }
 
 #[test]
-fn a_founder_with_a_torn_first_write_does_not_lead_alone() {
+fn an_initial_member_with_a_torn_first_write_does_not_lead_alone() {
     let mut torn = bootstrap(&[1, 2, 3].map(|id| (id, bytes(""))));
     torn.entries.truncate(2);
     let log = RestoredLog { entries: torn.entries, ..RestoredLog::default() };

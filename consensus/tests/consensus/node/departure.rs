@@ -85,7 +85,7 @@ fn removal_of_self() -> ConfChange {
 }
 
 #[test]
-fn self_removed_leader_leads_until_handover() {
+fn self_removed_leader_leads_until_it_has_a_successor() {
     let mut node = leader_of_two();
     // A proposal made before the removal is accepted; later proposals are dropped.
     node.propose(vec![bytes("before it")]).unwrap();

@@ -22,8 +22,8 @@ fn a_restarted_member_listens_for_three_ticks_before_it_votes() {
         let mut restarted = Member::start(Start::Joining, NodeConfig::new(ME));
         assert_eq!(sent(&restarted.receive(message(request, 1, 2)), response), []);
         assert_eq!(restarted.times_of(response, 900), [300]);
-        let mut founder = Member::start(Start::Founding, NodeConfig::new(ME));
-        assert_eq!(sent(&founder.receive(message(request, 1, 2)), response).len(), 1);
+        let mut initial_member = Member::start(Start::Founding, NodeConfig::new(ME));
+        assert_eq!(sent(&initial_member.receive(message(request, 1, 2)), response).len(), 1);
     }
 }
 

@@ -1,19 +1,22 @@
-//! Gives all founders one initial state, through the log.
+//! Gives all initial members the same initial state, through the log.
 //!
-//! Founders may be opened with different states, and their snapshots cannot show that: equal states may give different bytes.
-//! So the leader of a cluster without a common state proposes its own, every member restores it, and requests wait until then.
+//! The initial members may be opened with different states. Comparing their snapshots cannot detect that,
+//! because equal states may have different encodings. So the leader of a cluster without a common state
+//! proposes its own state, every member restores it, and requests wait until then.
 //!
-//! The state is an entry with its length in eight bytes, which is too short for a command, followed at once by its chunks. A new
-//! leader's empty entry voids an incomplete state. That leader then proposes its own.
+//! In the log, the state is a header entry that is followed directly by its chunks. The header holds the
+//! state's length in eight bytes. It cannot be mistaken for a command, whose entry has at least sixteen. The
+//! empty entry of a new leader discards an incomplete state, and that leader then proposes its own.
 //!
-//! Members send no heartbeats while they write, so the leader proposes one batch of chunks at a time, and sizes the next by how
-//! long that took. **It must append nothing else meanwhile**: a command would be taken for a chunk.
+//! A member sends no heartbeats while it writes to disk. So the leader proposes one batch of chunks at a
+//! time, and sizes the next batch by how long the last one took. **The leader must append nothing else
+//! meanwhile**, because a command would be taken for a chunk.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 
-/// Small enough that followers on a slow link keep hearing from the leader.
+/// The size of one entry. It is small enough that followers on a slow link keep hearing from the leader.
 const CHUNK_BYTES: usize = 256 << 10;
 const MIN_BATCH_BYTES: usize = 16 << 10;
 const MAX_BATCH_BYTES: usize = 8 << 20;
@@ -25,7 +28,8 @@ pub(super) struct Proposal {
     batch_bytes: usize,
     /// When the last batch was proposed.
     proposed_at: Option<Duration>,
-    /// The shortest time that a batch has taken, which smaller batches would not save.
+    /// The shortest time that any batch has taken. It estimates the fixed cost of a commit, which smaller
+    /// batches would not reduce.
     latency: Duration,
 }
 
@@ -40,7 +44,8 @@ impl Proposal {
         }
     }
 
-    /// The next entries. Call it when all earlier ones are applied.
+    /// Returns the next entries to propose. The caller waits until all earlier entries are applied, so the
+    /// time between two calls measures a batch.
     pub(super) fn next_batch(&mut self, now: Duration, heartbeat: Duration) -> Vec<Bytes> {
         let mut entries = Vec::new();
         match self.proposed_at.replace(now) {
@@ -52,7 +57,8 @@ impl Proposal {
         entries
     }
 
-    /// Aims at batches that take one to three heartbeat intervals, of the ten after which an election begins.
+    /// Adjusts the batch size, so that a batch takes one to three heartbeat intervals beyond the latency. An
+    /// election would begin after ten.
     fn resize(&mut self, elapsed: Duration, heartbeat: Duration) {
         self.latency = self.latency.min(elapsed);
         let transfer_time = elapsed - self.latency;
@@ -67,13 +73,14 @@ impl Proposal {
 /// Puts an initial state together from applied entries.
 #[derive(Default)]
 pub(super) struct Assembly {
-    /// The length of the state that has begun.
+    /// The length in the header entry, while a state is being received.
     length: Option<u64>,
     bytes: Vec<u8>,
 }
 
 impl Assembly {
-    /// Looks at the payload of the next entry. Returns false if it has to be a command.
+    /// Consumes the payload of the next entry if it is empty, a header or a chunk. Returns false if the entry
+    /// is a command.
     pub(super) fn take_entry(&mut self, data: &[u8]) -> bool {
         if data.is_empty() {
             *self = Assembly::default();

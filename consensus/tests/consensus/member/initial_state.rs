@@ -1,4 +1,4 @@
-//! Founders with different initial states.
+//! Initial members with different initial states.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use oxetcd_consensus::raftpb::{Entry, Message, MessageType};
 use super::cluster::{Cluster, SECOND};
 use super::{RESTORES, SNAPSHOTS};
 
-fn founded_with(length: usize) -> Cluster {
+fn bootstrapped_with(length: usize) -> Cluster {
     let mut cluster = Cluster::unstarted(3);
     (1..=3).for_each(|id| cluster.start_with(id, vec![id as u8; length]));
     cluster
@@ -18,10 +18,10 @@ fn founded_with(length: usize) -> Cluster {
 fn the_first_requests_see_the_first_leaders_state() {
     for id in 1..=3 {
         // Eight bytes also make the entry that begins a state.
-        let mut cluster = founded_with(8);
+        let mut cluster = bootstrapped_with(8);
         assert_eq!(cluster.read(id), Some(vec![cluster.leader() as u8; 8]));
 
-        let mut cluster = founded_with(1);
+        let mut cluster = bootstrapped_with(1);
         assert_eq!(cluster.write(id, 9), Reply::Applied(9));
         let expected = vec![cluster.leader() as u8, 9];
         cluster.restart_all();
@@ -30,7 +30,7 @@ fn the_first_requests_see_the_first_leaders_state() {
 }
 
 #[test]
-fn a_late_founder_adopts_the_state_even_if_that_is_empty() {
+fn a_late_initial_member_adopts_the_state_even_if_that_is_empty() {
     let mut cluster = Cluster::unstarted(3);
     (1..=2).for_each(|id| cluster.start(id));
     assert_eq!(cluster.read(1), Some(Vec::new()));
@@ -41,7 +41,7 @@ fn a_late_founder_adopts_the_state_even_if_that_is_empty() {
 #[test]
 fn a_partly_replicated_state_gives_way_to_the_next_leaders() {
     const LENGTH: usize = 3 << 20;
-    let mut cluster = founded_with(LENGTH);
+    let mut cluster = bootstrapped_with(LENGTH);
     cluster.network =
         Box::new(|message, now| message.entries.iter().all(|entry| entry.index() < 12).then_some(now));
     let first = cluster.leader();
@@ -56,8 +56,8 @@ fn a_partly_replicated_state_gives_way_to_the_next_leaders() {
 
 /// Either call may take longer than an election timeout.
 #[test]
-fn founding_takes_no_snapshot_and_restores_only_a_different_state() {
-    let mut cluster = founded_with(1);
+fn bootstrap_takes_no_snapshot_and_restores_only_a_different_state() {
+    let mut cluster = bootstrapped_with(1);
     SNAPSHOTS.set(0);
     RESTORES.set(0);
     (1..=3).for_each(|id| assert!(cluster.read(id).is_some()));
@@ -68,7 +68,7 @@ fn founding_takes_no_snapshot_and_restores_only_a_different_state() {
 #[test]
 fn a_large_state_is_adopted_without_an_election() {
     for (length, latency) in [(512 << 10, 0), (2 << 20, 0), (8 << 20, SECOND / 10)] {
-        let mut cluster = founded_with(length);
+        let mut cluster = bootstrapped_with(length);
         let mut busy_until = BTreeMap::new();
         cluster.network = Box::new(move |message, now| {
             let bytes: usize = message.entries.iter().map(|entry| entry.data().len()).sum();
@@ -87,7 +87,7 @@ fn a_large_state_is_adopted_without_an_election() {
 #[test]
 fn no_command_gets_between_the_chunks_when_an_earlier_release_appears() {
     const LENGTH: usize = 1 << 20;
-    let mut cluster = founded_with(LENGTH);
+    let mut cluster = bootstrapped_with(LENGTH);
     let leader = cluster.leader();
     cluster.until(|cluster| (cluster.member(leader).status().applied > 3).then_some(()));
     let unmarked = Message { from: Some(leader % 3 + 1), to: Some(leader), ..Message::default() };
