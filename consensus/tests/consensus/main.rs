@@ -7,4 +7,5 @@ mod member;
 mod node;
 mod replica;
 mod snap;
+mod traces;
 mod wal;

@@ -8,6 +8,7 @@ mod database;
 mod history;
 mod member;
 mod scenarios;
+mod trace;
 
 use cluster::Cluster;
 use database::{Database, Sabotage, Server, Tables};
