@@ -92,6 +92,12 @@ fn log_and_run(
         .with("oxetcd-version", env!("CARGO_PKG_VERSION"))
         .with("git-sha", env!("OXETCD_GIT_SHA"));
     logging::log_notices(&[build]);
+    // `cargo run` uses the tests' profile, the only one of ours that has debug assertions.
+    if cfg!(debug_assertions) {
+        tracing::warn!(
+            "this is an unoptimised build; for production and benchmarks, use `cargo build --release`"
+        );
+    }
     logging::log_notices(notices);
     let runtime = runtime.enable_all().build();
     let outcome = match runtime {

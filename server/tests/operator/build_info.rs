@@ -1,4 +1,4 @@
-//! The server names its commit and release.
+//! The server names its commit and release, and says when it is not optimised.
 
 use crate::support::{Server, http_get};
 use oxetcd_testkit::Process;
@@ -28,4 +28,18 @@ fn first_log_line_and_metric_name_the_build() {
     let (_, metrics) = http_get(server.endpoint(), "/metrics");
     let sample = format!("oxetcd_build_info{{git_sha=\"{COMMIT}\",version=\"{RELEASE}\"}} 1\n");
     assert!(metrics.contains(&sample), "{metrics}");
+}
+
+#[test]
+fn only_an_unoptimised_server_warns_once_and_names_the_release_flag() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Server::start(dir.path(), &[]);
+    server.process().terminate();
+    let log = server.process().log();
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("unoptimised build")).collect();
+    // Cargo builds the server with the same profile as this test.
+    assert_eq!(warnings.len(), usize::from(cfg!(debug_assertions)), "{log}");
+    for warning in warnings {
+        assert!(warning.contains(r#""level":"warn""#) && warning.contains("--release"), "{warning}");
+    }
 }
