@@ -1,8 +1,8 @@
 //! Generates the flag tables of docs/commands.md from the help texts, and checks that it names every command.
 //!
 //! In that file a heading names a command, and the table below it lists its flags. Prose and the column of differences are
-//! written by hand; `OXETCD_BLESS=1` rewrites the rest. `cargo xtask compat --coverage` takes its list of commands and flags
-//! from there, so that it need not know this crate.
+//! written by hand; `OXETCD_BLESS=1` rewrites the rest. The test in `xtask/src/compat/coverage.rs` takes its
+//! list of commands and flags from there, so that it need not know this crate.
 
 use crate::{
     args::{Command, Flag},

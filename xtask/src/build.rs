@@ -13,6 +13,14 @@ pub(crate) const PREBUILT: &str = "OXETCD_CI_TESTS";
 pub(crate) const PROGRAMS: [&str; 6] =
     ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli", "--features=strip-trace"];
 
+/// The server binary that was `given`, or else the one in the directory that `build` returns.
+pub(crate) fn server_or(given: &Option<PathBuf>, build: fn() -> Result<PathBuf>) -> Result<PathBuf> {
+    match given {
+        Some(program) => Ok(program.clone()),
+        None => Ok(build()?.join("etcd")),
+    }
+}
+
 /// Builds the server and the command-line tools for release, and returns their directory.
 pub(crate) fn release() -> Result<PathBuf> {
     with_profile("release")

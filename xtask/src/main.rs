@@ -3,41 +3,34 @@
 mod bench;
 mod build;
 mod certs;
-mod chains;
 mod checks;
 mod ci;
-mod cluster;
 mod command;
 mod compat;
-mod cuts;
 mod dial;
 mod differential;
 mod dist;
 mod failover;
-mod help;
 mod judge;
-mod kube;
-mod life;
+mod long_tests;
 mod manual;
 mod mixed;
 mod official;
 mod paced;
 mod packages;
+mod parallel;
 mod paths;
-mod pauses;
-mod postgres;
 mod protos;
 mod relay;
 mod release;
 mod rig;
-mod secured;
 mod selected_tests;
 mod soak;
 mod target;
 mod tidy;
 mod venv;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use std::process::ExitCode;
 
 #[derive(Parser)]
@@ -54,20 +47,46 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Run all checks of CI beyond `cargo test --workspace`.
-    Ci(ci::Options),
     /// Run rustfmt's check, tidy, clippy, rustdoc and cargo-deny; changes nothing.
     Verify,
     /// Apply clippy's suggestions, and format.
     Fix,
-    /// Check the project's rules: dependencies, import cycles, error types, deprecations, headers and sizes.
+    /// Check the rules of the architecture: dependencies, cores, import cycles, deprecations and safety rules.
     Tidy,
     /// Generate the committed code of the `.proto` files.
     Protos,
+
+    /// Run all checks of CI beyond `cargo test --workspace`.
+    Ci(ci::Options),
+    /// Run the commands of the manual, and check its links.
+    Manual(manual::Options),
+    /// Package all crates, and run the examples and READMEs against the packages, outside the checkout.
+    Packages,
+
+    /// Run scripted commands against the official binaries and ours, and compare.
+    Compat(compat::Options),
+    /// Send random requests to the official server and to ours, and compare all responses.
+    Differential(differential::Options),
+    /// Run random well-behaved clients against both servers: what completes on etcd must complete on ours.
+    Judge(judge::Options),
+    /// Run members of the official etcd and ours in one cluster, under load.
+    Mixed(mixed::Options),
     /// Verify random certificate chains, and compare the results with Go's crypto/x509.
-    Chains(chains::Options),
+    Chains {
+        /// Number of chains.
+        #[arg(long, default_value_t = 2000)]
+        count: u64,
+        /// The same seed gives the same chains.
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// Check the schemas of Kubernetes' kinds against their Go sources, and decode Kubernetes' own samples.
-    Kube(kube::Options),
+    Kube {
+        /// Regenerate the schemas first.
+        #[arg(long)]
+        write: bool,
+    },
+
     /// Let fifty clients contend for a lock and an election for a minute, with random kills.
     Contend {
         /// Run the members on PostgreSQL: a temporary server, or `OXETCD_TEST_POSTGRES_URL`.
@@ -77,46 +96,28 @@ enum Task {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
-    /// Run a local cluster until Ctrl-C, and print its events.
-    Cluster(cluster::Options),
+    /// Simulate a power cut at every write of a member and of the offline commands. Needs strace.
+    Cuts(long_tests::Cuts),
+    /// Keep a member at full load for minutes: expects no errors, stable memory and exact counters.
+    Soak(soak::Options),
+
     /// Benchmark servers with the same load, and print the results side by side.
     Bench(bench::Options),
-    /// Measure what archiving costs, and the speed and memory of a replay.
-    BenchArchive(bench::archive::Options),
     /// Compare the storage engines and etcd on Kubernetes objects, and write the figures into docs/engines.md.
     BenchEngines(bench::engines::Options),
-    /// Time starts, a compaction and a new member on a large store, beside the official etcd.
+    /// Time restarts, a compaction and a new member on a large store, beside the official etcd.
     BenchLarge(bench::large::Options),
     /// Draw the charts of docs/performance.md and docs/engines.md from their tables.
     BenchChart,
-    /// Run members of the official etcd and ours in one cluster, under load.
-    Mixed(mixed::Options),
-    /// Generate valid and invalid certificates for testing TLS.
-    Certs(certs::Options),
+    /// Measure the waits after a leader's failure, on a slow disk and between distant members, beside etcd.
+    Failover(failover::Options),
+
     /// Build the tarball, the Debian package and the container image.
     Dist(dist::Options),
-    /// Run a step of a release, before or after `dist`.
-    Release(release::Options),
     /// Follow the manual with the packages, under real systemd, Docker and kubeadm. Needs root and cgroup v1.
     Rig(rig::Options),
-    /// Run the commands of the manual, and check its links.
-    Manual(manual::Options),
-    /// Run scripted commands against the official programs and ours, and compare.
-    Compat(compat::Options),
-    /// Simulate a power cut at every write of a member and of the offline commands. Needs strace.
-    Cuts(cuts::Options),
-    /// Send random requests to the official server and to ours, and compare all responses.
-    Differential(differential::Options),
-    /// Measure the waits after a leader's failure, on a slow disk and between far members, beside the official etcd.
-    Failover(failover::Options),
-    /// Run random well-behaved clients against the official server and ours: what completes there must complete here.
-    Judge(judge::Options),
-    /// Package all crates, and run the examples and READMEs against the packages, outside the checkout.
-    Packages(packages::Options),
-    /// Measure request latency during a defragmentation, or during full scans by another client.
-    Pauses(pauses::Options),
-    /// Keep a member at full load for minutes, with TLS and users: expects no errors, stable memory and exact counters.
-    Soak(soak::Options),
+    /// Run a step of a release, before or after `dist`.
+    Release(release::Options),
 }
 
 /// The load generator shares the cores with the server that it measures.
@@ -124,36 +125,30 @@ enum Task {
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let matches = help::grouped(Arguments::command()).get_matches();
-    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let done = match arguments.task {
+    let done = match Arguments::parse().task {
         Task::Ci(options) => ci::run(&options),
         Task::Verify => ci::verify(),
         Task::Fix => checks::fix(),
         Task::Tidy => tidy::run(),
         Task::Protos => protos::run(),
-        Task::Chains(options) => chains::run(&options),
-        Task::Kube(options) => kube::run(&options),
+        Task::Chains { count, seed } => long_tests::chains(count, seed),
+        Task::Kube { write } => long_tests::kube(write),
         Task::Contend { postgres, seconds } => checks::contend(postgres, seconds),
-        Task::Cluster(options) => cluster::run(&options),
         Task::Bench(options) => bench::run(&options),
-        Task::BenchArchive(options) => bench::archive::run(&options),
         Task::BenchEngines(options) => bench::engines::run(&options),
         Task::BenchLarge(options) => bench::large::run(&options),
         Task::BenchChart => bench::chart::run(),
         Task::Mixed(options) => mixed::run(&options),
-        Task::Certs(options) => certs::run(&options),
         Task::Dist(options) => dist::run(&options),
         Task::Release(options) => release::run(&options),
         Task::Rig(options) => rig::run(&options),
         Task::Manual(options) => manual::run(&options),
         Task::Compat(options) => compat::run(&options),
-        Task::Cuts(options) => cuts::run(&options),
+        Task::Cuts(test) => test.run(),
         Task::Differential(options) => differential::run(&options),
         Task::Failover(options) => failover::run(&options),
         Task::Judge(options) => judge::run(&options),
-        Task::Packages(options) => packages::run(&options),
-        Task::Pauses(options) => pauses::run(&options),
+        Task::Packages => packages::run(),
         Task::Soak(options) => soak::run(&options),
     };
     match done {
@@ -168,16 +163,10 @@ fn main() -> ExitCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::CommandFactory;
 
     #[test]
-    fn help_lists_every_task_once() {
-        let command = Arguments::command();
-        let mut tasks: Vec<&str> = command.get_subcommands().map(|task| task.get_name()).collect();
-        let text = help::grouped(Arguments::command()).term_width(0).render_help().to_string();
-        let mut listed: Vec<&str> =
-            text.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
-        tasks.sort_unstable();
-        listed.sort_unstable();
-        assert_eq!(listed, tasks, "each task belongs to one of the groups in help.rs");
+    fn the_options_of_all_tasks_are_consistent() {
+        Arguments::command().debug_assert();
     }
 }

@@ -9,7 +9,7 @@ mod past;
 mod snapshots;
 mod v2_keys;
 
-use crate::{build, compat, official, selected_tests::Tests};
+use crate::{build, official, selected_tests::Tests};
 use anyhow::{Result, ensure};
 use clap::Args;
 use std::{
@@ -64,10 +64,10 @@ type OwnTest = fn(&Path, &Path) -> Result<()>;
 /// The tests that are implemented in xtask, by name.
 const OWN: [(&str, OwnTest); 2] = [("snapshots", snapshots::run), ("v2-keys", v2_keys::run)];
 
-/// Runs against the etcd at `official`, with our programs already built.
-pub(crate) fn run_all(official: &Path) -> Result<()> {
+/// Runs the short forms of all tests, as CI does.
+pub(crate) fn run_briefly() -> Result<()> {
     run(&Options {
-        official: Some(official.to_owned()),
+        official: None,
         server: None,
         only: "mixed".to_owned(),
         turns: 6,
@@ -82,9 +82,9 @@ pub(crate) fn run_all(official: &Path) -> Result<()> {
     })
 }
 
-/// Only the tests in which this official etcd and ours take turns on one data dir.
-pub(crate) fn share_data_dir(official: &Path) -> Result<()> {
-    Tests::External.run(build::test("data_dir")?.arg("mixed").env("OXETCD_OFFICIAL", official))
+/// Runs only the tests in which the current official release and ours take turns on one data directory.
+pub(crate) fn share_data_dir() -> Result<()> {
+    Tests::External.run(build::test("data_dir")?.arg("mixed").env("OXETCD_OFFICIAL", official::current()?))
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -95,7 +95,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                 .env("OXETCD_RELEASE", std::path::absolute(release)?),
         );
     }
-    let official = options.official.clone().map_or_else(compat::official, Ok)?;
+    let official = options.official.clone().map_or_else(official::with_v2, Ok)?;
     let own = OWN.iter().filter(|(name, _)| options.only == "mixed" || *name == options.only);
     for (_, test) in own {
         test(&official, &build::debug()?)?;
@@ -117,12 +117,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// Moves clusters with a past under the official releases over and back: at least one for each job.
 fn move_pasts(options: &Options, early_3_5: &Path) -> Result<()> {
-    let ours = options.server.clone().map_or_else(|| build::debug().map(|dir| dir.join("etcd")), Ok)?;
+    let ours = build::server_or(&options.server, build::debug)?;
     let built = |version: &Option<String>| {
         version.as_deref().filter(|version| !version.is_empty()).map(official::release).transpose()
     };
     let others = [options.oldest.clone(), built(&options.late_3_5)?, built(&options.previous)?];
-    let releases = past::Releases::new(early_3_5, &official::release(official::CURRENT)?, ours).with(others);
+    let releases = past::Releases::new(early_3_5, &official::current()?, ours).with(others);
     let (first, count) = (u64::from(options.seed), u64::from(options.pasts).max(options.jobs as u64));
     past::run(&releases, first..first + count, options.jobs, options.only == "rehearsals")
 }
@@ -133,7 +133,7 @@ fn run_tests(name: &str, options: &Options, official: &Path) -> Result<bool> {
     test.args([options.only.as_str(), "--skip", "console::"]);
     test.env("OXETCD_OFFICIAL", official).env("OXETCD_TURNS", options.turns.to_string());
     if "mixed_past".contains(&options.only) {
-        test.env("OXETCD_CURRENT", official::release(official::CURRENT)?);
+        test.env("OXETCD_CURRENT", official::current()?);
         test.env("OXETCD_PASTS", options.pasts.to_string()).env("OXETCD_SEED", options.seed.to_string());
         if let Some(previous) = &options.previous {
             test.env("OXETCD_PREVIOUS", official::release(previous)?);

@@ -46,9 +46,11 @@ impl Waits {
         all
     }
 
-    /// The request that waited longest: when it was due, and its wait.
-    pub(crate) fn longest(&self) -> Option<(Instant, Duration)> {
-        self.all.iter().copied().max_by_key(|(_, wait)| *wait)
+    /// The wait that this share of the requests did not exceed. A `share` of 1 gives the longest wait.
+    pub(crate) fn quantile_ms(&self, share: f64) -> f64 {
+        let sorted_us = self.sorted_us();
+        let rank = (sorted_us.len() as f64 * share).ceil() as usize;
+        sorted_us.get(rank.saturating_sub(1)).map_or(f64::NAN, |us| f64::from(*us) / 1e3)
     }
 }
 
@@ -85,4 +87,16 @@ where
     }
     while tasks.join_next().await.is_some() {}
     std::mem::take(&mut *waits.lock().await)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quantiles_are_those_of_the_sorted_waits() {
+        let all = (1..=100).rev().map(|ms| (Instant::now(), Duration::from_millis(ms))).collect();
+        let waits = Waits { all, ..Waits::default() };
+        assert_eq!([0.5, 0.99, 1.0].map(|share| waits.quantile_ms(share)), [50.0, 99.0, 100.0]);
+    }
 }

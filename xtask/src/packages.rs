@@ -5,8 +5,7 @@
 //! tests, so only our crates compile. The price: a feature that one crate forgets and another asks for is not noticed.
 
 use crate::{command, paths};
-use anyhow::{Context, Result, ensure};
-use clap::Args;
+use anyhow::{Result, ensure};
 use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,13 +15,6 @@ use std::{
 };
 
 const EXAMPLES: &str = "oxetcd-examples";
-
-#[derive(Args, Default)]
-pub(crate) struct Options {
-    /// Only write the workspace into this new folder, to try things in it.
-    #[arg(long)]
-    into: Option<PathBuf>,
-}
 
 #[derive(Deserialize)]
 struct Metadata {
@@ -50,13 +42,9 @@ struct Dependency {
     features: Vec<String>,
 }
 
-pub(crate) fn run(options: &Options) -> Result<()> {
+pub(crate) fn run() -> Result<()> {
     let metadata = command::output_of(&mut command::cargo(&["metadata", "--format-version=1", "--no-deps"]))?;
     let metadata: Metadata = serde_json::from_str(&metadata)?;
-    if let Some(dir) = &options.into {
-        fs::create_dir(dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        return write_workspace(&metadata, dir);
-    }
     let dir = tempfile::tempdir()?;
     write_workspace(&metadata, dir.path())?;
     let test = || {

@@ -34,7 +34,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let scripts = paths::root().join("xtask/rig");
     command::run_silently(&mut Command::new(scripts.join("check-host.sh")))?;
     let packages = options.packages.clone().unwrap_or_else(|| paths::target().join("packages"));
-    let official = options.official.clone().map_or_else(|| official::release(official::CURRENT), Ok)?;
+    let official = options.official.clone().map_or_else(official::current, Ok)?;
     let dir = options.dir.clone().unwrap_or_else(|| paths::cache().join("rig"));
     // The script replaces this process, so that a signal reaches it and it takes the nodes down.
     let error = Command::new(scripts.join("run.sh"))

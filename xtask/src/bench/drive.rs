@@ -1,152 +1,143 @@
-//! The load generator: many closed-loop clients.
+//! The closed-loop load generator, whose clients each wait for a response before they send again, and the
+//! measurement of a load.
 //!
-//! The clients are spread over a few threads, each with its own runtime. A client never changes thread, so the threads
-//! share only the request counter. Measuring starts when all clients are connected.
+//! The clients are spread over a few threads, each with its own runtime. A client never changes thread, so the
+//! threads share only the request counter. Measuring starts when all clients are connected.
 
-use super::sample::Sample;
-use crate::target::Target;
-use anyhow::{Context, Result, anyhow};
+use crate::{
+    paced::Waits,
+    target::{MAX_RESPONSE_BYTES, Target, runtime},
+};
+use anyhow::{Context, Result};
 use futures::future::try_join_all;
+use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use std::{
     sync::{
-        Barrier, Mutex,
+        Barrier,
         atomic::{AtomicUsize, Ordering},
     },
     thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
-use tonic::{Status, transport::Channel};
+use tonic::transport::Channel;
 
-/// The number of clients, connections and requests.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Load {
-    pub(crate) clients: usize,
+/// The size of a closed-loop load.
+#[derive(Clone, Copy)]
+pub(super) struct Load {
+    pub(super) clients: usize,
     /// Connections that the clients share.
-    pub(crate) connections: usize,
+    pub(super) connections: usize,
     /// Requests of all clients together.
-    pub(crate) total: usize,
+    pub(super) requests: usize,
 }
 
-/// One client of a scenario.
-pub(crate) trait Client {
-    /// Sends request number `ticket` and waits for its response.
-    async fn call(&mut self, ticket: usize) -> Result<(), Status>;
+pub(super) struct Client {
+    pub(super) kv: KvClient<Channel>,
+    /// Its number among the clients.
+    pub(super) number: usize,
+    /// For conditional updates: the revision at which this client has last seen its key.
+    pub(super) revision: i64,
 }
 
-/// The results of the threads.
-#[derive(Default)]
-struct Collected {
-    latencies_us: Vec<u32>,
-    errors: usize,
-    first_error: Option<String>,
+/// The figures of one load.
+pub(super) struct Sample {
+    pub(super) waits: Waits,
+    /// Requests per second.
+    pub(super) rate: f64,
+    pub(super) cpu_per_request_us: f64,
+    pub(super) peak_memory_mib: f64,
+    /// Successful requests per second of a greedy client that ran meanwhile.
+    pub(super) greedy_rate: Option<f64>,
 }
 
-/// Drives `target` with `load`; `client` makes client number `n` over a connection.
-pub(crate) fn drive<C: Client>(
-    target: &Target,
-    threads: usize,
-    load: Load,
-    client: impl AsyncFn(Channel, usize) -> Result<C> + Sync,
-) -> Result<Sample> {
-    let threads = threads.min(load.connections).max(1);
-    let next = AtomicUsize::new(0);
-    let collected = Mutex::new(Collected::default());
-    let (ready, go) = (Barrier::new(threads + 1), Barrier::new(threads + 1));
-    let work = |thread: usize| -> Result<()> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let clients = runtime.block_on(connect(target, load, thread, threads, &client));
-        // A failed thread must still reach the barriers, or the others would wait forever.
-        ready.wait();
-        go.wait();
-        let runs = clients?.into_iter().map(|client| send(client, &next, load.total));
-        let parts = runtime.block_on(futures::future::join_all(runs));
-        let mut all = collected.lock().map_err(|_| anyhow!("a client panicked"))?;
-        for part in parts {
-            all.latencies_us.extend(part.latencies_us);
-            all.errors += part.errors;
-            all.first_error = all.first_error.take().or(part.first_error);
-        }
-        Ok(())
-    };
-    let work = &work;
-    let (wall, cpu_us) = thread::scope(|scope| -> Result<_> {
-        let workers: Vec<_> = (0..threads).map(|thread| scope.spawn(move || work(thread))).collect();
-        ready.wait();
-        let meter = Meter::start(target);
-        go.wait();
-        for worker in workers {
-            worker.join().map_err(|_| anyhow!("a client panicked"))??;
-        }
-        meter.stop()
-    })?;
-    let mut all = collected.into_inner().map_err(|_| anyhow!("a client panicked"))?;
-    all.latencies_us.sort_unstable();
-    Ok(Sample {
-        requests: all.latencies_us.len(),
-        errors: all.errors,
-        first_error: all.first_error,
-        wall,
-        latencies_us: all.latencies_us,
-        cpu_us,
-        rss_kib: target.peak_rss_kib()?,
-        greedy_rate: None,
-    })
-}
-
-/// Makes the clients of one thread.
-async fn connect<C: Client>(
-    target: &Target,
-    load: Load,
-    thread: usize,
-    threads: usize,
-    client: &impl AsyncFn(Channel, usize) -> Result<C>,
-) -> Result<Vec<C>> {
-    let mut clients = Vec::new();
-    for connection in (thread..load.connections).step_by(threads) {
-        let channel = target.connect().await?;
-        let numbers = (connection..load.clients).step_by(load.connections);
-        clients.extend(try_join_all(numbers.map(|number| client(channel.clone(), number))).await?);
-    }
-    Ok(clients)
-}
-
-/// Sends requests one after the other until all clients together have sent `total`.
-async fn send<C: Client>(mut client: C, next: &AtomicUsize, total: usize) -> Collected {
-    let mut own = Collected::default();
-    loop {
-        let ticket = next.fetch_add(1, Ordering::Relaxed);
-        if ticket >= total {
-            return own;
-        }
-        let start = Instant::now();
-        let answer = client.call(ticket).await;
-        own.latencies_us.push(u32::try_from(start.elapsed().as_micros()).unwrap_or(u32::MAX));
-        if let Err(status) = answer {
-            own.errors += 1;
-            own.first_error.get_or_insert_with(|| format!("{:?} {}", status.code(), status.message()));
-        }
-    }
-}
-
-/// Measures wall time and the server's CPU time.
-pub(crate) struct Meter<'a> {
+/// Measures the time of a load, and the CPU time and memory that the members use for it.
+pub(super) struct Meter<'a> {
     target: &'a Target,
-    start: Instant,
-    cpu_us: Option<u64>,
+    cpu_before: Duration,
+    began: Instant,
 }
 
 impl<'a> Meter<'a> {
-    /// Starts measuring.
-    pub(crate) fn start(target: &'a Target) -> Self {
+    pub(super) fn start(target: &'a Target) -> Result<Self> {
         target.reset_peak();
-        let cpu_us = target.cpu_us().ok().flatten();
-        Meter { target, start: Instant::now(), cpu_us }
+        Ok(Meter { target, cpu_before: target.cpu_time()?, began: Instant::now() })
     }
 
-    /// Stops measuring. The CPU time is `None` when the server's pid is unknown.
-    pub(crate) fn stop(self) -> Result<(std::time::Duration, Option<u64>)> {
-        let wall = self.start.elapsed();
-        let now_us = self.target.cpu_us().context("the server exited under load")?;
-        Ok((wall, now_us.zip(self.cpu_us).map(|(now, before)| now.saturating_sub(before))))
+    pub(super) fn stop(self, waits: Waits) -> Result<Sample> {
+        let requests = waits.all.len() as f64;
+        Ok(Sample {
+            waits,
+            rate: requests / self.began.elapsed().as_secs_f64(),
+            cpu_per_request_us: (self.target.cpu_time()? - self.cpu_before).as_secs_f64() * 1e6 / requests,
+            peak_memory_mib: self.target.peak_memory_mib()?,
+            greedy_rate: None,
+        })
     }
+}
+
+/// Puts `target` under `load`. `send` sends the request with a given number, and checks its response.
+///
+/// The first failed request ends the load with an error.
+pub(super) fn drive(
+    target: &Target,
+    threads: usize,
+    load: Load,
+    send: impl AsyncFn(&mut Client, usize) -> Result<()> + Sync,
+) -> Result<Sample> {
+    let threads = threads.clamp(1, load.connections);
+    let next = AtomicUsize::new(0);
+    let run_client = async |mut client: Client| {
+        let mut waits = Waits::default();
+        loop {
+            let number = next.fetch_add(1, Ordering::Relaxed);
+            if number >= load.requests {
+                return anyhow::Ok(waits);
+            }
+            let began = Instant::now();
+            let outcome = send(&mut client, number).await;
+            outcome.with_context(|| format!("request {number} of {} failed", load.requests))?;
+            waits.record(began, began.elapsed(), &Ok(()));
+        }
+    };
+    let barrier = Barrier::new(threads + 1);
+    let run_thread = |thread: usize| {
+        let connected = runtime().and_then(|runtime| {
+            let connections = (thread..load.connections).step_by(threads);
+            Ok((runtime.block_on(connect(target, load, connections))?, runtime))
+        });
+        // A thread that has failed must still wait twice, or the others would wait forever.
+        barrier.wait();
+        barrier.wait();
+        let (clients, runtime) = connected?;
+        runtime.block_on(try_join_all(clients.into_iter().map(&run_client)))
+    };
+    thread::scope(|scope| {
+        let run_thread = &run_thread;
+        let workers: Vec<_> = (0..threads).map(|thread| scope.spawn(move || run_thread(thread))).collect();
+        // The meter starts after all clients have connected, and before any of them sends.
+        barrier.wait();
+        let meter = Meter::start(target);
+        barrier.wait();
+        let mut waits = Waits::default();
+        for worker in workers {
+            waits = worker.join().expect("a client has panicked")?.into_iter().fold(waits, Waits::merge);
+        }
+        meter?.stop(waits)
+    })
+}
+
+/// Opens the connections with these numbers, and returns the clients that use them.
+async fn connect(
+    target: &Target,
+    load: Load,
+    connections: impl Iterator<Item = usize>,
+) -> Result<Vec<Client>> {
+    let mut clients = Vec::new();
+    for connection in connections {
+        let kv = KvClient::new(target.connect().await?).max_decoding_message_size(MAX_RESPONSE_BYTES);
+        for number in (connection..load.clients).step_by(load.connections) {
+            clients.push(Client { kv: kv.clone(), number, revision: 0 });
+        }
+    }
+    Ok(clients)
 }

@@ -1,15 +1,18 @@
-//! `cargo xtask bench-large`: the events of a member's life on a large store. The servers take turns on one data directory, and each
+//! `cargo xtask bench-large`: times restarts, a compaction and a new member on a large store. The servers take turns on one data directory, and each
 //! start finds it out of the page cache.
 
-use super::page::table::{Figure, Table};
-use crate::{build, dial::connect, official, target::LARGE_STORE_TIMEOUT};
+use super::{Figure, Table, data};
+use crate::{
+    build,
+    dial::connect,
+    official,
+    target::{LARGE_STORE_TIMEOUT, Source, runtime},
+};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt, TryStreamExt, stream};
-use oxetcd_api::etcdserverpb::{
-    CompactionRequest, MemberAddRequest, MemberRemoveRequest, PutRequest, RangeRequest,
-};
+use oxetcd_api::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, PutRequest, RangeRequest};
 use oxetcd_grpc::etcdserverpb::{cluster_client::ClusterClient, kv_client::KvClient};
 use oxetcd_testkit::{Member, Signal, initial_cluster, usage};
 use std::{
@@ -43,11 +46,10 @@ struct Store<'a> {
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let ours = options.ours.clone().map_or_else(|| build::release().map(|dir| dir.join("etcd")), Ok)?;
-    let theirs = official::release(official::CURRENT)?.join("etcd");
-    let mut table =
-        Table::new("Store and event", vec![format!("etcd {}", official::CURRENT), "oxetcd".to_owned()]);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let ours = build::server_or(&options.ours, build::release)?;
+    let sources = [Source::official(official::CURRENT)?, Source::program("oxetcd", &ours)];
+    let mut table = Table::of("Store and event", &sources);
+    let runtime = runtime()?;
     for (shape, gigabytes, value_bytes, rounds) in
         [("Fresh", options.fresh, 20_000, 0), ("Aged", options.aged, 2_000, 3)]
     {
@@ -62,11 +64,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let mut store = Store { first, dir: dir.path(), value };
         runtime.block_on(store.fill(keys, rounds))?;
         let gib = dir.path().join("first/member/snap/db").metadata()?.len() as f64 / f64::from(1 << 30);
-        for (column, program) in [&theirs, &ours].into_iter().enumerate() {
-            store.first.program.clone_from(program);
-            runtime.block_on(store.live(keys, &mut |event, began| {
+        for (column, source) in sources.iter().enumerate() {
+            store.first.program.clone_from(&source.program);
+            runtime.block_on(store.measure(keys, &mut |event, began| {
                 let seconds = began.elapsed().as_secs_f64();
-                eprintln!("{shape}, {}: {event}: {seconds:.2} s", program.display());
+                eprintln!("{shape}, {}: {event}: {seconds:.2} s", source.name);
                 table.add(&format!("{shape}, {gib:.1} GiB: {event}"), Figure::Seconds, column, seconds);
             }))?;
         }
@@ -82,12 +84,12 @@ impl Store<'_> {
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..rounds {
             self.put((0..keys / 3).map(|_| random.usize(..keys))).await?;
-            self.compact().await?;
+            data::compact(connect(&self.first.url()).await?).await?;
         }
         stop(&self.first).await
     }
 
-    async fn live(&mut self, keys: usize, record: &mut dyn FnMut(&str, Instant)) -> Result<()> {
+    async fn measure(&mut self, keys: usize, record: &mut dyn FnMut(&str, Instant)) -> Result<()> {
         // Taking over from the other program is not measured.
         start(&mut self.first).await?;
         stop(&self.first).await?;
@@ -104,7 +106,7 @@ impl Store<'_> {
             .context("the member does not become idle")??;
         record("start after kill -9, until idle", began);
         let began = Instant::now();
-        self.compact().await?;
+        data::compact(connect(&self.first.url()).await?).await?;
         record("compaction of 1,000 records", began);
 
         let mut second = member(&self.first.program, "second", self.dir);
@@ -129,26 +131,10 @@ impl Store<'_> {
     async fn put(&self, keys: impl Iterator<Item = usize>) -> Result<()> {
         let client = KvClient::new(connect(&self.first.url()).await?);
         let put = async |key: usize| {
-            let request = PutRequest {
-                key: format!("{key:032}").into(),
-                value: self.value.clone(),
-                ..Default::default()
-            };
+            let request = PutRequest::new(format!("{key:032}"), self.value.clone());
             client.clone().put(request).await.map(drop)
         };
         Ok(stream::iter(keys).map(Ok).try_for_each_concurrent(PUTS_IN_FLIGHT, put).await?)
-    }
-
-    async fn compact(&self) -> Result<()> {
-        let mut client = KvClient::new(connect(&self.first.url()).await?);
-        let read = client.range(RangeRequest { key: "any".into(), ..Default::default() }).await?.into_inner();
-        client
-            .compact(CompactionRequest {
-                revision: read.header.context("no header")?.revision,
-                physical: true,
-            })
-            .await?;
-        Ok(())
     }
 }
 

@@ -6,8 +6,7 @@
 mod runner;
 
 use crate::{
-    build, chains, checks, command, compat, differential, judge, kube, life, manual, mixed, official,
-    packages, tidy,
+    build, checks, command, compat, differential, judge, long_tests, manual, mixed, official, packages, tidy,
 };
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum, builder::PossibleValuesParser};
@@ -84,8 +83,8 @@ const BACKGROUND: [&[Step]; 2] = [
         idle("console", checks::console),
         idle("scripts", checks::scripts),
         idle("deny", checks::deny),
-        idle("chains", || chains::run(&chains::Options::default())),
-        idle("kube", || kube::run(&kube::Options::default())),
+        idle("chains", || long_tests::chains(2000, 1)),
+        idle("kube", || long_tests::kube(false)),
     ],
 ];
 
@@ -94,16 +93,16 @@ const BACKGROUND: [&[Step]; 2] = [
 const FOREGROUND: [&[Step]; 2] = [
     &[
         normal("contend", || checks::contend(false, 60)),
-        comparison("mixed", || mixed::run_all(&compat::official()?)),
-        comparison("life", || life::run_briefly(&current()?)),
-        comparison("judge", || judge::run_briefly(&current()?)),
+        comparison("mixed", mixed::run_briefly),
+        comparison("life", long_tests::Life::run_briefly),
+        comparison("judge", judge::run_briefly),
     ],
     &[
-        comparison("differential", || differential::run_briefly(&current()?)),
+        comparison("differential", differential::run_briefly),
         comparison("compat", compat::run_all),
-        comparison("surface", || compat::compare_surface(&current()?, &build::debug()?)),
+        comparison("surface", || compat::compare_surface(&official::current()?, &build::debug()?)),
         comparison("clients", compat::run_clients),
-        comparison("data-dir", || mixed::share_data_dir(&current()?)),
+        comparison("data-dir", mixed::share_data_dir),
         comparison("manual", || manual::run(&manual::Options::default())),
     ],
 ];
@@ -118,7 +117,7 @@ const RELEASE: [Step; 7] = [
     normal("features", || checks::script("features")),
     normal("semver", || checks::script("semver")),
     normal("benches", checks::benches),
-    normal("packages", || packages::run(&packages::Options::default())),
+    normal("packages", packages::run),
     normal("simulation", checks::simulation),
 ];
 
@@ -130,13 +129,9 @@ fn names() -> Vec<&'static str> {
     steps().map(|step| step.name).collect()
 }
 
-fn current() -> Result<PathBuf> {
-    official::release(official::CURRENT)
-}
-
 fn fetch() -> Result<()> {
-    current()?;
-    compat::official()?;
+    official::current()?;
+    official::with_v2()?;
     compat::fetch_clients()
 }
 

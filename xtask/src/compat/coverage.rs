@@ -1,4 +1,4 @@
-//! `cargo xtask compat --coverage`: is every command and flag compared with the official programs?
+//! Tests that every command and flag is compared with the official binaries, or has a test of its own.
 //!
 //! docs/commands.md lists the commands and flags; a test of the CLI keeps it in sync with the code. The scripts show
 //! which are called. Features that a script cannot compare (locks between terminals, our own additions) have tests,
@@ -93,34 +93,19 @@ impl Table {
     }
 }
 
-/// The coverage of commands and flags by scripts and tests.
-pub(super) struct Coverage {
-    calls: usize,
-    items: usize,
-    in_scripts: BTreeSet<Item>,
-    in_tests: BTreeSet<Item>,
-    nowhere: Vec<Item>,
-}
-
-/// Scans all scripts and tests.
-pub(super) fn look(scripts: &[Script]) -> Result<Coverage> {
+/// The commands and flags that neither a script nor a test covers.
+fn uncovered(scripts: &[Script]) -> Result<Vec<String>> {
     let table = Table::read()?;
-    let items = table.items();
-    let mut calls = BTreeSet::new();
-    let mut in_scripts = BTreeSet::new();
+    let mut covered = BTreeSet::new();
     for (program, call) in scripts.iter().flat_map(Script::calls) {
-        calls.insert(format!("{program} {:?} {:?} {}", call.env, call.args, call.stdin));
-        in_scripts.extend(table.used(program, call));
+        covered.extend(table.used(program, call));
     }
-    let mut in_tests = BTreeSet::new();
-    for folder in ["cli/tests", "cli/src", "server/tests", "xtask/src/mixed"] {
-        for line in covers(&paths::root().join(folder))? {
-            in_tests.extend(claimed(&table, &line)?);
+    for dir in ["cli/tests", "cli/src", "server/tests", "xtask/src/mixed"] {
+        for line in covers(&paths::root().join(dir))? {
+            covered.extend(claimed(&table, &line)?);
         }
     }
-    let covered = |item: &&Item| in_scripts.contains(*item) || in_tests.contains(*item);
-    let nowhere = items.iter().filter(|item| !covered(item)).cloned().collect();
-    Ok(Coverage { calls: calls.len(), items: items.len(), in_scripts, in_tests, nowhere })
+    Ok(table.items().difference(&covered).map(show).collect())
 }
 
 /// Parses a test's coverage claim; an unknown command or flag is an error.
@@ -159,30 +144,10 @@ fn covers(folder: &Path) -> Result<Vec<String>> {
     Ok(found)
 }
 
-impl Coverage {
-    /// Whether any command or flag is uncovered.
-    pub(super) fn has_gaps(&self) -> bool {
-        !self.nowhere.is_empty()
-    }
-}
-
-impl std::fmt::Display for Coverage {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let only_tests: Vec<_> = self.in_tests.difference(&self.in_scripts).map(show).collect();
-        writeln!(out, "{} different calls in the scripts", self.calls)?;
-        writeln!(out, "of {} commands and flags", self.items)?;
-        writeln!(out, "  {} are in scripts", self.in_scripts.len())?;
-        writeln!(out, "  {} in tests only: {}", only_tests.len(), only_tests.join(", "))?;
-        let nowhere: Vec<_> = self.nowhere.iter().map(show).collect();
-        write!(out, "  {} in neither: {}", nowhere.len(), nowhere.join(", "))
-    }
-}
-
 fn show((command, flag): &Item) -> String {
     flag.as_ref().map_or_else(|| command.clone(), |flag| format!("{command} {flag}"))
 }
 
-#[cfg(test)]
 mod tests {
     use super::*;
 
@@ -217,7 +182,6 @@ mod tests {
 
     #[test]
     fn all_commands_and_flags_are_covered() {
-        let coverage = look(&super::super::scripts("").unwrap()).unwrap();
-        assert!(!coverage.has_gaps(), "{coverage}");
+        assert_eq!(uncovered(&super::super::scripts("").unwrap()).unwrap(), [""; 0]);
     }
 }

@@ -7,12 +7,12 @@
 
 mod clients;
 mod column;
+#[cfg(test)]
 mod coverage;
 pub(crate) mod files;
 mod identity;
 mod ids;
 mod normalise;
-mod official;
 mod report;
 mod run;
 mod script;
@@ -23,10 +23,9 @@ mod waiver;
 mod wire;
 
 pub(crate) use clients::fetch_clients;
-pub(crate) use official::official;
 pub(crate) use surface::compare_surface;
 
-use crate::{build, paths};
+use crate::{build, official, parallel, paths};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use column::{Column, Version};
@@ -34,11 +33,6 @@ use script::Script;
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
 };
 
 #[derive(Args)]
@@ -62,10 +56,7 @@ pub(crate) struct Options {
     /// Show what every command printed with the official pair.
     #[arg(long)]
     show: bool,
-    /// Run nothing: show which commands and flags the scripts and tests cover.
-    #[arg(long)]
-    coverage: bool,
-    /// Run third-party clients (Go, Python) against our server instead; `--only` picks some.
+    /// Run third-party clients (Go, Python) against our server instead.
     #[arg(long)]
     clients: bool,
 }
@@ -80,74 +71,66 @@ pub(crate) fn run_all() -> Result<()> {
         pairs,
         jobs: 2,
         show: false,
-        coverage: false,
         clients: false,
     })
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
+    let ours = options.ours.clone().map_or_else(build::debug, Ok)?;
+    let official_or = |default: fn() -> Result<PathBuf>| options.official.clone().map_or_else(default, Ok);
     if options.clients {
-        let ours = options.ours.clone().map_or_else(build::debug, Ok)?;
-        return clients::run(&ours.join("etcd"), &options.only);
+        return clients::run(&ours.join("etcd"));
     }
     if options.only == "surface" {
-        let ours = options.ours.clone().map_or_else(build::debug, Ok)?;
-        return compare_surface(&options.official.clone().map_or_else(current, Ok)?, &ours);
+        return compare_surface(&official_or(official::current)?, &ours);
     }
+    // The v2 API is always compared with the release that has one, whatever `--official` says.
     if options.only.starts_with("v2") {
-        return run_v2(options);
+        return v2::run(&official::with_v2()?, &ours, &options.only);
     }
     if let Some(only) = options.only.strip_prefix("starts") {
-        return run_starts(options, only.trim_start_matches('='));
+        return starts::compare(&official_or(official::with_v2)?, &ours, only.trim_start_matches('='));
     }
     let scripts = scripts(&options.only)?;
-    if options.coverage {
-        let coverage = coverage::look(&scripts)?;
-        println!("{coverage}");
-        if coverage.has_gaps() {
-            bail!("some commands or flags are not covered");
-        }
-        return Ok(());
-    }
     let mut summary = report::Summary::default();
     let (of_v2, of_v3): (Vec<_>, Vec<_>) = scripts.into_iter().partition(|script| script.api == "2");
     if !of_v3.is_empty() {
-        compare_scripts(&of_v3, &options.official.clone().map_or_else(current, Ok)?, options, &mut summary)?;
+        compare_scripts(&of_v3, &official_or(official::current)?, &ours, options, &mut summary)?;
     }
     if !of_v2.is_empty() {
-        compare_scripts(&of_v2, &official_with_v2(options)?, options, &mut summary)?;
+        compare_scripts(&of_v2, &official_with_v2(options)?, &ours, options, &mut summary)?;
     }
     println!("\n{summary}");
     if summary.failed() {
         bail!("there are unexplained differences");
     }
     if options.only.is_empty() {
-        run_v2(options)?;
-        run_starts(options, "")?;
+        v2::run(&official::with_v2()?, &ours, "v2")?;
+        starts::compare(&official_or(official::with_v2)?, &ours, "")?;
     }
     Ok(())
-}
-
-fn current() -> Result<PathBuf> {
-    crate::official::release(crate::official::CURRENT)
 }
 
 /// etcd dropped the v2 API in 3.6.
 fn official_with_v2(options: &Options) -> Result<PathBuf> {
     match &options.official {
         Some(dir) if Version::of_server(dir)? < Version::parse("3.6")? => Ok(dir.clone()),
-        _ => official(),
+        _ => official::with_v2(),
     }
 }
 
 fn compare_scripts(
     scripts: &[Script],
     official: &Path,
+    ours: &Path,
     options: &Options,
     summary: &mut report::Summary,
 ) -> Result<()> {
-    let columns = columns(options, official)?;
-    let mut records = run_grid(scripts, &columns, options.jobs.max(1)).into_iter();
+    // The official pair comes first: its output is the expected one.
+    let pairs = std::iter::once("oo").chain(options.pairs.iter().map(String::as_str));
+    let version = Version::of_server(official)?;
+    let columns = pairs.map(|pair| Column::new(pair, official, ours, version)).collect::<Result<Vec<_>>>()?;
+    let mut records = run_grid(scripts, &columns, options.jobs).into_iter();
     for script in scripts {
         let of_script = records.by_ref().take(columns.len()).collect();
         report::compare(script, &columns, of_script, options.show, summary);
@@ -157,43 +140,19 @@ fn compare_scripts(
 
 /// Runs all third-party clients against our server.
 pub(crate) fn run_clients() -> Result<()> {
-    clients::run(&build::debug()?.join("etcd"), "")
-}
-
-/// Compares how servers start or refuse to.
-fn run_starts(options: &Options, only: &str) -> Result<()> {
-    let official = options.official.clone().map_or_else(official, Ok)?;
-    let ours = options.ours.clone().map_or_else(build::debug, Ok)?;
-    starts::compare(&official, &ours, only)
-}
-
-/// Compares the v2 API with the official release that has one, whichever release the commands were compared with.
-fn run_v2(options: &Options) -> Result<()> {
-    let ours = options.ours.clone().map_or_else(build::debug, Ok)?;
-    let only = if options.only.is_empty() { "v2" } else { &options.only };
-    v2::run(&official()?, &ours, only)
+    clients::run(&build::debug()?.join("etcd"))
 }
 
 /// Runs every script with every pair, several at once, and groups the results by script.
 fn run_grid(scripts: &[Script], columns: &[Column], jobs: usize) -> Vec<Result<run::Records>> {
-    let next = AtomicUsize::new(0);
-    let done = Mutex::new(Vec::new());
     let files = files::Files::default();
-    let work = || {
-        loop {
-            let at = next.fetch_add(1, Ordering::Relaxed);
-            let Some(script) = scripts.get(at / columns.len()) else { return };
-            let column = &columns[at % columns.len()];
-            let records = run::run(script, column, &files);
-            eprintln!("{} {}, {}", if records.is_ok() { "ran" } else { "FAILED" }, script.name, column.name);
-            let records = records.with_context(|| format!("{} with {}", script.name, column.name));
-            done.lock().unwrap_or_else(PoisonError::into_inner).push((at, records));
-        }
-    };
-    thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
-    let mut done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
-    done.sort_by_key(|(at, _)| *at);
-    done.into_iter().map(|(_, records)| records).collect()
+    parallel::map(scripts.len() * columns.len(), jobs, |at| {
+        let script = &scripts[at / columns.len()];
+        let column = &columns[at % columns.len()];
+        let records = run::run(script, column, &files);
+        eprintln!("{} {}, {}", if records.is_ok() { "ran" } else { "FAILED" }, script.name, column.name);
+        records.with_context(|| format!("{} with {}", script.name, column.name))
+    })
 }
 
 /// The scripts whose file name contains `only`, by name.
@@ -214,18 +173,6 @@ fn read(file: &Path) -> Result<Script> {
     let text = fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
     let name = file.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     Script::parse(&name, &text).with_context(|| format!("{}", file.display()))
-}
-
-/// The expected pair first, then those to compare with it.
-fn columns(options: &Options, official: &Path) -> Result<Vec<Column>> {
-    let ours = match &options.ours {
-        Some(dir) => dir.clone(),
-        None if options.pairs.iter().all(|pair| pair == "oo") => official.to_owned(),
-        None => build::debug()?,
-    };
-    let pairs = std::iter::once("oo").chain(options.pairs.iter().map(String::as_str));
-    let version = Version::of_server(official)?;
-    pairs.map(|pair| Column::new(pair, official, &ours, version)).collect()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use bytes::{Buf, BufMut, Bytes};
 use oxetcd_api::DESCRIPTORS;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, ReflectMessage, Value};
-use std::{fmt, sync::OnceLock};
+use std::{fmt, sync::LazyLock};
 use tonic::{
     Code, Request, Status,
     client::Grpc,
@@ -14,14 +14,8 @@ use tonic::{
 };
 
 /// All messages and methods of the API.
-pub(super) fn descriptors() -> Result<DescriptorPool> {
-    static POOL: OnceLock<DescriptorPool> = OnceLock::new();
-    if let Some(pool) = POOL.get() {
-        return Ok(pool.clone());
-    }
-    let pool = DescriptorPool::decode(DESCRIPTORS).context("the API's descriptors cannot be read")?;
-    Ok(POOL.get_or_init(|| pool).clone())
-}
+pub(crate) static API: LazyLock<DescriptorPool> =
+    LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the build has made the descriptors"));
 
 /// A method with its request.
 #[derive(Clone)]
@@ -55,7 +49,7 @@ impl fmt::Display for Answer {
 impl Call {
     /// A call of package `etcdserverpb` with this request in JSON.
     pub(super) fn new(service: &str, method: &str, request: &str) -> Result<Call> {
-        let service = descriptors()?.get_service_by_name(&format!("etcdserverpb.{service}"));
+        let service = API.get_service_by_name(&format!("etcdserverpb.{service}"));
         let method = service.and_then(|service| service.methods().find(|found| found.name() == method));
         let method = method.context("there is no such method")?;
         let request =

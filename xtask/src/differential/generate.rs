@@ -1,10 +1,13 @@
 //! Random requests. Fields are filled by name and type from small pools, so that requests share keys,
 //! revisions, leases and users, and sometimes exceed a limit or are invalid.
 
-use super::{call::Call, step::Step};
+use super::{
+    call::{API, Call},
+    step::Step,
+};
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 /// Methods and how often they are called, relative to each other.
@@ -59,13 +62,12 @@ const RELATIVE: i64 = 1 << 40;
 
 /// Generates steps, deterministically from a seed.
 pub(super) struct Generator {
-    pool: DescriptorPool,
     random: StdRng,
 }
 
 impl Generator {
-    pub(super) fn new(pool: DescriptorPool, seed: u64) -> Generator {
-        Generator { pool, random: StdRng::seed_from_u64(seed) }
+    pub(super) fn new(seed: u64) -> Generator {
+        Generator { random: StdRng::seed_from_u64(seed) }
     }
 
     /// A sequence for fresh servers. Some begin with authentication.
@@ -126,7 +128,7 @@ impl Generator {
     }
 
     fn message(&mut self, name: &str) -> Result<DynamicMessage> {
-        let descriptor = self.pool.get_message_by_name(name).context("there is no such message")?;
+        let descriptor = API.get_message_by_name(name).context("there is no such message")?;
         Ok(self.fill(&descriptor, 0))
     }
 

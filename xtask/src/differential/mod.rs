@@ -13,14 +13,16 @@ mod side;
 mod step;
 mod watches;
 
-use crate::{build, official, postgres};
+pub(crate) use call::API;
+
+use crate::{build, official, target::start_postgres};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use database::Database;
 use generate::Generator;
 use pair::{Difference, Pair, Programs};
 use std::{
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::{Duration, Instant},
 };
 
@@ -57,7 +59,7 @@ pub(crate) struct Options {
 
 /// Runs a fixed number of sequences, with the programs already built. The seeds are fixed, so that a failure points to
 /// the change under test.
-pub(crate) fn run_briefly(official: &Path) -> Result<()> {
+pub(crate) fn run_briefly() -> Result<()> {
     let on_raft = Options {
         // The same sequences on every machine.
         minutes: 20.0,
@@ -65,7 +67,7 @@ pub(crate) fn run_briefly(official: &Path) -> Result<()> {
         steps: 500,
         sequences: Some(12),
         keep_going: false,
-        official: Some(official.to_owned()),
+        official: None,
         server: None,
         postgres: false,
         faults: false,
@@ -75,11 +77,10 @@ pub(crate) fn run_briefly(official: &Path) -> Result<()> {
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let official =
-        options.official.clone().map_or_else(|| official::release(official::CURRENT), Ok)?.join("etcd");
-    let ours = options.server.clone().map_or_else(|| Ok(build::debug()?.join("etcd")), anyhow::Ok)?;
+    let official = options.official.clone().map_or_else(official::current, Ok)?.join("etcd");
+    let ours = build::server_or(&options.server, build::debug)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let database = options.postgres.then(postgres::start).transpose()?;
+    let database = options.postgres.then(start_postgres).transpose()?;
     let database = database.map(|postgres| Database::new(postgres, options.faults));
     runtime.block_on(compare(
         options,
@@ -88,13 +89,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 async fn compare(options: &Options, programs: Programs<'_>) -> Result<()> {
-    let pool = call::descriptors()?;
     let end = Instant::now() + Duration::from_secs_f64(options.minutes * 60.0);
     let first = options.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
     println!("first seed: {first}");
     let (mut seed, mut taken, mut failed) = (first, 0, Vec::new());
     while Instant::now() < end && options.sequences.is_none_or(|most| seed - first < most) {
-        let steps = Generator::new(pool.clone(), seed).steps(options.steps)?;
+        let steps = Generator::new(seed).steps(options.steps)?;
         let pair = Pair::start(programs).await?;
         match pair.run(&steps).await {
             Ok(None) => {}

@@ -3,13 +3,10 @@
 //! The subcommands check that the short waits are safe. They are the long forms of the tests in
 //! `server/tests/cluster/failover/repeated.rs`.
 
-mod far;
-mod members;
+mod measure;
 mod outage;
-mod slow_disk;
-mod table;
 
-use crate::{build, official, selected_tests::Tests};
+use crate::{bench::Table, build, official, selected_tests::Tests, target::Source};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use std::{
@@ -74,16 +71,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// The load is light enough for an unoptimised generator.
 fn print_table(options: &Options) -> Result<()> {
-    let ours = options.ours.clone().map_or_else(|| build::release().map(|dir| dir.join("etcd")), Ok)?;
-    let (name, official) = match &options.official {
-        Some(dir) => ("etcd".to_owned(), dir.clone()),
-        None => (format!("etcd {}", official::CURRENT), official::release(official::CURRENT)?),
+    let official = match &options.official {
+        Some(dir) => Source::program("etcd", dir.join("etcd")),
+        None => Source::official(official::CURRENT)?,
     };
-    let theirs = table::column(&official.join("etcd"), options.rounds.get())?;
-    let ours = table::column(&ours, options.rounds.get())?;
-    println!("|Situation|Measurement|Unit|{name}|oxetcd|\n|---|---|---|--:|--:|");
-    for ((row, theirs), (_, ours)) in theirs.iter().zip(&ours) {
-        println!("|{row}|{theirs}|{ours}|");
+    let sources = [official, Source::program("oxetcd", build::server_or(&options.ours, build::release)?)];
+    let mut table = Table::of("Situation|Measurement|Unit", &sources);
+    for (index, source) in sources.iter().enumerate() {
+        eprintln!("measuring {}", source.name);
+        let runtime = tokio::runtime::Runtime::new()?;
+        measure::Column { table: &mut table, index, source, rounds: options.rounds.get(), runtime }
+            .measure()?;
     }
+    print!("{table}");
     Ok(())
 }

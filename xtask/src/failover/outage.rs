@@ -1,9 +1,10 @@
 //! What the clients of a follower see when the leader is killed or frozen.
 
-use super::members::{Members, grant, put, renew};
 use anyhow::Result;
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
-use oxetcd_testkit::Signal;
+use oxetcd_api::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest};
+use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, lease_client::LeaseClient};
+use oxetcd_testkit::{Member, Signal};
 use std::{
     cell::Cell,
     time::{Duration, Instant},
@@ -11,6 +12,7 @@ use std::{
 use tokio::time::sleep;
 use tonic::{Status, transport::Channel};
 
+pub(super) const KEY: &str = "key";
 const WRITERS: usize = 4;
 /// Pause between two renewals, and between two new puts.
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -28,8 +30,7 @@ pub(super) struct Outage {
     pub(super) failed_calls: usize,
 }
 
-pub(super) async fn measure(members: &Members, signal: Signal) -> Result<Outage> {
-    let follower = &members.at_follower;
+pub(super) async fn measure(leader: &Member, follower: &Channel, signal: Signal) -> Result<Outage> {
     let lease = grant(follower).await?;
     let clients = Clients::default();
     let writers =
@@ -39,7 +40,7 @@ pub(super) async fn measure(members: &Members, signal: Signal) -> Result<Outage>
         // The signal comes at any point between two heartbeats.
         sleep(Duration::from_millis(fastrand::u64(500..600))).await;
         let signalled = Instant::now();
-        members.leader().process().signal(signal);
+        leader.process().signal(signal);
         clients.signalled.set(Some(signalled));
         start_puts_until_one_succeeds(follower).await;
         signalled.elapsed()
@@ -86,4 +87,25 @@ async fn start_puts_until_one_succeeds(member: &Channel) {
             Some(outcome) = puts.next() => if outcome.is_ok() { return },
         }
     }
+}
+
+pub(super) async fn put(member: &Channel) -> Result<(), Status> {
+    KvClient::new(member.clone()).put(PutRequest::new(KEY, vec![b'v'; 256])).await.map(drop)
+}
+
+/// Grants a lease that outlasts the measurement.
+pub(super) async fn grant(member: &Channel) -> Result<i64, Status> {
+    Ok(LeaseClient::new(member.clone()).lease_grant(LeaseGrantRequest::new(600)).await?.into_inner().id)
+}
+
+/// Sends a renewal of each lease on one stream, and waits for all responses.
+pub(super) async fn renew(member: &Channel, leases: &[i64]) -> Result<(), Status> {
+    let requests: Vec<_> = leases.iter().map(|&id| LeaseKeepAliveRequest { id }).collect();
+    let mut responses =
+        LeaseClient::new(member.clone()).lease_keep_alive(tokio_stream::iter(requests)).await?;
+    for id in leases {
+        let renewed = responses.get_mut().message().await?.filter(|lease| lease.id == *id && lease.ttl > 0);
+        renewed.ok_or_else(|| Status::not_found("the lease was not renewed"))?;
+    }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Unary calls of the KV service as JSON over HTTP/1.1, with the errors that gRPC would give.
 
+use crate::differential::API;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper_util::{
@@ -7,9 +8,9 @@ use hyper_util::{
     rt::TokioExecutor,
 };
 use prost::Name;
-use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
+use prost_reflect::{DynamicMessage, MessageDescriptor};
 use serde_json::{Deserializer, Value};
-use std::{error::Error, net::SocketAddr, sync::LazyLock};
+use std::{error::Error, net::SocketAddr};
 use tokio::task::spawn_blocking;
 use tonic::{Status, codegen::http::Request};
 
@@ -48,9 +49,7 @@ impl Gateway {
 }
 
 fn descriptor<M: Name>() -> MessageDescriptor {
-    static POOL: LazyLock<DescriptorPool> =
-        LazyLock::new(|| DescriptorPool::decode(oxetcd_api::DESCRIPTORS).expect("the build made them"));
-    POOL.get_message_by_name(&M::full_name()).expect("every message has a descriptor")
+    API.get_message_by_name(&M::full_name()).expect("every message has a descriptor")
 }
 
 fn malformed(error: impl Error) -> Status {

@@ -12,7 +12,7 @@ mod side;
 mod verdict;
 mod work;
 
-use crate::{build, official};
+use crate::{build, official, parallel};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use oxetcd_testkit::free_address;
@@ -20,7 +20,6 @@ use scenario::Scenario;
 use std::{
     array,
     path::{Path, PathBuf},
-    sync::{Mutex, mpsc},
     thread,
 };
 use verdict::Verdict;
@@ -45,29 +44,21 @@ pub(crate) struct Options {
 }
 
 /// A few fixed seeds, for under a minute.
-pub(crate) fn run_briefly(official: &Path) -> Result<()> {
-    run(&Options { seed: 1, seeds: 7, jobs: 3, official: Some(official.to_owned()), ours: None })
+pub(crate) fn run_briefly() -> Result<()> {
+    run(&Options { seed: 1, seeds: 7, jobs: 3, official: None, ours: None })
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let official =
-        options.official.clone().map_or_else(|| official::release(official::CURRENT), Ok)?.join("etcd");
-    let ours = options.ours.clone().map_or_else(|| Ok(build::debug()?.join("etcd")), anyhow::Ok)?;
-    let seeds = Mutex::new((options.seed..=u64::MAX).take(options.seeds as usize));
-    let next = || seeds.lock().ok()?.next();
-    let (done, results) = mpsc::channel();
-    thread::scope(|scope| {
-        for _ in 0..options.jobs {
-            scope.spawn(|| {
-                // Each port is reserved with an open file until the process ends, so a job keeps its own.
-                let ports = array::from_fn(|_| array::from_fn(|_| [free_address(), free_address()]));
-                while let Some(seed) = next() {
-                    let _ = done.send((seed, judge(seed, [&official, &ours], &ports)));
-                }
-            });
-        }
-    });
-    summarise(&results.try_iter().collect::<Vec<_>>())
+    let official = options.official.clone().map_or_else(official::current, Ok)?.join("etcd");
+    let ours = build::server_or(&options.ours, build::debug)?;
+    thread_local! {
+        /// Each port is reserved with an open file until the process ends, so a thread reuses its ports.
+        static PORTS: [members::Ports; 2] = array::from_fn(|_| array::from_fn(|_| [free_address(), free_address()]));
+    }
+    summarise(&parallel::map(options.seeds as usize, options.jobs.into(), |number| {
+        let seed = options.seed.wrapping_add(number as u64);
+        (seed, PORTS.with(|ports| judge(seed, [&official, &ours], ports)))
+    }))
 }
 
 /// Prints the seed's line, with remarks below it. `None` if a side could not be set up.
@@ -102,8 +93,7 @@ fn summarise(results: &[(u64, Option<Verdict>)]) -> Result<()> {
         results.iter().filter_map(|(seed, verdict)| Some((verdict.as_ref()?.ratio?, seed))).collect();
     ratios.sort_by(|a, b| a.0.total_cmp(&b.0));
     let failed = results.iter().filter(|(_, verdict)| verdict.as_ref().is_none_or(|verdict| verdict.failed));
-    let mut failed: Vec<_> = failed.map(|(seed, _)| seed).collect();
-    failed.sort();
+    let failed: Vec<_> = failed.map(|(seed, _)| seed).collect();
     println!("{} of {} seeds passed", results.len() - failed.len(), results.len());
     if let Some((worst, seed)) = ratios.last() {
         let (count, median) = (ratios.len(), ratios[ratios.len() / 2].0);

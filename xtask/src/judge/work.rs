@@ -5,7 +5,7 @@ use super::{
     gateway::Gateway,
     scenario::{Plan, Work},
 };
-use crate::{command, target::MAX_ANSWER_BYTES};
+use crate::{command, target::MAX_RESPONSE_BYTES};
 use futures::{StreamExt, stream};
 use oxetcd_api::{
     etcdserverpb::{
@@ -90,7 +90,7 @@ impl Caller<'_> {
     }
 
     fn kv(&self) -> KvClient<Channel> {
-        KvClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER_BYTES)
+        KvClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
     async fn next<T>(&self, responses: &mut Streaming<T>) -> Result<Option<T>, Status> {
@@ -120,7 +120,7 @@ impl Caller<'_> {
         let create =
             WatchCreateRequest { key, range_end, start_revision: 1, ..WatchCreateRequest::default() };
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        let mut client = WatchClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER_BYTES);
+        let mut client = WatchClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
         let mut responses = client.watch(stream::iter([create]).chain(stream::pending())).await?.into_inner();
         let mut got = Vec::new();
         while got.len() < self.plan.keys {
@@ -135,7 +135,7 @@ impl Caller<'_> {
 
     async fn snapshot(&self) -> Result<(), Status> {
         let mut client =
-            MaintenanceClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER_BYTES);
+            MaintenanceClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
         let (mut parts, mut got) = (client.snapshot(SnapshotRequest {}).await?.into_inner(), Vec::new());
         while let Some(part) = self.next(&mut parts).await? {
             got.extend_from_slice(&part.blob);

@@ -100,7 +100,7 @@ fn script(name: &str, programs: &Path, options: &Options) -> Result<Outcome> {
     }
     let mut shell = isolated(programs);
     if matches!(name, "moving" | "keys") {
-        match options.official.clone().map_or_else(|| official::release(official::CURRENT), Ok) {
+        match options.official.clone().map_or_else(official::current, Ok) {
             Ok(official) => shell.env("OLD", path::absolute(official)?),
             Err(error) => return Ok(Outcome::Skipped(format!("{error:#}"))),
         };

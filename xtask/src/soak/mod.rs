@@ -1,26 +1,28 @@
-//! `cargo xtask soak`: one member at full load for minutes, with TLS and users.
+//! `cargo xtask soak`: one member at full load for minutes, with TLS and authentication.
 //!
 //! No request may fail, memory must be stable after a warm-up, and at the end the member's metrics must match the
 //! requests and events exactly.
 
-mod container;
 mod load;
-mod verdict;
 
-use crate::{build, cuts, differential, life, secured::Secured};
-use anyhow::{Context, Result, bail};
+use crate::{
+    build, long_tests,
+    target::{Source, Target},
+};
+use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
-use load::Sent;
+use load::{Counts, Load};
 use oxetcd_testkit::{Scrape, usage};
 use std::{
     path::PathBuf,
-    sync::Arc,
     time::{Duration, Instant},
 };
-use tokio_util::sync::CancellationToken;
 
-/// The interval between memory samples.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
+/// The permitted growth of memory: allocator caches and mapped files make it vary a little.
+const GROWTH: f64 = 1.10;
+const RESIDENT_SLACK_KIB: f64 = 16.0 * 1024.0;
+const ANONYMOUS_SLACK_KIB: f64 = 2.0 * 1024.0;
 
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -35,8 +37,8 @@ pub(crate) struct Options {
     settle_minutes: f64,
     /// Number of clients, each with one request in flight.
     #[arg(long, default_value_t = 64)]
-    clients: usize,
-    /// The program to start; ours, built for release, by default.
+    clients: u64,
+    /// The binary to start; by default ours, built for release.
     #[arg(long)]
     server: Option<PathBuf>,
 }
@@ -45,76 +47,106 @@ pub(crate) struct Options {
 #[derive(Subcommand)]
 enum LongForm {
     /// Add, remove, wipe, clone, move and kill members under load, also beside official ones.
-    Life(life::Options),
-    /// Run routine operations on a cluster whose data exceed its containers' memory limit, and check its memory use.
-    Container(container::Options),
-    /// Send random requests to the official server and to ours.
-    Differential(differential::Options),
-    /// The same as `cargo xtask cuts`.
-    Cuts(cuts::Options),
+    Life(long_tests::Life),
+    /// Run routine operations on a cluster whose data exceed its memory limit, and check its memory use.
+    Container(long_tests::Container),
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     match &options.long_form {
-        Some(LongForm::Life(options)) => life::run(options),
-        Some(LongForm::Differential(options)) => differential::run(options),
-        Some(LongForm::Cuts(options)) => cuts::run(options),
-        Some(LongForm::Container(options)) => container::run(options),
-        None => full_load(options),
+        Some(LongForm::Life(test)) => return test.run(),
+        Some(LongForm::Container(test)) => return test.run(),
+        None => {}
     }
+    let mut source = Source::program("oxetcd", build::server_or(&options.server, build::release)?);
+    source.extra.push("--bcrypt-cost=4".to_owned());
+    let target = Target::with_tls(&source, None)?;
+    let outcome = tokio::runtime::Runtime::new()?.block_on(soak(options, &target));
+    outcome.with_context(|| format!("the soak test failed{}", target.log_tail()))?;
+    println!("no errors, stable memory and exact counters");
+    Ok(())
 }
 
-fn full_load(options: &Options) -> Result<()> {
-    let program = match &options.server {
-        Some(program) => program.clone(),
-        None => build::release()?.join("etcd"),
+async fn soak(options: &Options, target: &Target) -> Result<()> {
+    let length = Duration::try_from_secs_f64(options.minutes * 60.0)?;
+    let warm_up = Duration::try_from_secs_f64(options.settle_minutes * 60.0)?.min(length / 2);
+    let load = Load::prepare(target).await?;
+    let before = Scrape::of(target.first().probed())?;
+    let mut resident_kib = Vec::new();
+    let mut anonymous_kib = Vec::new();
+    let sample_memory = async {
+        let pid = target.first().process().pid();
+        let began = Instant::now();
+        while began.elapsed() < length {
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            let resident = usage::resident_kib(pid).context("the server has exited")?;
+            let anonymous = usage::anonymous_kib(pid)?;
+            println!("{:.0?}: {resident} KiB, {anonymous} anonymous, {:?}", began.elapsed(), load.counts());
+            if began.elapsed() >= warm_up {
+                resident_kib.push(resident);
+                anonymous_kib.push(anonymous);
+            }
+        }
+        load.stop.cancel();
+        Ok(())
     };
-    // Compactions keep the history short; the quota is too large to matter.
-    let server = Secured::start(&program, &["--quota-backend-bytes=8589934592"])?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let report = runtime.block_on(soak(options, &server));
-    let failures = match report {
-        Ok(failures) => failures,
-        Err(error) => vec![format!("{error:#}")],
-    };
-    if failures.is_empty() {
-        println!("no errors, stable memory and exact counters");
-        return Ok(());
-    }
-    eprintln!("the server's log ends with:\n{}", server.log_tail());
-    bail!("{}", failures.join("\n"))
+    tokio::try_join!(load.run(options.clients), sample_memory)?;
+    check_metrics(&before, &Scrape::of(target.first().probed())?, load.counts())?;
+    check_stable("memory", &resident_kib, RESIDENT_SLACK_KIB)?;
+    check_stable("anonymous memory", &anonymous_kib, ANONYMOUS_SLACK_KIB)
 }
 
-/// Runs the load for the requested time, and returns the failed checks.
-async fn soak(options: &Options, server: &Secured) -> Result<Vec<String>> {
-    let length = Duration::from_secs_f64(options.minutes * 60.0);
-    let settled = Duration::from_secs_f64(options.settle_minutes * 60.0).min(length / 2);
-    let users = load::prepare(server).await?;
-    let before = Scrape::of(server.metrics())?;
-    let (over, sent) = (CancellationToken::new(), Arc::new(Sent::default()));
-    let running = load::start(users, options.clients, &over, &sent);
-    let began = Instant::now();
-    let mut memory = Vec::new();
-    while began.elapsed() < length && sent.first_failure().is_none() {
-        tokio::time::sleep(LOOK_EVERY.min(length)).await;
-        let resident_kib = usage::resident_kib(server.pid()).context("the server has exited")?;
-        let now = verdict::Memory { resident_kib, anonymous_kib: usage::anonymous_kib(server.pid())? };
-        memory.push((began.elapsed(), now));
-        println!(
-            "{:>6.0} s  {:>7} KiB, {} anonymous  {}",
-            began.elapsed().as_secs_f64(),
-            now.resident_kib,
-            now.anonymous_kib,
-            sent.line()
-        );
-    }
-    over.cancel();
-    for task in running {
-        task.await?;
-    }
-    let after = Scrape::of(server.metrics())?;
-    let mut failures: Vec<String> = sent.first_failure().into_iter().collect();
-    failures.extend(verdict::memory(&memory, settled));
-    failures.extend(verdict::counts(&before, &after, &sent));
-    Ok(failures)
+/// Compares the peak of the first quarter of the samples with that of the last quarter.
+fn check_stable(what: &str, samples_kib: &[u64], slack_kib: f64) -> Result<()> {
+    const TOO_SHORT: &str = "the run is too short to judge memory use";
+    let quarter = samples_kib.len() / 4;
+    let first = *samples_kib.iter().take(quarter).max().context(TOO_SHORT)?;
+    let last = *samples_kib.iter().rev().take(quarter).max().context(TOO_SHORT)?;
+    println!("{what} after the warm-up: at most {first} KiB in the first quarter, {last} KiB in the last");
+    ensure!(last as f64 <= first as f64 * GROWTH + slack_kib, "{what} grew from {first} to {last} KiB");
+    Ok(())
+}
+
+/// Checks that the metrics have counted exactly the requests that were sent.
+fn check_metrics(before: &Scrape, after: &Scrape, sent: Counts) -> Result<()> {
+    let grown = |series: &str| after.value(series) - before.value(series);
+    let handled = |service: &str, method: &str| {
+        grown(&format!(
+            "grpc_server_handled_total{{grpc_code=\"OK\",grpc_method=\"{method}\",\
+             grpc_service=\"etcdserverpb.{service}\",grpc_type=\"unary\"}}"
+        ))
+    };
+    let is_failure = |series: &str| {
+        series.starts_with("grpc_server_handled_total")
+            && series.contains("grpc_type=\"unary\"")
+            && !series.contains("grpc_code=\"OK\"")
+    };
+    let applied = |op: &str| {
+        grown(&format!(
+            "etcd_server_apply_duration_seconds_count{{op=\"{op}\",success=\"true\",version=\"v3\"}}"
+        ))
+    };
+    let Counts { puts, ranges, txns, compactions, leases, events, .. } = sent;
+    let expected = [
+        ("calls of Put", handled("KV", "Put"), puts),
+        ("calls of Range", handled("KV", "Range"), ranges),
+        ("calls of Txn", handled("KV", "Txn"), txns),
+        ("calls of Compact", handled("KV", "Compact"), compactions),
+        ("calls of LeaseGrant", handled("Lease", "LeaseGrant"), leases),
+        ("calls of LeaseRevoke", handled("Lease", "LeaseRevoke"), leases),
+        ("calls that failed", after.sum(is_failure) - before.sum(is_failure), 0),
+        // A transaction here is one put, and one range.
+        ("puts", grown("etcd_mvcc_put_total"), puts + txns),
+        ("transactions", grown("etcd_mvcc_txn_total"), txns),
+        ("puts applied", applied("Put"), puts),
+        ("transactions applied", applied("Txn"), txns),
+        ("leases granted", grown("etcd_debugging_lease_granted_total"), leases),
+        ("leases revoked", grown("etcd_debugging_lease_revoked_total"), leases),
+        ("events received", grown("etcd_debugging_mvcc_events_total"), events),
+        ("revisions", grown("etcd_debugging_mvcc_current_revision"), puts + txns + leases),
+        ("proposals that failed", grown("etcd_server_proposals_failed_total"), 0),
+    ];
+    let wrong: Vec<_> = expected.iter().filter(|(_, counted, sent)| *counted != *sent as f64).collect();
+    ensure!(wrong.is_empty(), "these metrics have counted another number than the clients: {wrong:?}");
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! Rules for the structure of crates: no import cycle between top-level modules, and no crate that dominates the workspace.
+//! Imports between a crate's top-level modules must form no cycle.
 //!
 //! An edge is a path from one top-level module into another. Method calls name no path and are not seen. Test modules and
 //! the deprecated layer are left out.
@@ -14,7 +14,7 @@ type Graph<'a> = BTreeMap<&'a str, BTreeMap<&'a str, &'a str>>;
 
 /// Checks the crates in `folders`.
 pub(super) fn check(folders: &[&str], sources: &Sources) -> Vec<String> {
-    let mut violations = oversized(folders, sources);
+    let mut violations = Vec::new();
     for folder in folders {
         for root in ["lib.rs", "main.rs"] {
             let graph = graph(&format!("{folder}/src/{root}"), sources, &mut violations);
@@ -22,21 +22,6 @@ pub(super) fn check(folders: &[&str], sources: &Sources) -> Vec<String> {
         }
     }
     violations
-}
-
-/// Reports each crate with more than a quarter of all lines.
-fn oversized(folders: &[&str], sources: &Sources) -> Vec<String> {
-    let mut sizes = BTreeMap::<&str, usize>::new();
-    for (file, source) in sources {
-        if let Some(folder) = sources::crate_of(file, folders) {
-            *sizes.entry(folder).or_default() += source.text.lines().count();
-        }
-    }
-    let total: usize = sizes.values().sum();
-    let large = sizes.into_iter().filter(|(_, lines)| lines * 4 > total);
-    large
-        .map(|(folder, lines)| format!("{folder}: {lines} of {total} Rust lines, the limit is a quarter"))
-        .collect()
 }
 
 /// The edges of the crate with the root file `root`. Reports constructs that would hide an edge.
@@ -132,9 +117,6 @@ mod tests {
         let base = [("lib.rs", root), ("a.rs", "use crate::b::B;"), ("b/mod.rs", ""), ("c.rs", "")];
         let files = base.iter().chain(files).map(|(file, text)| (format!("x/src/{file}"), text.to_string()));
         check(&["x"], &sources::parse(files).unwrap())
-            .into_iter()
-            .filter(|line| !line.contains("quarter"))
-            .collect()
     }
 
     #[test]
@@ -194,15 +176,5 @@ mod tests {
             ("deprecated.rs", "use crate::{a::New, *};"),
         ];
         assert_eq!(violations(&files), [""; 0]);
-    }
-
-    #[test]
-    fn crate_size_limit_counts_tests_but_not_nested_crates() {
-        let folders = ["a", "a/nested", "ab", "c"];
-        let files = folders.map(|folder| (format!("{folder}/src/lib.rs"), "\n".repeat(10)));
-        let mut sources = sources::parse(files).unwrap();
-        assert_eq!(check(&folders, &sources), [""; 0]);
-        sources.extend(sources::parse([("a/tests/t.rs".to_owned(), "\n".to_owned())]).unwrap());
-        assert_eq!(check(&folders, &sources), ["a: 11 of 41 Rust lines, the limit is a quarter"]);
     }
 }

@@ -1,7 +1,7 @@
 //! Reads and checks the crates' manifests.
 
 use crate::command;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde_json::Value;
 use std::{fs, path::Path};
 
@@ -16,16 +16,12 @@ pub(crate) struct Crate {
     pub(crate) others: Vec<String>,
     /// Root files of its libraries and programs that have `test = false`.
     pub(crate) untested: Vec<String>,
-    /// Whether it may go to a registry.
-    pub(crate) is_published: bool,
 }
 
 /// Asks cargo for the workspace's crates.
 pub(crate) fn read(root: &Path) -> Result<Vec<Crate>> {
     let mut cargo = command::cargo(&["metadata", "--format-version", "1", "--no-deps"]);
-    let output = cargo.current_dir(root).output().context("cannot run cargo metadata")?;
-    ensure!(output.status.success(), "cargo metadata: {}", String::from_utf8_lossy(&output.stderr));
-    let metadata: Value = serde_json::from_slice(&output.stdout)?;
+    let metadata: Value = serde_json::from_str(&command::output_of(&mut cargo)?)?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let folder = |path: &Path| path.strip_prefix(root).map(|path| path.to_string_lossy().into_owned()).ok();
@@ -46,20 +42,22 @@ pub(crate) fn read(root: &Path) -> Result<Vec<Crate>> {
             })
             .filter_map(|target| folder(Path::new(target["src_path"].as_str()?)))
             .collect();
-        let is_published = package["publish"].is_null();
-        Some(Crate { folder: folder(Path::new(&manifest).parent()?)?, ours, others, untested, is_published })
+        Some(Crate { folder: folder(Path::new(&manifest).parent()?)?, ours, others, untested })
     };
     Ok(list(&metadata["packages"]).iter().filter_map(read_crate).collect())
 }
 
-/// Versions belong in the root manifest only, and every crate inherits the workspace's lints.
+/// Checks the workspace's manifest, and that no crate goes without lints, which forbid `unsafe`.
 pub(crate) fn check(root: &Path, crates: &[Crate]) -> Result<Vec<String>> {
-    let workspace = fs::read_to_string(root.join("Cargo.toml")).context("cannot read Cargo.toml")?;
-    let mut violations = check_dist_profile(&workspace);
+    let read =
+        |path: &str| fs::read_to_string(root.join(path)).with_context(|| format!("cannot read {path}"));
+    let workspace = read("Cargo.toml")?;
+    let mut violations = [check_dist_profile(&workspace), check_pins(&workspace)].concat();
     for one in crates {
         let path = format!("{}/Cargo.toml", one.folder);
-        let manifest = fs::read_to_string(root.join(&path)).with_context(|| format!("cannot read {path}"))?;
-        violations.extend(check_manifest(&path, &manifest));
+        if !read(&path)?.contains("[lints") {
+            violations.push(format!("{path}: has no [lints]: inherit the workspace's, or say why not"));
+        }
     }
     Ok(violations)
 }
@@ -76,25 +74,15 @@ fn check_dist_profile(manifest: &str) -> Vec<String> {
         .collect()
 }
 
-fn check_manifest(path: &str, manifest: &str) -> Vec<String> {
-    let mut violations = Vec::new();
-    let mut section = "";
-    for (number, line) in (1..).zip(manifest.lines()) {
-        let line = line.trim();
-        if line.starts_with('[') {
-            section = line;
-        } else if section.ends_with("dependencies]") && line.contains('=') && !line.starts_with('#') {
-            // A crate depends on itself to enable a feature for its own tests.
-            if !line.contains("workspace = true") && !line.contains("path = \".\"") {
-                violations
-                    .push(format!("{path}:{number}: versions belong to [workspace.dependencies]: {line}"));
-            }
-        }
-    }
-    if !manifest.contains("[lints") {
-        violations.push(format!("{path}: has no [lints]: inherit the workspace's, or say why not"));
-    }
-    violations
+/// Our published crates use each other's hidden items, so they must require exactly their own version.
+fn check_pins(manifest: &str) -> Vec<String> {
+    let version = manifest.lines().find_map(|line| line.strip_prefix("version = \"")).unwrap_or_default();
+    let pin = format!("version = \"={}\"", version.trim_end_matches('"'));
+    (1..)
+        .zip(manifest.lines())
+        .filter(|(_, line)| line.contains("path = ") && line.contains("version = ") && !line.contains(&pin))
+        .map(|(number, _)| format!("Cargo.toml:{number}: our crates need the exact `{pin}`"))
+        .collect()
 }
 
 #[cfg(test)]
@@ -111,11 +99,10 @@ mod tests {
     }
 
     #[test]
-    fn versions_in_a_crate_are_found() {
-        let fine = "[package]\nversion = \"1\"\n[dependencies]\na.workspace = true\n\
-                    b = { workspace = true, features = [\"x\"] }\n[lints]\nworkspace = true\n";
-        assert!(check_manifest("x", fine).is_empty());
-        let wrong = "[dev-dependencies]\na = \"1\"\n";
-        assert_eq!(check_manifest("x", wrong).len(), 2);
+    fn our_crates_need_the_exact_version() {
+        for (version, expected) in [("=0.1.3", 0), ("0.1.3", 1), ("=0.1.30", 1)] {
+            let manifest = format!("version = \"0.1.3\"\na = {{ path = \"a\", version = \"{version}\" }}\n");
+            assert_eq!(check_pins(&manifest).len(), expected, "{version}");
+        }
     }
 }

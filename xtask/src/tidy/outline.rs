@@ -1,9 +1,9 @@
-//! Parses a Rust file, and lists the paths, modules, functions and attributes that the rules look at.
+//! Parses a Rust file, and lists the paths, modules and attributes that the rules look at.
 
-use proc_macro2::{Delimiter, TokenStream, TokenTree};
+use proc_macro2::{TokenStream, TokenTree};
 use std::mem;
 use syn::{
-    Attribute, GenericArgument, Meta, PathArguments, Token, Type, UseTree,
+    Attribute, Meta, Token, UseTree,
     punctuated::Punctuated,
     visit::{self, Visit},
 };
@@ -25,10 +25,6 @@ pub(super) struct Outline {
     pub(super) mentions: Vec<Mention>,
     /// The modules declared with `mod name;` outside `#[cfg(test)]`, relative to the file's own.
     pub(super) modules: Vec<Vec<String>>,
-    /// First and last line of each function.
-    pub(super) functions: Vec<(usize, usize)>,
-    /// Lines with `Result<_, String>` outside `#[cfg(test)]`.
-    pub(super) string_errors: Vec<usize>,
 }
 
 impl Outline {
@@ -76,11 +72,6 @@ impl Collector {
         self.outline.mentions.push(Mention { line, depth, path, binds, in_test });
     }
 
-    fn function(&mut self, signature: &syn::Signature, body: &syn::Block) {
-        let last = body.brace_token.span.close().end().line;
-        self.outline.functions.push((signature.fn_token.span.start().line, last));
-    }
-
     fn use_tree(&mut self, tree: &UseTree, mut path: Vec<String>) {
         let (span, name, alias) = match tree {
             UseTree::Path(inner) => {
@@ -101,7 +92,7 @@ impl Collector {
         self.mention(span.start().line, path, binds);
     }
 
-    /// Finds paths and functions in a macro's body, which has no fixed grammar.
+    /// Finds paths in a macro's body, which has no fixed grammar.
     fn tokens(&mut self, tokens: TokenStream) {
         let tokens = Vec::from_iter(tokens);
         let is =
@@ -112,12 +103,6 @@ impl Collector {
             let line = token.span().start().line;
             match token {
                 TokenTree::Group(group) => self.tokens(group.stream()),
-                TokenTree::Ident(word) if word == "fn" && matches!(rest, [TokenTree::Ident(_), ..]) => {
-                    let body = rest.iter().take_while(|token| !is(token, ';')).find(
-                        |token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace),
-                    );
-                    self.outline.functions.extend(body.map(|body| (line, body.span().end().line)));
-                }
                 TokenTree::Ident(first) => {
                     let mut path = vec![first.to_string()];
                     while let [one, two, TokenTree::Ident(next), after @ ..] = rest
@@ -150,6 +135,7 @@ impl Visit<'_> for Collector {
         visit_item_macro: ItemMacro, visit_item_static: ItemStatic, visit_item_struct: ItemStruct,
         visit_item_trait: ItemTrait, visit_item_type: ItemType, visit_field: Field,
         visit_field_value: FieldValue, visit_variant: Variant, visit_local: Local,
+        visit_item_fn: ItemFn, visit_impl_item_fn: ImplItemFn, visit_trait_item_fn: TraitItemFn,
     }
 
     fn visit_item_mod(&mut self, module: &syn::ItemMod) {
@@ -167,28 +153,10 @@ impl Visit<'_> for Collector {
         self.under(&item.attrs, |this| this.use_tree(&item.tree, Vec::new()));
     }
 
-    fn visit_item_fn(&mut self, function: &syn::ItemFn) {
-        self.function(&function.sig, &function.block);
-        self.under(&function.attrs, |this| visit::visit_item_fn(this, function));
-    }
-
-    fn visit_impl_item_fn(&mut self, function: &syn::ImplItemFn) {
-        self.function(&function.sig, &function.block);
-        self.under(&function.attrs, |this| visit::visit_impl_item_fn(this, function));
-    }
-
-    fn visit_trait_item_fn(&mut self, function: &syn::TraitItemFn) {
-        function.default.iter().for_each(|body| self.function(&function.sig, body));
-        self.under(&function.attrs, |this| visit::visit_trait_item_fn(this, function));
-    }
-
     fn visit_path(&mut self, path: &syn::Path) {
         if let Some(last) = path.segments.last() {
             let line = last.ident.span().start().line;
             self.mention(line, path.segments.iter().map(|segment| segment.ident.to_string()).collect(), None);
-            if !self.in_test && path.segments.iter().any(is_string_result) {
-                self.outline.string_errors.push(line);
-            }
         }
         visit::visit_path(self, path);
     }
@@ -200,12 +168,6 @@ impl Visit<'_> for Collector {
             Err(_) => self.tokens(call.tokens.clone()),
         }
     }
-}
-
-fn is_string_result(segment: &syn::PathSegment) -> bool {
-    let PathArguments::AngleBracketed(generics) = &segment.arguments else { return false };
-    let Some(GenericArgument::Type(Type::Path(error))) = generics.args.get(1) else { return false };
-    segment.ident == "Result" && error.path.segments.last().is_some_and(|last| last.ident == "String")
 }
 
 #[cfg(test)]
@@ -242,12 +204,5 @@ mod tests {
             assert_eq!(paths(&format!("use w::x; {hidden} use y::z;")), ["w::x", "y::z"], "{hidden}");
         }
         assert_eq!(paths("#[cfg(not(test))] use a::b; #[cfg(any(test, unix))] use c::d;"), ["a::b", "c::d"]);
-    }
-
-    #[test]
-    fn functions_are_measured_in_items_and_macros() {
-        let text = "/// Doc.\npub fn a(\n) {\n}\nimpl A { fn b() {\n} }\ntrait T { fn c(); fn d() {} }\n\
-                    proptest! { fn e(x in 0..1) {\n\n} }";
-        assert_eq!(outline(text).functions, [(2, 4), (5, 6), (7, 7), (8, 10)]);
     }
 }

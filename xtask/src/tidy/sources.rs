@@ -1,9 +1,9 @@
 //! The workspace's Rust files, parsed once for all rules.
 
-use super::{code_lines, outline::Outline};
-use anyhow::{Context, Result, anyhow, ensure};
+use super::outline::Outline;
+use anyhow::{Context, Result, anyhow};
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     fs,
     path::Path,
     process::Command,
@@ -16,8 +16,6 @@ pub(super) struct Source {
     pub(super) text: String,
     pub(super) syntax: syn::File,
     pub(super) outline: Outline,
-    /// The numbers of the lines that hold more than comments and white space.
-    pub(super) code_lines: BTreeSet<usize>,
 }
 
 /// Files by their path from the workspace's root.
@@ -29,9 +27,7 @@ type Module<'a> = (Vec<&'a str>, Option<(&'a String, &'a Source)>);
 /// Hand-written Rust files that are tracked or not ignored, relative to the root.
 fn files(root: &Path) -> Result<Vec<String>> {
     let arguments = ["ls-files", "--cached", "--others", "--exclude-standard", "--deduplicate", "--", "*.rs"];
-    let output = Command::new("git").args(arguments).current_dir(root).output().context("cannot run git")?;
-    ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let text = crate::command::output_of(Command::new("git").args(arguments).current_dir(root))?;
     let written =
         text.lines().filter(|file| !crate::protos::FOLDERS.iter().any(|folder| is_below(file, folder)));
     // A file that was deleted but not yet committed is still listed.
@@ -52,15 +48,9 @@ pub(super) fn parse(files: impl IntoIterator<Item = (String, String)>) -> Result
     let parse = |(file, text): (String, String)| {
         let syntax = syn::parse_file(&text)
             .map_err(|error| anyhow!("{file}:{}: {error}", error.span().start().line))?;
-        let code_lines = code_lines::find(&text).map_err(|error| anyhow!("{file}: {error}"))?;
-        Ok((file, Source { code_lines, outline: Outline::of(&syntax), syntax, text }))
+        Ok((file, Source { outline: Outline::of(&syntax), syntax, text }))
     };
     files.into_iter().map(parse).collect()
-}
-
-/// The folder of the innermost crate that contains `file`.
-pub(super) fn crate_of<'a>(file: &str, folders: &[&'a str]) -> Option<&'a str> {
-    folders.iter().copied().filter(|folder| is_below(file, folder)).max_by_key(|folder| folder.len())
 }
 
 pub(super) fn is_below(file: &str, folder: &str) -> bool {

@@ -1,27 +1,35 @@
 //! One run on one server: puts, gets, lists, and a restart.
 
-use super::{
-    pods::Pods,
-    report::{Figure, Run},
-};
+use super::pods::Pods;
 use crate::{
     bench::{
-        archive::compact,
-        drive::{Client, Load, drive},
-        sample::Sample,
+        data,
+        drive::{Client, Load, Sample, drive},
     },
     command,
-    target::{MAX_ANSWER_BYTES, Source, Target},
+    target::{Source, Target, runtime},
 };
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
-use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use oxetcd_testkit::usage;
-use std::{path::Path, process::Command, sync::OnceLock, time::Duration};
-use tonic::{Status, transport::Channel};
+use std::{process::Command, time::Duration};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const MIB: f64 = (1 << 20) as f64;
+
+/// The rows of the tables, in the order in which [`measure`] takes their values.
+pub(super) const ROWS: [&str; 10] = [
+    "Puts/s",
+    "Put, p99 (ms)",
+    "Gets/s",
+    "Get, p99 (ms)",
+    "Lists/s",
+    "List, p99 (ms)",
+    "Written, with the WAL (MiB)",
+    "Disk, without the WAL (MiB)",
+    "Peak resident memory (MiB)",
+    "Restart after a kill (s)",
+];
 
 #[derive(Clone, Copy)]
 pub(super) struct Plan {
@@ -31,111 +39,69 @@ pub(super) struct Plan {
     pub(super) lists: usize,
 }
 
-/// Records each figure in `run` as soon as it is known.
-pub(super) fn measure(source: &Source, pods: &Pods, plan: Plan, run: &mut Run) -> Result<()> {
-    let dir = tempfile::tempdir()?;
-    let mut target = Target::open(source, Some(dir.path()))?;
-    let pid = target.pids().next().context("no process to measure")?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut record_speed = |[rate, p99]: [Figure; 2], sample: &Sample| {
-        eprintln!("{:<12} {:<8} {sample}", source.name, rate.label());
-        run.record(rate, sample.rate());
-        run.record(p99, sample.quantile_us(0.99) / 1e3);
-    };
+/// Appends the value of each of the [`ROWS`] to `values` as soon as it is known, so a failure keeps the
+/// earlier ones.
+pub(super) fn measure(source: &Source, pods: &Pods, plan: Plan, values: &mut Vec<f64>) -> Result<()> {
+    let mut target = Target::cluster(source, None, 1)?;
+    let speed = |sample: &Sample| [sample.rate, sample.waits.quantile_ms(0.99)];
 
     // Only the last pass is timed: it writes to a store that has been compacted. Each load resets the peak.
-    let mut puts = send(&target, pods, Call::Put, pods.count)?;
-    let mut peak_kib = usage::peak_resident_kib(pid)?;
+    let mut puts = send_all(&target, pods, Call::Put, pods.count)?;
+    let mut peak_mib = puts.peak_memory_mib;
     for _ in 1..plan.versions {
-        puts = send(&target, pods, Call::Put, pods.count)?;
-        runtime.block_on(compact(&target))?;
-        peak_kib = peak_kib.max(usage::peak_resident_kib(pid)?);
+        puts = send_all(&target, pods, Call::Put, pods.count)?;
+        runtime()?.block_on(async { data::compact(target.connect().await?).await })?;
+        peak_mib = peak_mib.max(target.peak_memory_mib()?);
     }
-    record_speed([Figure::Puts, Figure::PutP99], &puts);
-    for (call, total, figures) in [
-        (Call::Get, plan.gets, [Figure::Gets, Figure::GetP99]),
-        (Call::List, plan.lists, [Figure::Lists, Figure::ListP99]),
-    ] {
-        record_speed(figures, &send(&target, pods, call, total)?);
-        peak_kib = peak_kib.max(usage::peak_resident_kib(pid)?);
+    values.extend(speed(&puts));
+    for (call, requests) in [(Call::Get, plan.gets), (Call::List, plan.lists)] {
+        let sample = send_all(&target, pods, call, requests)?;
+        values.extend(speed(&sample));
+        peak_mib = peak_mib.max(sample.peak_memory_mib);
     }
 
-    run.record(Figure::Written, usage::written_bytes(pid)? as f64 / MIB);
-    run.record(Figure::Disk, disk_mib(dir.path())?);
-    run.record(Figure::Memory, peak_kib as f64 / 1024.0);
+    values.push(usage::written_bytes(target.first().process().pid())? as f64 / MIB);
+    let du =
+        command::output_of(Command::new("du").args(["-sm", "--exclude=wal"]).arg(&target.first().data_dir))?;
+    values.push(du.split_whitespace().next().unwrap_or_default().parse()?);
+    values.push(peak_mib);
     let restart = target.restart()?;
     // The restart counts only if the data are there.
-    send(&target, pods, Call::List, 1)?;
-    run.record(Figure::Restart, restart.as_secs_f64());
+    send_all(&target, pods, Call::List, 1)?;
+    values.push(restart.as_secs_f64());
     Ok(())
 }
 
-fn disk_mib(dir: &Path) -> Result<f64> {
-    let du = command::output_of(Command::new("du").args(["-sm", "--exclude=wal"]).arg(dir))?;
-    Ok(du.split_whitespace().next().unwrap_or_default().parse()?)
-}
-
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 enum Call {
     Put,
     Get,
     List,
 }
 
-/// Sends `total` calls. The first failure ends them.
-fn send(target: &Target, pods: &Pods, call: Call, total: usize) -> Result<Sample> {
-    let (clients, connections) = if matches!(call, Call::List) { (4, 4) } else { (200, 20) };
-    let failure = OnceLock::new();
-    let sample = drive(target, 1, Load { clients, connections, total }, async |channel, _| {
-        let kv = KvClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES);
-        Ok(Caller { kv, pods, call, failure: &failure })
-    });
-    if let Some((ticket, status)) = failure.get() {
-        bail!("{call:?} {ticket} of {total} failed: {}", status.message());
-    }
-    sample
+fn send_all(target: &Target, pods: &Pods, call: Call, requests: usize) -> Result<Sample> {
+    let load = match call {
+        Call::Put | Call::Get => Load { clients: 200, connections: 20, requests },
+        Call::List => Load { clients: 4, connections: 4, requests },
+    };
+    drive(target, 1, load, async |client, number| {
+        let outcome = tokio::time::timeout(CALL_TIMEOUT, send(client, pods, call, number)).await;
+        outcome.context("no response in a minute")?
+    })
 }
 
-struct Caller<'a> {
-    kv: KvClient<Channel>,
-    pods: &'a Pods,
-    call: Call,
-    /// The first failed call of any client.
-    failure: &'a OnceLock<(usize, Status)>,
-}
-
-impl Caller<'_> {
-    async fn send(&mut self, ticket: usize) -> Result<(), Status> {
-        let (pods, mut random) = (self.pods, fastrand::Rng::new());
-        let any_pod = random.usize(..pods.count);
-        let (range, expected) = match self.call {
-            Call::Put => {
-                return self
-                    .kv
-                    .put(PutRequest::new(pods.key(ticket), pods.value(&mut random)))
-                    .await
-                    .map(drop);
-            }
-            Call::Get => (RangeRequest { key: pods.key(any_pod).into(), ..RangeRequest::default() }, 1),
-            Call::List => {
-                let (prefix, count) = pods.namespace(any_pod);
-                (RangeRequest::prefix(prefix), count)
-            }
-        };
-        match self.kv.range(range).await?.into_inner().kvs.len() {
-            found if found == expected => Ok(()),
-            found => Err(Status::data_loss(format!("found {found} of {expected} pods"))),
+async fn send(client: &mut Client, pods: &Pods, call: Call, number: usize) -> Result<()> {
+    let mut random = fastrand::Rng::new();
+    let any_pod = random.usize(..pods.count);
+    match call {
+        Call::Put => {
+            client.kv.put(PutRequest::new(pods.key(number), pods.value(&mut random))).await?;
+            Ok(())
         }
-    }
-}
-
-impl Client for Caller<'_> {
-    async fn call(&mut self, ticket: usize) -> Result<(), Status> {
-        if self.failure.get().is_some() {
-            return Err(Status::aborted("an earlier call has failed"));
+        Call::Get => data::read(client, RangeRequest::key(pods.key(any_pod)), 1).await,
+        Call::List => {
+            let (prefix, count) = pods.namespace(any_pod);
+            data::read(client, RangeRequest::prefix(prefix), count).await
         }
-        let outcome = tokio::time::timeout(CALL_TIMEOUT, self.send(ticket)).await;
-        let outcome = outcome.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response in a minute")));
-        outcome.inspect_err(|status| _ = self.failure.set((ticket, status.clone())))
     }
 }

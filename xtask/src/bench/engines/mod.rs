@@ -3,17 +3,15 @@
 mod cgroup;
 mod measure;
 mod pods;
-mod report;
 
-use super::{chart, page};
+use super::{Figure, Table, chart, page};
 use crate::{build, official, target::Source};
 use anyhow::{Context, Result, ensure};
 use cgroup::Cgroup;
 use clap::Args;
-use measure::{Plan, measure};
+use measure::{Plan, ROWS, measure};
 use pods::Pods;
-use report::{Report, Run};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The second load has this many times more data than memory.
 const DATA_PER_MEMORY: usize = 10;
@@ -43,22 +41,6 @@ pub(crate) struct Options {
     unoptimised: bool,
 }
 
-/// A column of the tables.
-struct Candidate {
-    name: String,
-    program: PathBuf,
-    flag: Option<String>,
-}
-
-impl Candidate {
-    /// `program` is the server, or a script that starts it.
-    fn source(&self, program: &Path) -> Source {
-        let mut source = Source::program(&self.name, program);
-        source.extra.extend(self.flag.clone());
-        source
-    }
-}
-
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(options.rounds > 0 && options.pods > 0, "--rounds and --pods must be at least 1");
     ensure!(options.memory_mib > 0 || options.print, "the page needs both loads: add --print");
@@ -69,14 +51,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if cfg!(debug_assertions) && !options.unoptimised {
         return build::run_optimised();
     }
-    let candidates = candidates(options)?;
+    let sources = sources(options)?;
     let conditions = page::conditions(options.rounds)?;
-    let within = within_memory(&candidates, options)?.to_string();
+    let within = within_memory(&sources, options)?.to_string();
     println!("{within}");
     if options.memory_mib == 0 {
         return Ok(());
     }
-    let beyond = beyond_memory(&candidates, options.memory_mib << 20)?.to_string();
+    let beyond = beyond_memory(&sources, options.memory_mib << 20)?.to_string();
     println!("{beyond}");
     if options.print {
         return Ok(());
@@ -88,49 +70,50 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     chart::ENGINES.write(&path)
 }
 
-fn candidates(options: &Options) -> Result<Vec<Candidate>> {
+fn sources(options: &Options) -> Result<Vec<Source>> {
     let ours = options.ours.clone().map_or_else(build::release_with_rocksdb, Ok)?;
-    let etcd = Candidate {
-        name: format!("etcd {}", official::CURRENT),
-        program: official::release(official::CURRENT)?.join("etcd"),
-        flag: None,
-    };
-    let on = |engine: &String| Candidate {
-        name: engine.clone(),
-        program: ours.clone(),
-        flag: Some(format!("--backend={engine}")),
-    };
-    Ok([etcd].into_iter().chain(options.engines.iter().map(on)).collect())
+    let mut sources = vec![Source::official(official::CURRENT)?];
+    for engine in &options.engines {
+        let mut source = Source::program(engine, &ours);
+        source.extra.push(format!("--backend={engine}"));
+        sources.push(source);
+    }
+    Ok(sources)
 }
 
-fn within_memory(candidates: &[Candidate], options: &Options) -> Result<Report> {
+fn within_memory(sources: &[Source], options: &Options) -> Result<Table> {
     let pods = Pods::new(options.pods)?;
     let plan = Plan { versions: 3, gets: options.pods, lists: 3 * pods.namespaces() };
-    let mut report = Report::default();
-    for _ in 0..options.rounds {
-        for candidate in candidates {
-            let mut run = Run::default();
-            measure(&candidate.source(&candidate.program), &pods, plan, &mut run)
-                .with_context(|| format!("on {}", candidate.name))?;
-            report.add(&candidate.name, run);
+    Table::measure("Figure", sources, options.rounds, |source, record| {
+        let mut values = Vec::new();
+        measure(source, &pods, plan, &mut values)?;
+        for (row, value) in ROWS.iter().zip(values) {
+            record(row, Figure::Plain, value);
         }
-    }
-    Ok(report)
+        Ok(())
+    })
 }
 
 /// Here a server that is killed, or fails a request, is a result. It keeps the figures that it has reached.
-fn beyond_memory(candidates: &[Candidate], memory_bytes: usize) -> Result<Report> {
+fn beyond_memory(sources: &[Source], memory_bytes: usize) -> Result<Table> {
     let pods = Pods::filling(DATA_PER_MEMORY * memory_bytes);
     let plan = Plan { versions: 1, gets: 20_000, lists: 100 };
-    let mut report = Report::default();
-    for candidate in candidates {
-        let (cgroup, mut run) = (Cgroup::new(memory_bytes)?, Run::default());
-        let source = candidate.source(&cgroup.launcher(&candidate.program)?);
-        if let Err(error) = measure(&source, &pods, plan, &mut run) {
-            eprintln!("{}: {error:#}", candidate.name);
-            run.failure = Some(if cgroup.has_killed()? { "killed" } else { "failed" });
+    let mut table = Table::of("Figure", sources);
+    for (column, source) in sources.iter().enumerate() {
+        let cgroup = Cgroup::new(memory_bytes)?;
+        let mut limited = source.clone();
+        limited.program = cgroup.launcher(&source.program)?;
+        let mut values = Vec::new();
+        let outcome = measure(&limited, &pods, plan, &mut values);
+        eprintln!("{}: {values:.2?}", source.name);
+        for (row, value) in ROWS.iter().zip(&values) {
+            table.add(row, Figure::Plain, column, *value);
         }
-        report.add(&candidate.name, run);
+        if let Err(error) = outcome {
+            eprintln!("{}: {error:#}", source.name);
+            let cause = if cgroup.has_killed()? { "killed" } else { "failed" };
+            table.set_text(ROWS[values.len()], column, cause.to_owned());
+        }
     }
-    Ok(report)
+    Ok(table)
 }

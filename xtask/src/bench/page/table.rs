@@ -1,19 +1,24 @@
-//! The figures of the page: a row for each load, a column for each figure and server.
+//! The Markdown table that every benchmark prints: a row for each load, and a column for each figure and server.
+//! A cell shows the median of its rounds.
 
-use std::fmt;
+use super::Record;
+use crate::target::Source;
+use anyhow::{Context, Result};
+use std::{collections::BTreeMap, fmt};
 
 /// The most figures that fit side by side. More are printed as several tables, of two figures each.
 const MAX_FIGURES: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::bench) enum Figure {
+pub(crate) enum Figure {
+    /// The only figure of a table whose rows name their own units.
+    Plain,
     Rate,
     GreedyRate,
     P99,
     Longest,
     Cpu,
     Memory,
-    UntilHealthy,
     Seconds,
     Failed,
     LostLeases,
@@ -25,6 +30,7 @@ pub(in crate::bench) enum Figure {
 impl Figure {
     pub(in crate::bench) fn label(self) -> &'static str {
         match self {
+            Figure::Plain => "",
             Figure::Rate => "Requests/s",
             Figure::GreedyRate => "Greedy requests/s",
             Figure::P99 => "p99 latency (ms)",
@@ -33,7 +39,6 @@ impl Figure {
             Figure::Memory => "Peak memory (MiB)",
             Figure::Failed => "Failed requests",
             Figure::Seconds => "Time (s)",
-            Figure::UntilHealthy => "Restart (s)",
             Figure::LostLeases => "Lost leases",
             Figure::WatchLag => "Watch lag (s)",
             Figure::AnonymousMemory => "Peak anonymous memory (MiB)",
@@ -55,6 +60,8 @@ struct Cells {
     figure: Figure,
     /// For each server, the values of all rounds, sorted.
     rounds: Vec<Vec<f64>>,
+    /// Texts that stand in place of a number, by column.
+    notes: BTreeMap<usize, String>,
 }
 
 impl Cells {
@@ -70,34 +77,72 @@ impl Cells {
                 true => String::new(),
                 false => self.figure.format(median),
             };
-        self.medians().into_iter().zip(&self.rounds).map(text).collect()
+        let mut texts: Vec<String> = self.medians().into_iter().zip(&self.rounds).map(text).collect();
+        for (column, note) in &self.notes {
+            texts[*column].clone_from(note);
+        }
+        texts
     }
 }
 
-pub(in crate::bench) struct Table {
-    /// The head of the column that names the rows.
+pub(crate) struct Table {
+    /// The head of the column that names the rows. With `|` in it and in those names, it is several columns.
     first_head: &'static str,
     servers: Vec<String>,
     cells: Vec<Cells>,
 }
 
 impl Table {
-    pub(in crate::bench) fn new(first_head: &'static str, servers: Vec<String>) -> Table {
+    pub(crate) fn new(first_head: &'static str, servers: Vec<String>) -> Table {
         Table { first_head, servers, cells: Vec::new() }
     }
 
-    pub(in crate::bench) fn add(&mut self, load: &str, figure: Figure, column: usize, value: f64) {
-        let at = self.position(load, figure).unwrap_or_else(|| {
-            self.cells.push(Cells {
-                load: load.to_owned(),
-                figure,
-                rounds: vec![Vec::new(); self.servers.len()],
-            });
-            self.cells.len() - 1
-        });
-        let values = &mut self.cells[at].rounds[column];
+    /// An empty table with a column for each of the `sources`.
+    pub(crate) fn of(first_head: &'static str, sources: &[Source]) -> Table {
+        Table::new(first_head, sources.iter().map(|source| source.name.clone()).collect())
+    }
+
+    /// Fills a table with what `measure` records for each of the `sources`.
+    ///
+    /// The servers take turns in each round (A B A B ...), so that a slowdown of the machine affects all alike.
+    pub(in crate::bench) fn measure(
+        first_head: &'static str,
+        sources: &[Source],
+        rounds: usize,
+        measure: impl Fn(&Source, Record<'_>) -> Result<()>,
+    ) -> Result<Table> {
+        let mut table = Table::of(first_head, sources);
+        for _ in 0..rounds.max(1) {
+            for (column, source) in sources.iter().enumerate() {
+                let mut record = |load: &str, figure: Figure, value| {
+                    eprintln!("{}: {load}: {} {}", source.name, figure.label(), figure.format(value));
+                    table.add(load, figure, column, value);
+                };
+                measure(source, &mut record).with_context(|| format!("on {}", source.name))?;
+            }
+        }
+        Ok(table)
+    }
+
+    /// Adds the value of one round.
+    pub(crate) fn add(&mut self, load: &str, figure: Figure, column: usize, value: f64) {
+        let values = &mut self.cells_mut(load, figure).rounds[column];
         values.push(value);
         values.sort_by(f64::total_cmp);
+    }
+
+    /// Shows `text` in a cell of the figure [`Figure::Plain`].
+    pub(crate) fn set_text(&mut self, load: &str, column: usize, text: String) {
+        self.cells_mut(load, Figure::Plain).notes.insert(column, text);
+    }
+
+    fn cells_mut(&mut self, load: &str, figure: Figure) -> &mut Cells {
+        let at = self.position(load, figure).unwrap_or_else(|| {
+            let rounds = vec![Vec::new(); self.servers.len()];
+            self.cells.push(Cells { load: load.to_owned(), figure, rounds, notes: BTreeMap::new() });
+            self.cells.len() - 1
+        });
+        &mut self.cells[at]
     }
 
     fn position(&self, load: &str, figure: Figure) -> Option<usize> {
@@ -131,9 +176,17 @@ impl Table {
     fn write(&self, figures: &[Figure], out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut heads = Vec::new();
         for figure in figures {
-            heads.extend(self.servers.iter().map(|server| format!("{}, {server}", figure.label())));
+            let prefix =
+                if *figure == Figure::Plain { String::new() } else { format!("{}, ", figure.label()) };
+            heads.extend(self.servers.iter().map(|server| format!("{prefix}{server}")));
         }
-        writeln!(out, "|{}|{}|\n|---|{}", self.first_head, heads.join("|"), "--:|".repeat(heads.len()))?;
+        writeln!(out, "|{}|{}|", self.first_head, heads.join("|"))?;
+        writeln!(
+            out,
+            "|{}{}",
+            "---|".repeat(self.first_head.split('|').count()),
+            "--:|".repeat(heads.len())
+        )?;
         for load in self.distinct(|cells| &cells.load) {
             let cells = figures.iter().flat_map(|figure| match self.position(load, *figure) {
                 Some(at) => self.cells[at].texts(),
@@ -199,6 +252,14 @@ mod tests {
         let mut table = Table::new("Phase", vec!["a".into(), "b".into()]);
         table.add("join", Figure::Seconds, 1, 3.0);
         assert_eq!(table.to_string().lines().last(), Some("|join||3.00|"));
+    }
+
+    #[test]
+    fn plain_table_has_only_servers_as_heads_and_may_hold_text() {
+        let mut table = Table::new("Figure|Unit", vec!["a".into(), "b".into()]);
+        table.set_text("puts|1/s", 0, "killed".into());
+        table.add("puts|1/s", Figure::Plain, 1, 2000.0);
+        assert_eq!(table.to_string(), "|Figure|Unit|a|b|\n|---|---|--:|--:|\n|puts|1/s|killed|2,000|\n");
     }
 
     #[test]

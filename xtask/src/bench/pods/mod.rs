@@ -25,7 +25,7 @@ pub(super) struct Options {
     /// Instead of the scenarios: stores this many gigabytes of pods and as much history, and updates and watches them
     /// during maintenance. Each member needs up to five times as much disk.
     #[arg(id = "pods", long, value_name = "GB")]
-    #[arg(conflicts_with_all = ["endpoint", "scenario", "scale", "tls", "by_thread", "out", "page"])]
+    #[arg(conflicts_with_all = ["scenario", "scale", "page"])]
     pub(super) gigabytes: Option<f64>,
     /// Updates of pods per second; 0 is unpaced.
     #[arg(long, default_value_t = 500, requires = "pods")]

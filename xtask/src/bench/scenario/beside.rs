@@ -1,14 +1,18 @@
-//! A polite client beside a greedy one, on the aged store. Of the greedy one only the rate is measured.
+//! Measures a polite client beside a greedy one, on the aged store.
 //!
 //! The polite client puts, gets and renews a short lease in turn, at a fixed rate. The greedy client has many
-//! calls in flight, and runs at idle priority to simulate a separate machine.
+//! calls in flight, and runs at idle priority to simulate a separate machine. Only its rate is measured.
 
-use super::{
-    Sample, Target, aged, data,
-    greed::{self, Greed},
-    logins,
+use super::{aged, greedy};
+use crate::{
+    bench::{
+        data,
+        drive::{Meter, Sample},
+    },
+    dial::connect,
+    paced::pace,
+    target::{Target, at_idle_priority},
 };
-use crate::{bench::drive::Meter, dial::connect, paced::pace, target::in_background};
 use anyhow::{Context, Result, ensure};
 use futures::{
     future::{join_all, try_join_all},
@@ -18,37 +22,78 @@ use oxetcd_api::etcdserverpb::{
     AuthDisableRequest, LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, RangeRequest,
 };
 use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient};
-use std::{
-    cell::Cell,
-    time::{Duration, Instant},
-};
+use std::{cell::Cell, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Status, metadata::AsciiMetadataValue, transport::Channel};
 
 const POLITE_PER_S: u32 = 500;
 const LEASE_TTL_S: i64 = 2;
-/// How long the greedy client runs before the measurement.
-const LEAD_IN: Duration = Duration::from_millis(500);
+/// How long both clients run before the measurement.
+const WARM_UP_S: f64 = 0.5;
 
-/// Returns the rate of its successful calls, if it makes calls that end.
-fn flood(uri: &str, greed: Greed, over: &CancellationToken) -> Result<Option<f64>> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let channels = try_join_all((0..greed.connections()).map(|_| connect(uri))).await?;
-        let width = greed.width();
-        let (began, served) = (Instant::now(), Cell::new(0));
-        let repeat = async |first: usize| {
-            for ticket in (first..).step_by(width) {
-                // The server may refuse the call.
-                if greed.call(channels[first % channels.len()].clone(), ticket).await.is_ok() {
-                    served.set(served.get() + 1u32);
-                }
+/// Measures for `seconds`, while the greedy client has `in_flight` of its `call`s in flight.
+pub(super) async fn measure(
+    target: &Target,
+    call: greedy::Call,
+    in_flight: usize,
+    seconds: f64,
+) -> Result<Sample> {
+    let channel = target.connect().await?;
+    aged::prepare(&channel).await?;
+    let token = call.prepare(&channel).await?.map(|token| token.parse()).transpose()?;
+    let mut polite = Polite { channel: channel.clone(), token, lease: 0 };
+    let grant = polite.request(LeaseGrantRequest::new(LEASE_TTL_S));
+    let granted = LeaseClient::new(channel.clone()).lease_grant(grant).await?.into_inner();
+    polite.lease = granted.id;
+
+    let url = target.first().url();
+    let stop = CancellationToken::new();
+    let stops_on_drop = stop.clone().drop_guard();
+    let measure = async {
+        let requests_in = |seconds: f64| (f64::from(POLITE_PER_S) * seconds).max(1.0) as usize;
+        let send = |number| polite.clone().send(number);
+        pace(requests_in(WARM_UP_S), POLITE_PER_S, send).await;
+        let meter = Meter::start(target)?;
+        let waits = pace(requests_in(seconds), POLITE_PER_S, send).await;
+        drop(stops_on_drop);
+        meter.stop(waits)
+    };
+    let flood = at_idle_priority(async move || flood(&url, call, in_flight, &stop).await);
+    let (sample, greedy_rate) = tokio::join!(measure, flood);
+    let sample = Sample { greedy_rate: greedy_rate.context("the greedy client")?, ..sample? };
+
+    if polite.token.is_some() {
+        AuthClient::new(channel.clone()).auth_disable(polite.request(AuthDisableRequest {})).await?;
+    }
+    greedy::clean_up(&channel).await?;
+    let after = KvClient::new(channel).range(RangeRequest::key(greedy::POLITE_KEY)).await?.into_inner();
+    let first_term = granted.header.unwrap_or_default().raft_term;
+    let last_term = after.header.unwrap_or_default().raft_term;
+    ensure!(first_term == last_term, "there was an election: term {first_term} became {last_term}");
+    Ok(sample)
+}
+
+/// Runs the greedy client until `stop`. Returns the rate of its successful calls, if it makes calls that end.
+async fn flood(
+    url: &str,
+    call: greedy::Call,
+    in_flight: usize,
+    stop: &CancellationToken,
+) -> Result<Option<f64>> {
+    let channels = try_join_all((0..call.connections()).map(|_| connect(url))).await?;
+    let began = Instant::now();
+    let served = Cell::new(0_u32);
+    let repeat = async |first: usize| {
+        for number in (first..).step_by(in_flight) {
+            // The server may refuse the call.
+            if call.send(channels[first % channels.len()].clone(), number).await.is_ok() {
+                served.set(served.get() + 1);
             }
-        };
-        over.run_until_cancelled(join_all((0..width).map(repeat))).await;
-        let has_rate = !matches!(greed, Greed::Nothing | Greed::Watchers);
-        Ok(has_rate.then(|| f64::from(served.get()) / began.elapsed().as_secs_f64()))
-    })
+        }
+    };
+    stop.run_until_cancelled(join_all((0..in_flight).map(repeat))).await;
+    let has_rate = in_flight > 0 && call != greedy::Call::Watch;
+    Ok(has_rate.then(|| f64::from(served.get()) / began.elapsed().as_secs_f64()))
 }
 
 #[derive(Clone)]
@@ -67,11 +112,11 @@ impl Polite {
         request
     }
 
-    async fn call(self, number: usize) -> Result<(), Status> {
+    async fn send(self, number: usize) -> Result<(), Status> {
         let mut kv = KvClient::new(self.channel.clone());
         match number % 3 {
-            0 => kv.put(self.request(PutRequest::new("polite", data::value()))).await.map(drop),
-            1 => kv.range(self.request(RangeRequest::key("polite"))).await.map(drop),
+            0 => kv.put(self.request(PutRequest::new(greedy::POLITE_KEY, data::value(256)))).await.map(drop),
+            1 => kv.range(self.request(RangeRequest::key(greedy::POLITE_KEY))).await.map(drop),
             _ => {
                 let renewal = self.request(stream::iter([LeaseKeepAliveRequest { id: self.lease }]));
                 let mut responses =
@@ -82,56 +127,4 @@ impl Polite {
             }
         }
     }
-}
-
-/// Measures for `seconds`.
-pub(super) fn run(target: &Target, greed: Greed, seconds: f64) -> Result<Sample> {
-    aged::prepare(target)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let mut polite = Polite { channel: target.connect().await?, token: None, lease: 0 };
-        greed.prepare(&polite.channel).await?;
-        if greed == Greed::Logins {
-            polite.token = Some(logins::prepare(&polite.channel, 2).await?.parse()?);
-        }
-        let grant = polite.request(LeaseGrantRequest::new(LEASE_TTL_S));
-        let granted = LeaseClient::new(polite.channel.clone()).lease_grant(grant).await?.into_inner();
-        polite.lease = granted.id;
-        let (uri, over) = (target.uri().to_owned(), CancellationToken::new());
-        let ending = over.clone().drop_guard();
-        let measure = async {
-            let of = |seconds: f64| (f64::from(POLITE_PER_S) * seconds).max(1.0) as usize;
-            let call = |number| polite.clone().call(number);
-            pace(of(LEAD_IN.as_secs_f64()), POLITE_PER_S, call).await;
-            let meter = Meter::start(target);
-            let waits = pace(of(seconds), POLITE_PER_S, call).await;
-            drop(ending);
-            meter.stop().map(|times| (waits, times))
-        };
-        let (measured, flooded) = tokio::join!(measure, in_background(move || flood(&uri, greed, &over)));
-        let greedy_rate = flooded.context("the greedy client")?;
-        if polite.token.is_some() {
-            AuthClient::new(polite.channel.clone())
-                .auth_disable(polite.request(AuthDisableRequest {}))
-                .await?;
-        }
-        greed::clean_up(&polite.channel).await?;
-        let after =
-            KvClient::new(polite.channel.clone()).range(RangeRequest::key("polite")).await?.into_inner();
-        let [first_term, last_term] =
-            [granted.header, after.header].map(|header| header.unwrap_or_default().raft_term);
-        ensure!(first_term == last_term, "there was an election: term {first_term} became {last_term}");
-        let (waits, (wall, cpu_us)) = measured?;
-        let (requests, latencies_us, rss_kib) = (waits.all.len(), waits.sorted_us(), target.peak_rss_kib()?);
-        Ok(Sample {
-            requests,
-            errors: waits.errors,
-            first_error: waits.first_error,
-            wall,
-            latencies_us,
-            cpu_us,
-            rss_kib,
-            greedy_rate,
-        })
-    })
 }

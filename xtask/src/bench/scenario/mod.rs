@@ -1,179 +1,147 @@
-//! The scenarios, one file per kind of request.
+//! The loads that `cargo xtask bench` can measure. Each is a row of a table in docs/performance.md.
 
 mod aged;
 mod beside;
-mod data;
-mod greed;
-mod keep_alive;
-mod logins;
-mod put;
-mod range;
-mod txn;
-mod watch;
+mod greedy;
 
 use super::{
-    drive::{self, Client, Load},
-    sample::Sample,
+    data,
+    drive::{Client, Load, Sample, drive},
 };
-use crate::target::Target;
-use aged::Kind;
-use anyhow::Result;
-use clap::ValueEnum;
-use greed::Greed;
-use logins::Mix;
-use std::fmt;
+use crate::target::{Target, runtime};
+use anyhow::{Context, Result};
+use greedy::GREEDY_LOADS;
+use oxetcd_api::etcdserverpb::RangeRequest;
 
-/// Seconds for which load at a fixed pace is measured.
-const PACED_S: f64 = 10.0;
-/// The same beside a greedy client.
+/// The number of keys that puts are spread over.
+const WRITTEN_KEYS: usize = 100_000;
+/// The number of keys that gets are spread over.
+const READ_KEYS: usize = 1_000;
+/// Seconds for which the polite client is measured beside a greedy one.
 const BESIDE_S: f64 = 4.0;
 
-/// A scenario; its name on the command line is its name in lower case.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Scenario {
-    /// One client puts 256-byte values.
-    #[value(name = "put-1")]
-    Put1,
-    /// A thousand clients put 256-byte values.
-    #[value(name = "put-1000")]
-    Put1000,
-    /// A hundred clients run transactions of eight puts.
-    #[value(name = "txn-8")]
-    Txn8,
-    /// A hundred clients compare and swap.
-    #[value(name = "txn-cas")]
-    TxnCas,
-    /// A thousand clients read one key, linearizable.
-    #[value(name = "range-lin")]
-    RangeLin,
-    /// A thousand clients read one key, serializable.
-    #[value(name = "range-ser")]
-    RangeSer,
-    /// Ten clients read a thousand keys each time.
-    #[value(name = "range-1000")]
-    Range1000,
-    /// Each put notifies a thousand watchers; counts the events received.
-    #[value(name = "watch-fanout")]
-    WatchFanout,
-    /// A hundred clients renew one lease each.
-    #[value(name = "keep-alive")]
-    KeepAlive,
-    /// Fifty users log in repeatedly, 1,000 times a second.
-    #[value(name = "logins")]
-    Logins,
-    /// 500 puts a second, with authentication.
-    #[value(name = "put-paced")]
-    PutPaced,
-    /// The same during 1,000 logins a second; measures the puts.
-    #[value(name = "put-logins")]
-    PutLogins,
-    /// 200 clients read random keys of an aged store.
-    AgedGet,
-    /// Ten clients read pages of 500 keys of it.
+#[derive(Clone, Copy)]
+pub(super) struct Scenario {
+    /// Its name on the command line.
+    name: &'static str,
+    /// Its name in a table.
+    pub(super) row: &'static str,
+    work: Work,
+}
+
+#[derive(Clone, Copy)]
+enum Work {
+    ClosedLoop(Request, Load),
+    /// A polite client runs beside a greedy one, which has this many calls in flight.
+    Beside(greedy::Call, usize),
+}
+
+#[derive(Clone, Copy)]
+enum Request {
+    Put,
+    EightPuts,
+    Get,
     AgedList,
-    /// Two clients read its ten newest keys, which sorts all.
     AgedSort,
-    /// 200 clients update keys of it as kube-apiserver does.
-    KubeUpdate,
-    /// 200 clients create keys as kube-apiserver does.
-    KubeCreate,
-    /// A polite client puts, gets and renews a lease, 500 times a second.
-    BesideNobody,
-    /// The same beside a client with 1,000 concurrent gets.
-    BesideGets,
-    /// The same beside 50 concurrent pages of 500 keys.
-    BesideRanges,
-    /// The same beside 1,000 watchers of its key.
-    BesideWatchers,
-    /// The same beside 50 concurrent logins, a tenth with a wrong password.
-    BesideLogins,
-    /// The same beside 1,000 concurrent puts.
-    BesidePuts,
-    /// The same beside 50 concurrent transactions of 128 puts.
-    BesideTxns,
-    /// The same beside 50 concurrent sorts.
-    BesideSorts,
-    /// The same beside 200 connections, each with five sorts of 100 keys by value.
-    BesideConnections,
-    /// The same beside 50 concurrent puts of 1 MiB.
-    BesideBigPuts,
-    /// The same beside 10 concurrent lists of a lease's 100,000 keys.
-    BesideLeaseKeys,
-    /// The same beside 1,000 concurrent grants and revocations.
-    BesideGrants,
-    /// The same beside 50 streams of 1,000 pipelined renewals.
-    BesideRenewals,
-    /// The same beside 1,000 concurrent status calls.
-    BesideStatuses,
-    /// The same beside 10 concurrent writes that compare 100,000 versions.
-    BesideRangeCompares,
-    /// The same beside 10 concurrent writes that compare 20 values of 1 MiB.
-    BesideValueCompares,
-    /// The same beside revocations of 20,000 keys.
-    BesideRevocations,
-    /// The same beside deletions that return 20,000 values of 1 KiB.
-    BesideDeletions,
-    /// The same beside transactions that rewrite 20 stored values of 1 MiB.
-    BesideRewrites,
+    AgedUpdate,
+}
+
+/// A closed-loop scenario.
+const fn closed(name: &'static str, row: &'static str, request: Request, load: Load) -> Scenario {
+    Scenario { name, row, work: Work::ClosedLoop(request, load) }
+}
+
+const ONE_CLIENT: Load = Load { clients: 1, connections: 1, requests: 2_000 };
+const MANY_CLIENTS: Load = Load { clients: 1_000, connections: 100, requests: 100_000 };
+const TRANSACTIONS: Load = Load { clients: 100, connections: 10, requests: 20_000 };
+const LISTS: Load = Load { clients: 10, connections: 4, requests: 1_000 };
+const SORTS: Load = Load { clients: 2, connections: 2, requests: 30 };
+const UPDATES: Load = Load { clients: 200, connections: 4, requests: 40_000 };
+
+pub(super) const PUT_1: Scenario = closed("put-1", "Put, 1 client", Request::Put, ONE_CLIENT);
+pub(super) const PUT_1000: Scenario = closed("put-1000", "Put, 1,000 clients", Request::Put, MANY_CLIENTS);
+pub(super) const TXN_8: Scenario =
+    closed("txn-8", "8-put transaction, 100 clients", Request::EightPuts, TRANSACTIONS);
+pub(super) const GET: Scenario = closed("range-lin", "Get, 1,000 clients", Request::Get, MANY_CLIENTS);
+pub(super) const AGED_LIST: Scenario =
+    closed("aged-list", "Aged: pages of 500, 10 clients", Request::AgedList, LISTS);
+pub(super) const AGED_SORT: Scenario =
+    closed("aged-sort", "Aged: newest 10, 2 clients", Request::AgedSort, SORTS);
+pub(super) const KUBE_UPDATE: Scenario =
+    closed("kube-update", "Aged: Kubernetes update, 200 clients", Request::AgedUpdate, UPDATES);
+
+/// The scenarios with a greedy client.
+pub(super) fn beside_greedy() -> Vec<Scenario> {
+    GREEDY_LOADS
+        .map(|(name, row, call, in_flight)| Scenario { name, row, work: Work::Beside(call, in_flight) })
+        .into()
+}
+
+/// All scenarios, in the order in which they run by default.
+pub(super) fn all() -> Vec<Scenario> {
+    [vec![PUT_1, PUT_1000, TXN_8, GET, AGED_LIST, AGED_SORT, KUBE_UPDATE], beside_greedy()].concat()
 }
 
 impl Scenario {
-    /// All of them, in the order in which they run.
-    pub(crate) fn all() -> Vec<Scenario> {
-        Self::value_variants().to_vec()
+    pub(super) fn named(name: &str) -> Result<Scenario> {
+        let names = || all().iter().map(|scenario| scenario.name).collect::<Vec<_>>().join(", ");
+        all()
+            .into_iter()
+            .find(|scenario| scenario.name == name)
+            .with_context(|| format!("choose from {}", names()))
     }
 
-    /// Prepares the server, then measures it.
-    pub(crate) fn run(self, target: &Target, threads: usize, scale: f64) -> Result<Sample> {
-        let load = |clients, connections, total: usize| {
-            let total = (total as f64 * scale).max(1.0) as usize;
-            Load { clients, connections, total }
-        };
-        let beside = |greed| beside::run(target, greed, BESIDE_S * scale);
-        match self {
-            Scenario::Put1 => put::run(target, threads, load(1, 1, 2_000)),
-            Scenario::Put1000 => put::run(target, threads, load(1_000, 100, 100_000)),
-            Scenario::Txn8 => txn::puts(target, threads, load(100, 10, 20_000)),
-            Scenario::TxnCas => txn::compare_and_swap(target, threads, load(100, 10, 40_000)),
-            Scenario::RangeLin => range::one_key(target, threads, load(1_000, 100, 100_000), false),
-            Scenario::RangeSer => range::one_key(target, threads, load(1_000, 100, 100_000), true),
-            Scenario::Range1000 => range::thousand_keys(target, threads, load(10, 10, 2_000)),
-            Scenario::WatchFanout => watch::run(target, (500.0 * scale).max(1.0) as usize),
-            Scenario::KeepAlive => keep_alive::run(target, threads, load(100, 10, 100_000)),
-            Scenario::Logins => logins::run(target, Mix::Logins, PACED_S * scale),
-            Scenario::PutPaced => logins::run(target, Mix::Puts, PACED_S * scale),
-            Scenario::PutLogins => logins::run(target, Mix::PutsBesideLogins, PACED_S * scale),
-            Scenario::AgedGet => aged::run(target, threads, load(200, 4, 60_000), Kind::Get),
-            Scenario::AgedList => aged::run(target, threads, load(10, 4, 1_000), Kind::List),
-            Scenario::AgedSort => aged::run(target, threads, load(2, 2, 30), Kind::Sort),
-            Scenario::KubeUpdate => aged::run(target, threads, load(200, 4, 40_000), Kind::Update),
-            Scenario::KubeCreate => aged::run(target, threads, load(200, 4, 40_000), Kind::Create),
-            Scenario::BesideNobody => beside(Greed::Nothing),
-            Scenario::BesideGets => beside(Greed::Gets),
-            Scenario::BesideRanges => beside(Greed::Ranges),
-            Scenario::BesideWatchers => beside(Greed::Watchers),
-            Scenario::BesideLogins => beside(Greed::Logins),
-            Scenario::BesidePuts => beside(Greed::Puts),
-            Scenario::BesideTxns => beside(Greed::Txns),
-            Scenario::BesideSorts => beside(Greed::Sorts),
-            Scenario::BesideConnections => beside(Greed::Connections),
-            Scenario::BesideBigPuts => beside(Greed::BigPuts),
-            Scenario::BesideLeaseKeys => beside(Greed::LeaseKeys),
-            Scenario::BesideGrants => beside(Greed::Grants),
-            Scenario::BesideRenewals => beside(Greed::Renewals),
-            Scenario::BesideStatuses => beside(Greed::Statuses),
-            Scenario::BesideRangeCompares => beside(Greed::RangeCompares),
-            Scenario::BesideValueCompares => beside(Greed::ValueCompares),
-            Scenario::BesideRevocations => beside(Greed::Revocations),
-            Scenario::BesideDeletions => beside(Greed::Deletions),
-            Scenario::BesideRewrites => beside(Greed::Rewrites),
+    /// The same load under another name in a table.
+    pub(super) fn in_row(self, row: &'static str) -> Scenario {
+        Scenario { row, ..self }
+    }
+
+    /// Prepares the store, and then measures the load. `scale` multiplies its length.
+    pub(super) fn run(self, target: &Target, threads: usize, scale: f64) -> Result<Sample> {
+        match self.work {
+            Work::Beside(call, in_flight) => {
+                runtime()?.block_on(beside::measure(target, call, in_flight, BESIDE_S * scale))
+            }
+            Work::ClosedLoop(request, load) => {
+                runtime()?.block_on(request.prepare(target))?;
+                let load = Load { requests: (load.requests as f64 * scale).max(1.0) as usize, ..load };
+                drive(target, threads, load, async |client, number| request.send(client, number).await)
+            }
         }
     }
 }
 
-impl fmt::Display for Scenario {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let value = self.to_possible_value();
-        out.pad(value.as_ref().map_or("", |value| value.get_name()))
+impl Request {
+    async fn prepare(self, target: &Target) -> Result<()> {
+        let channel = target.connect().await?;
+        match self {
+            Request::Put | Request::EightPuts => Ok(()),
+            Request::Get => data::write_all(&channel, (0..READ_KEYS).map(data::put), 1, 100).await,
+            Request::AgedList | Request::AgedSort | Request::AgedUpdate => aged::prepare(&channel).await,
+        }
+    }
+
+    async fn send(self, client: &mut Client, number: usize) -> Result<()> {
+        match self {
+            Request::Put => {
+                client.kv.put(data::put(data::scattered(number, WRITTEN_KEYS))).await?;
+            }
+            Request::EightPuts => {
+                // The keys are consecutive, because a transaction may not repeat one.
+                let first = data::scattered(number, WRITTEN_KEYS) / 8 * 8;
+                client.kv.txn(data::txn((first..first + 8).map(data::put))).await?;
+            }
+            Request::Get => {
+                let key = data::key(data::scattered(number, READ_KEYS));
+                data::read(client, RangeRequest::key(key), 1).await?;
+            }
+            Request::AgedList => data::read(client, aged::page(number), aged::KEYS_PER_PAGE).await?,
+            Request::AgedSort => data::read(client, aged::newest(), 10).await?,
+            Request::AgedUpdate => {
+                let key = aged::key(client.number * aged::KEYS / UPDATES.clients);
+                aged::update(client, key, number).await?;
+            }
+        }
+        Ok(())
     }
 }

@@ -1,81 +1,66 @@
 //! `cargo xtask compat --clients`: runs third-party client libraries against our server.
 //!
-//! Each puts, watches, locks and logs in, and fails on an unexpected result.
-//! Their sources are in `xtask/clients`; what they need is fetched by their languages' own tools, once, into the cache.
+//! Each client puts, watches, locks and logs in, and fails on an unexpected result. The sources are in
+//! `xtask/clients`. Their languages' own tools fetch what they need, once, into the cache.
 
 mod endpoints;
-mod etcd3gw;
-mod go;
-mod python;
 
-use crate::{paths, secured::Secured};
-use anyhow::{Context, Result, bail, ensure};
+use crate::{
+    command, paths,
+    target::{Source, Target},
+    venv,
+};
+use anyhow::{Context, Result};
 use std::{
     path::{Path, PathBuf},
     process::Command,
 };
 
-/// A program that uses some library.
-struct Client {
-    /// Display name.
-    name: &'static str,
-    /// Flags that the server needs for it.
-    flags: &'static [&'static str],
-    /// Installs the program or its dependencies, unless they are cached.
-    fetch: fn() -> Result<()>,
-    /// Makes the command that runs it against a server.
-    command: fn(&Secured) -> Result<Command>,
-}
+/// The names in the cache of the program that uses Go's `client/v3`, and of the environment with `etcd3gw`.
+const GO_CLIENT: &str = "go-client";
+const GATEWAY_CLIENT: &str = "python-gateway";
 
-const CLIENTS: &[Client] = &[go::CLIENT, etcd3gw::CLIENT];
-
-/// Runs the clients whose name contains `only`, each against a fresh server of `program`.
-pub(crate) fn run(program: &Path, only: &str) -> Result<()> {
-    let (clients, libraries) = fetch(only)?;
-    run_all(program, &clients)?;
-    endpoints::run(program, &libraries)
-}
-
-/// Installs all clients.
+/// Installs all clients, unless they are cached. Building the Go client detects a Go that is too old.
 pub(crate) fn fetch_clients() -> Result<()> {
-    fetch("").map(drop)
-}
-
-/// Installs and returns the clients whose name contains `only`.
-fn fetch(only: &str) -> Result<(Vec<&'static Client>, Vec<&'static endpoints::Library>)> {
-    let clients: Vec<_> = CLIENTS.iter().filter(|client| client.name.contains(only)).collect();
-    let libraries: Vec<_> =
-        endpoints::LIBRARIES.iter().filter(|library| library.name().contains(only)).collect();
-    ensure!(!clients.is_empty() || !libraries.is_empty(), "no client's name contains {only:?}");
-    for client in &clients {
-        (client.fetch)().with_context(|| format!("cannot install {}", client.name))?;
-    }
-    for library in &libraries {
+    std::fs::create_dir_all(paths::cache())?;
+    let mut go = Command::new("go");
+    go.args(["build", "-o"]).arg(paths::cache().join(GO_CLIENT)).arg(".").current_dir(sources().join("go"));
+    command::run(&mut go).context("the Go client needs Go and access to its module proxy")?;
+    venv::install(&paths::cache().join(GATEWAY_CLIENT), &["etcd3gw==2.7.0", "prometheus_client==0.26.0"])?;
+    for library in endpoints::LIBRARIES {
         library.fetch().with_context(|| format!("cannot install {}", library.name()))?;
-    }
-    Ok((clients, libraries))
-}
-
-fn run_all(program: &Path, clients: &[&Client]) -> Result<()> {
-    let mut failed = Vec::new();
-    for client in clients {
-        println!("{}", client.name);
-        let server = Secured::start(program, client.flags)?;
-        let mut command =
-            (client.command)(&server).with_context(|| format!("cannot prepare {}", client.name))?;
-        let status = command.status().with_context(|| format!("cannot run {}", client.name))?;
-        if !status.success() {
-            eprintln!("{}: {status}; the server's log:\n{}", client.name, server.log_tail());
-            failed.push(client.name);
-        }
-    }
-    if !failed.is_empty() {
-        bail!("these clients failed: {}", failed.join(", "));
     }
     Ok(())
 }
 
-/// Where the clients' sources are.
+/// Runs each client against a fresh server of `program`.
+pub(super) fn run(program: &Path) -> Result<()> {
+    fetch_clients()?;
+    let mut source = Source::program("oxetcd", program);
+    source.extra.push("--bcrypt-cost=4".to_owned());
+
+    let server = Target::with_tls(&source, None)?;
+    let mut go = Command::new(paths::cache().join(GO_CLIENT));
+    go.args(["-endpoint", &server.first().url(), "-ca"]).arg(server.ca_file());
+    command::run(&mut go)
+        .with_context(|| format!("Go's client failed on the server{}", server.log_tail()))?;
+
+    let server = Target::with_tls(&source, None)?;
+    let mut gateway = python_script(&paths::cache().join(GATEWAY_CLIENT), "gateway.py");
+    gateway.args(["--host", "127.0.0.1", "--port", &server.first().client.port().to_string()]);
+    command::run(gateway.arg("--ca").arg(server.ca_file()))
+        .with_context(|| format!("etcd3gw failed on the server{}", server.log_tail()))?;
+
+    endpoints::run(program)
+}
+
+/// A command that runs a script of `xtask/clients/python` in the virtual environment `home`.
+fn python_script(home: &Path, name: &str) -> Command {
+    let mut command = Command::new(home.join("bin/python"));
+    command.arg(sources().join("python").join(name));
+    command
+}
+
 fn sources() -> PathBuf {
     paths::root().join("xtask/clients")
 }

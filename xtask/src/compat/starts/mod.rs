@@ -11,19 +11,11 @@ mod probe;
 mod run;
 
 use super::column::Version;
-use crate::paths;
+use crate::{parallel, paths};
 use anyhow::{Context, Result, bail, ensure};
 use case::Case;
 use ending::Ending;
-use std::{
-    fs,
-    path::Path,
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
-};
+use std::{fs, path::Path};
 
 /// Concurrent cases. Each is one process that runs for at most a second, mostly waiting for the disk.
 const JOBS: usize = 4;
@@ -36,30 +28,14 @@ pub(super) fn compare(official: &Path, ours: &Path, only: &str) -> Result<()> {
     ensure!(!cases.is_empty(), "no start-up case contains {only:?}");
     // The programs run in other working directories.
     let programs = [fs::canonicalize(official.join("etcd"))?, fs::canonicalize(ours.join("etcd"))?];
-    let next = AtomicUsize::new(0);
-    let done = Mutex::new(Vec::new());
-    let work = || {
-        loop {
-            let at = next.fetch_add(1, Ordering::Relaxed);
-            let Some(case) = cases.get(at) else { return };
-            let [official, ours] = &programs;
-            let pair = run::run(official, case, 2 * at)
-                .and_then(|official| Ok((official, run::run(ours, case, 2 * at + 1)?)))
-                .with_context(|| case.text.clone());
-            done.lock().unwrap_or_else(PoisonError::into_inner).push((at, pair));
-        }
-    };
-    thread::scope(|scope| (0..JOBS).for_each(|_| drop(scope.spawn(work))));
-    let mut done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
-    done.sort_by_key(|(at, _)| *at);
-    report(&cases, done.into_iter().map(|(_, pair)| pair), version)
+    let outcomes = parallel::map(cases.len(), JOBS, |at| {
+        let [official, ours] = &programs;
+        Ok((run::run(official, &cases[at], 2 * at)?, run::run(ours, &cases[at], 2 * at + 1)?))
+    });
+    report(&cases, outcomes, version)
 }
 
-fn report(
-    cases: &[Case],
-    pairs: impl Iterator<Item = Result<(Ending, Ending)>>,
-    version: Version,
-) -> Result<()> {
+fn report(cases: &[Case], pairs: Vec<Result<(Ending, Ending)>>, version: Version) -> Result<()> {
     let (mut served, mut equal, mut explained) = (0, 0, 0);
     let mut failures = Vec::new();
     for (case, pair) in cases.iter().zip(pairs) {

@@ -3,6 +3,7 @@
 use super::run::Hosts;
 use anyhow::{Context, Result, bail};
 use oxetcd_testkit::http;
+use regex::Regex;
 use std::{io::Read, net::SocketAddr, time::Duration};
 
 /// The response timeout.
@@ -93,17 +94,7 @@ fn alike(answer: &str) -> String {
 
 /// Replaces long runs of digits by `ID`.
 fn without_ids(text: &str) -> String {
-    let mut shown = String::new();
-    let mut rest = text;
-    while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
-        let (before, digits) = rest.split_at(start);
-        let (digits, behind) =
-            digits.split_at(digits.find(|c: char| !c.is_ascii_digit()).unwrap_or(digits.len()));
-        shown.push_str(before);
-        shown.push_str(if digits.len() > 12 { "ID" } else { digits });
-        rest = behind;
-    }
-    shown + rest
+    Regex::new("[0-9]{13,}").expect("the pattern is a constant").replace_all(text, "ID").into_owned()
 }
 
 #[cfg(test)]

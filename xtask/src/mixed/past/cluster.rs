@@ -68,7 +68,9 @@ impl<'a> Cluster<'a> {
         let (rng, dir) = (Rng::with_seed(seed), TempDir::with_prefix(format!("past-{seed}-"))?);
         let (members, model, story) = (Vec::new(), Model::default(), Vec::new());
         let certificates = (seed % 2 == 1).then(|| dir.path().join("certificates"));
-        certificates.iter().try_for_each(|dir| certs::run(&certs::Options::usual(dir)))?;
+        if let Some(dir) = &certificates {
+            certs::write(dir)?;
+        }
         Ok(Cluster {
             releases,
             seed,
@@ -155,11 +157,8 @@ impl<'a> Cluster<'a> {
         }
         if let Some(dir) = &self.certificates {
             flags.push(format!("--listen-client-urls={},https://{}", member.url(), member.secure));
-            for (flag, file) in
-                [("--cert-file", "server.crt"), ("--key-file", "server.key"), ("--trusted-ca-file", "ca.crt")]
-            {
-                flags.push(format!("{flag}={}", dir.join(file).display()));
-            }
+            flags.extend(certs::server_flags(dir));
+            flags.push(format!("--trusted-ca-file={}", dir.join("ca.crt").display()));
         }
         member.flags = flags;
         Ok(member.spawn()?)

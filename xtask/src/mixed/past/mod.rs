@@ -14,10 +14,12 @@ mod releases;
 
 pub(super) use releases::Releases;
 
+use crate::parallel;
 use anyhow::{Result, ensure};
 use cluster::Cluster;
-use std::{ops::Range, sync::Mutex, thread};
+use std::ops::Range;
 
+#[derive(PartialEq)]
 enum Verdict {
     Passed,
     Discarded,
@@ -26,25 +28,17 @@ enum Verdict {
 
 /// Runs the `seeds`, `jobs` at a time. With `is_first_only`, each ends once its first member has moved.
 pub(super) fn run(releases: &Releases, seeds: Range<u64>, jobs: usize, is_first_only: bool) -> Result<()> {
-    let (seeds, verdicts) = (Mutex::new(seeds), Mutex::new(Vec::new()));
-    let next = || seeds.lock().ok()?.next();
-    thread::scope(|scope| {
-        for _ in 0..jobs.max(1) {
-            scope.spawn(|| {
-                while let Some(seed) = next() {
-                    let verdict = run_seed(releases, seed, is_first_only);
-                    verdicts.lock().expect("no job panics while it holds the lock").push((seed, verdict));
-                }
-            });
-        }
-    });
-    let verdicts = verdicts.into_inner()?;
-    let seeds = |is: fn(&Verdict) -> bool| -> Vec<u64> {
-        verdicts.iter().filter(|(_, verdict)| is(verdict)).map(|(seed, _)| *seed).collect()
+    let seeds = Vec::from_iter(seeds);
+    let verdicts = parallel::map(seeds.len(), jobs, |at| run_seed(releases, seeds[at], is_first_only));
+    let seeds_with = |wanted: Verdict| -> Vec<u64> {
+        seeds
+            .iter()
+            .zip(&verdicts)
+            .filter(|(_, verdict)| **verdict == wanted)
+            .map(|(seed, _)| *seed)
+            .collect()
     };
-    let passed = seeds(|verdict| matches!(verdict, Verdict::Passed));
-    let discarded = seeds(|verdict| matches!(verdict, Verdict::Discarded));
-    let failed = seeds(|verdict| matches!(verdict, Verdict::Failed));
+    let [passed, discarded, failed] = [Verdict::Passed, Verdict::Discarded, Verdict::Failed].map(seeds_with);
     println!("pasts: {} passed, {} discarded, {} failed", passed.len(), discarded.len(), failed.len());
     ensure!(failed.is_empty(), "clusters with these seeds did not move: {failed:?}");
     ensure!(!passed.is_empty(), "etcd survived none of the pasts");

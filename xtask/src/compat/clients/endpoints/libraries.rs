@@ -3,7 +3,7 @@
 use super::servers::{Listener, SOCKET};
 use crate::{
     command,
-    compat::clients::{python, sources},
+    compat::clients::{python_script, sources},
     official, paths, venv,
 };
 use anyhow::{Context, Result};
@@ -66,7 +66,7 @@ impl Library {
     pub(super) fn command(&self) -> Command {
         match self {
             Library::Go(_) => Command::new(self.home().join("endpoints")),
-            Library::Python(_) => python::script(&self.home(), "endpoints.py"),
+            Library::Python(_) => python_script(&self.home(), "endpoints.py"),
         }
     }
 

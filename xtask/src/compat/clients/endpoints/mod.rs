@@ -7,16 +7,16 @@ mod libraries;
 mod servers;
 
 use anyhow::{Result, ensure};
-pub(super) use libraries::{LIBRARIES, Library};
+pub(super) use libraries::LIBRARIES;
 use servers::Servers;
 use std::path::Path;
 
-/// Tries these libraries, which have been fetched, against the server `program`.
-pub(super) fn run(program: &Path, libraries: &[&Library]) -> Result<()> {
+/// Tries all libraries, which have been fetched, against the server `program`.
+pub(super) fn run(program: &Path) -> Result<()> {
     let mut failed = Vec::new();
-    for with_tls in [false, true].into_iter().filter(|_| !libraries.is_empty()) {
+    for with_tls in [false, true] {
         let servers = Servers::start(program, with_tls)?;
-        for library in libraries {
+        for library in LIBRARIES {
             for listener in servers.listeners() {
                 let endpoints = library.endpoints(&listener);
                 let mut command = library.command();

@@ -43,10 +43,9 @@ pub(super) struct Servers {
 impl Servers {
     pub(super) fn start(program: &Path, with_tls: bool) -> Result<Servers> {
         let dir = TempDir::with_prefix("endpoints-")?;
-        certs::run(&certs::Options::usual(dir.path()))?;
+        certs::write(dir.path())?;
         let file = |name: &str| dir.path().join(name).display().to_string();
-        let tls =
-            [format!("--cert-file={}", file("server.crt")), format!("--key-file={}", file("server.key"))];
+        let tls = certs::server_flags(dir.path());
         let (tls, s) = if with_tls { (&tls[..], "s") } else { (&[][..], "") };
         let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
         if !has_ipv6 {
