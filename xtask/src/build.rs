@@ -1,4 +1,4 @@
-//! Builds our programs on demand.
+//! Builds our binaries on demand.
 
 use crate::{command, paths};
 use anyhow::{Context, Result, bail};
@@ -51,7 +51,7 @@ pub(crate) fn cross(triple: &str) -> Result<PathBuf> {
     Ok(paths::target().join(triple).join("dist"))
 }
 
-/// Builds the debug programs that the tests use. Selecting an integration test of a package builds its programs, and
+/// Builds the debug binaries that the tests use. Selecting an integration test of a package builds its programs, and
 /// `--workspace` keeps the features of `cargo test --workspace`, so nothing is compiled twice.
 pub(crate) fn debug() -> Result<PathBuf> {
     if env::var_os(PREBUILT).is_none() {

@@ -109,7 +109,7 @@ pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
     Ok(())
 }
 
-/// Tests the engine that the default build leaves out, on the library in `ROCKSDB_LIB_DIR`. It replaces the debug programs.
+/// Tests the engine that the default build leaves out, on the library in `ROCKSDB_LIB_DIR`. It replaces the debug binaries.
 pub(crate) fn rocksdb() -> Result<()> {
     let Some(library) = env::var_os("ROCKSDB_LIB_DIR") else {
         oxetcd_testkit::skip("ROCKSDB_LIB_DIR is not set: see docs/engines.md");

@@ -1,7 +1,7 @@
 //! `cargo xtask packages`: tests the crates as they would be published.
 //!
 //! All crates are packaged and unpacked into a workspace outside the checkout, where `examples/` and the code of every
-//! README run against them. That workspace shares target folder, lock file, profiles and third-party features with the
+//! README run against them. That workspace shares target directory, lock file, profiles and third-party features with the
 //! tests, so only our crates compile. The price: a feature that one crate forgets and another asks for is not noticed.
 
 use crate::{command, paths};

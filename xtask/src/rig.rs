@@ -19,7 +19,7 @@ pub(crate) struct Options {
     /// Directory with the packages of `cargo xtask dist`; target/packages by default.
     #[arg(long, value_name = "DIR")]
     packages: Option<PathBuf>,
-    /// Directory with the official programs to move from; the current release by default.
+    /// Directory with the official binaries to migrate from; the current release by default.
     #[arg(long, value_name = "DIR")]
     official: Option<PathBuf>,
     /// Directory for the downloads, the nodes' disks and the logs; `rig` in the cache by default.

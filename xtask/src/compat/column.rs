@@ -20,7 +20,7 @@ impl Version {
         }
     }
 
-    /// Asks the server in a folder for its release.
+    /// Asks the server in a directory for its release.
     pub(crate) fn of_server(dir: &Path) -> Result<Version> {
         let program = dir.join("etcd");
         let output = Command::new(&program).arg("--version").output();
@@ -47,7 +47,7 @@ pub(crate) struct Column {
     pub(crate) ctl_maker: Maker,
     pub(crate) server: PathBuf,
     pub(crate) server_maker: Maker,
-    /// Release of the official programs.
+    /// Release of the official binaries.
     pub(crate) official: Version,
 }
 

@@ -8,7 +8,7 @@
 //! | `broken.db` | the same with one byte of a value changed |
 //! | `short.db` | the same, truncated in its second page |
 //! | `text.db` | no database |
-//! | `member` | the data dir of the server, which was stopped |
+//! | `member` | the data directory of the server, which was stopped |
 //!
 //! They are made once by each server, with the same history, members and cluster, and every call gets a copy: so both
 //! etcdutl programs see the same bytes.

@@ -42,11 +42,11 @@ const WORK: [(&str, &str); 16] = [
 const EXACT: &str = "^grpc_server_(started|handled)|^etcd_mvcc_(put|delete|txn)_total|^etcd_debugging_(lease_|auth_)\
     |^etcd_server_(apply|request)_duration_seconds_count|^etcd_server_client_requests\
     |^etcd_debugging_mvcc_(.*_revision|keys_total|total_put_size|events_total|watcher_total|watch_stream_total)";
-/// Series that depend on time, machine load, the engine's layout, or the last steps and health checks of start-up.
+/// Series that depend on time, machine load, the engine's layout, or the last steps and health checks of startup.
 const UNSTEADY: &str = "^process_|^os_|_bucket|seconds_sum|slow|pending|inflight|_db_total_size|open_read|failed\
     |leader|cluster_version|ClusterVersion|ClusterMember|op=.unknown|health|type=.Range|range_duration";
 
-/// Compares the servers in two folders.
+/// Compares the servers in two directories.
 pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
     let (official, ours, dir) = (official.join("etcd"), ours.join("etcd"), tempfile::tempdir()?);
     // Our metrics must change because of the workload, not of a timer that fires during it on a slow machine.

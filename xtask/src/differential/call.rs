@@ -32,16 +32,16 @@ impl fmt::Display for Call {
 
 /// A response, without the fields that always differ between servers.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Answer {
+pub(super) enum Response {
     Message(DynamicMessage),
     Refused(Code, String),
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Answer::Message(message) => f.write_str(&json(message)),
-            Answer::Refused(code, text) => write!(f, "{code:?}: {text}"),
+            Response::Message(message) => f.write_str(&json(message)),
+            Response::Refused(code, text) => write!(f, "{code:?}: {text}"),
         }
     }
 }
@@ -58,7 +58,7 @@ impl Call {
     }
 
     /// Sends the call, with the auth token if there is one.
-    pub(super) async fn send(&self, channel: &Channel, token: Option<&str>) -> Result<Answer> {
+    pub(super) async fn send(&self, channel: &Channel, token: Option<&str>) -> Result<Response> {
         let path = format!("/{}/{}", self.method.parent_service().full_name(), self.method.name());
         let mut request = Request::new(Bytes::from(self.request.encode_to_vec()));
         if let Some(token) = token {
@@ -67,19 +67,19 @@ impl Call {
         let mut grpc = Grpc::new(channel.clone()).max_decoding_message_size(usize::MAX);
         grpc.ready().await?;
         match grpc.unary(request, path.parse()?, Raw).await {
-            Ok(answer) => {
-                let mut message = DynamicMessage::decode(self.method.output(), answer.into_inner())?;
-                level(&mut message);
-                level_keys_only(&self.request, &mut message);
-                Ok(Answer::Message(message))
+            Ok(response) => {
+                let mut message = DynamicMessage::decode(self.method.output(), response.into_inner())?;
+                normalise(&mut message);
+                normalise_keys_only(&self.request, &mut message);
+                Ok(Response::Message(message))
             }
-            Err(status) => Ok(Answer::Refused(status.code(), status.message().to_owned())),
+            Err(status) => Ok(Response::Refused(status.code(), status.message().to_owned())),
         }
     }
 }
 
 /// Removes what depends on the server or its clock: cluster and member ids, terms, tokens, remaining TTLs.
-fn level(message: &mut DynamicMessage) {
+fn normalise(message: &mut DynamicMessage) {
     match message.descriptor().name() {
         "ResponseHeader" => {
             for name in ["cluster_id", "member_id", "raft_term"] {
@@ -113,8 +113,8 @@ fn level(message: &mut DynamicMessage) {
     }
     for (_, value) in message.fields_mut() {
         match value {
-            Value::Message(inner) => level(inner),
-            Value::List(list) => list.iter_mut().filter_map(Value::as_message_mut).for_each(level),
+            Value::Message(inner) => normalise(inner),
+            Value::List(list) => list.iter_mut().filter_map(Value::as_message_mut).for_each(normalise),
             _ => {}
         }
     }
@@ -122,7 +122,7 @@ fn level(message: &mut DynamicMessage) {
 
 /// Removes the leases from the responses to keys-only ranges, also within transactions. etcd 3.7.1 omits most of them: see
 /// docs/differences.md.
-fn level_keys_only(request: &DynamicMessage, response: &mut DynamicMessage) {
+fn normalise_keys_only(request: &DynamicMessage, response: &mut DynamicMessage) {
     let (asked, answered) = match response.descriptor().name() {
         "RangeResponse" if request.has_field_by_name("keys_only") && response.has_field_by_name("kvs") => {
             let kvs =
@@ -136,11 +136,13 @@ fn level_keys_only(request: &DynamicMessage, response: &mut DynamicMessage) {
         _ => return,
     };
     match (request.get_field_by_name(asked).as_deref(), response.get_field_by_name_mut(answered)) {
-        (Some(Value::Message(request)), Some(Value::Message(response))) => level_keys_only(request, response),
+        (Some(Value::Message(request)), Some(Value::Message(response))) => {
+            normalise_keys_only(request, response)
+        }
         (Some(Value::List(requests)), Some(Value::List(responses))) => {
             let responses = responses.iter_mut().filter_map(Value::as_message_mut);
             for (request, response) in requests.iter().filter_map(Value::as_message).zip(responses) {
-                level_keys_only(request, response);
+                normalise_keys_only(request, response);
             }
         }
         _ => {}

@@ -80,11 +80,11 @@ impl Generator {
                 2..4 => Step::Restart { kill: false },
                 4..40 => Step::Watch(Box::new(self.message("etcdserverpb.WatchCreateRequest")?)),
                 40..50 => Step::CancelWatch(self.random.random_range(-1..12)),
-                50..80 => Step::Look,
+                50..80 => Step::CompareWatches,
                 _ => self.call(users)?,
             });
         }
-        steps.push(Step::Look);
+        steps.push(Step::CompareWatches);
         Ok(steps)
     }
 

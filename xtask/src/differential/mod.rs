@@ -43,7 +43,7 @@ pub(crate) struct Options {
     /// Print a sequence that differs in full, and continue with the next seed.
     #[arg(long)]
     keep_going: bool,
-    /// Folder of the official programs; by default the release whose behaviour ours follows, built with Go.
+    /// Directory of the official binaries; by default the release whose behaviour ours follows, built with Go.
     #[arg(long)]
     official: Option<PathBuf>,
     /// Our server; built by default.

@@ -1,12 +1,12 @@
 //! Sends the same requests to the official server and ours, and compares them after each step.
 
 use super::{
-    call::{Answer, Call},
+    call::{Call, Response},
     database::Database,
     generate::resolve,
     side::Side,
     step::Step,
-    watches::Told,
+    watches::Notice,
 };
 use anyhow::{Context, Result};
 use prost_reflect::{DynamicMessage, Value};
@@ -32,7 +32,7 @@ pub(super) struct Programs<'a> {
 
 /// The furthest ahead of the current revision that a watch may start.
 const FARTHEST_START: usize = 2;
-/// Ends a step in which a server does not answer. The waits for watches are shorter, because their errors say more.
+/// Ends a step in which a server does not respond. The waits for watches are shorter, because their errors say more.
 const STEP_LIMIT: Duration = Duration::from_secs(300);
 
 pub(super) struct Pair<'a> {
@@ -71,10 +71,10 @@ impl<'a> Pair<'a> {
             }
             let mut step = step.clone();
             let taken = timeout(STEP_LIMIT, self.take(&mut step)).await;
-            let parted =
-                taken.with_context(|| format!("a server does not answer step {number}: {step}"))??;
+            let difference =
+                taken.with_context(|| format!("a server does not respond to step {number}: {step}"))??;
             sent.push(step);
-            if let Some((official, ours)) = parted {
+            if let Some((official, ours)) = difference {
                 return Ok(Some(Difference { sent, official, ours }));
             }
         }
@@ -97,9 +97,9 @@ impl<'a> Pair<'a> {
         // Reusing the id of a watch that began before a compaction would also depend on timing.
         let names_id = matches!(step, Step::Watch(create) if create.has_field_by_name("watch_id"));
         if ends_watches || names_id {
-            let parted = self.look().await?;
-            if parted.is_some() {
-                return Ok(parted);
+            let difference = self.compare_watches().await?;
+            if difference.is_some() {
+                return Ok(difference);
             }
         }
         let Pair { official, ours, revision, compactions, database, .. } = self;
@@ -122,7 +122,7 @@ impl<'a> Pair<'a> {
                 let Some((official, ours)) = call_both(official, ours, *user, call).await? else {
                     return Ok(None);
                 };
-                if let Answer::Message(message) = &official {
+                if let Response::Message(message) = &official {
                     *revision = revision_of(message).unwrap_or(0).max(*revision);
                 }
                 return Ok((official != ours).then(|| (official.to_string(), ours.to_string())));
@@ -133,7 +133,7 @@ impl<'a> Pair<'a> {
                 official.watches.create(create()?).await?;
                 ours.watches.create(create()?).await?;
                 if names_id {
-                    return self.look().await;
+                    return self.compare_watches().await;
                 }
             }
             Step::CancelWatch(id) => {
@@ -147,13 +147,13 @@ impl<'a> Pair<'a> {
                 official.restart(*kill).await?;
                 ours.restart(*kill).await?;
             }
-            Step::Look => return self.look().await,
+            Step::CompareWatches => return self.compare_watches().await,
         }
         Ok(None)
     }
 
     /// Compares the events that both servers' watches received.
-    async fn look(&mut self) -> Result<Option<(String, String)>> {
+    async fn compare_watches(&mut self) -> Result<Option<(String, String)>> {
         // No watch may start after the last write, or progress requests get no response.
         for _ in 0..FARTHEST_START {
             let mut put = Step::Call(Some("root"), Box::new(self.last_write.clone()));
@@ -170,7 +170,7 @@ impl<'a> Pair<'a> {
         let Pair { official, ours, revision, .. } = self;
         let of_official = official.watches.up_to(*revision).await?;
         let of_ours = match ours.watches.up_to(*revision).await {
-            Ok(told) => told,
+            Ok(notices) => notices,
             Err(error) => return Ok(Some(("all watches progress".to_owned(), format!("{error:#}")))),
         };
         let mut ids: Vec<&i64> = of_official.keys().chain(of_ours.keys()).collect();
@@ -178,12 +178,13 @@ impl<'a> Pair<'a> {
         ids.dedup();
         let none = Vec::new();
         let of = |id| (of_official.get(id).unwrap_or(&none), of_ours.get(id).unwrap_or(&none));
-        let parted = ids.into_iter().find(|id| of(id).0 != of(id).1);
-        Ok(parted.map(|id| {
+        let difference = ids.into_iter().find(|id| of(id).0 != of(id).1);
+        Ok(difference.map(|id| {
             let (official, ours) = of(id);
             let same = official.iter().zip(ours).take_while(|(one, other)| one == other).count();
-            let show =
-                |told: &[Told]| format!("watch {id}, notice {same} of {}: {:?}", told.len(), told.get(same));
+            let show = |notices: &[Notice]| {
+                format!("watch {id}, notice {same} of {}: {:?}", notices.len(), notices.get(same))
+            };
             (show(official), show(ours))
         }))
     }
@@ -195,12 +196,12 @@ async fn call_both(
     ours: &Side,
     user: Option<&str>,
     call: &Call,
-) -> Result<Option<(Answer, Answer)>> {
+) -> Result<Option<(Response, Response)>> {
     if call.method.name() != "RoleGrantPermission" {
         return tokio::try_join!(official.call(user, call), ours.call(user, call)).map(Some);
     }
     match ours.call(user, call).await? {
-        Answer::Refused(_, text) if text.contains("would keep its earlier permission") => Ok(None),
+        Response::Refused(_, text) if text.contains("would keep its earlier permission") => Ok(None),
         ours => Ok(Some((official.call(user, call).await?, ours))),
     }
 }

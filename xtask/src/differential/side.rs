@@ -1,7 +1,7 @@
 //! One of the two servers: its process, connections, users' tokens and watches.
 
 use super::{
-    call::{Answer, Call},
+    call::{Call, Response},
     watches::Watches,
 };
 use anyhow::{Context, Result};
@@ -65,19 +65,19 @@ impl Side {
     }
 
     /// Calls as `user`, logging in each time: a permission change invalidates tokens.
-    pub(super) async fn call(&self, user: Option<&str>, call: &Call) -> Result<Answer> {
+    pub(super) async fn call(&self, user: Option<&str>, call: &Call) -> Result<Response> {
         let token = match user {
             Some(user) => self.log_in(user).await,
             None => None,
         };
-        let answer = call.send(&self.channel, token.as_deref()).await;
-        answer.with_context(|| self.log_tail())
+        let response = call.send(&self.channel, token.as_deref()).await;
+        response.with_context(|| self.log_tail())
     }
 
     async fn log_in(&self, user: &str) -> Option<String> {
         let request = AuthenticateRequest { name: user.to_owned(), password: PASSWORD.to_owned() };
-        let answer = AuthClient::new(self.channel.clone()).authenticate(request).await.ok()?;
-        Some(answer.into_inner().token)
+        let response = AuthClient::new(self.channel.clone()).authenticate(request).await.ok()?;
+        Some(response.into_inner().token)
     }
 
     /// The last lines of the server's log.

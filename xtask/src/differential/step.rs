@@ -16,7 +16,7 @@ pub(super) enum Step {
     /// Stop, by SIGKILL or SIGTERM, and start on the same data.
     Restart { kill: bool },
     /// Wait until all watches have caught up, and compare.
-    Look,
+    CompareWatches,
 }
 
 impl fmt::Display for Step {
@@ -28,7 +28,7 @@ impl fmt::Display for Step {
             Step::CancelWatch(id) => write!(f, "cancel watch {id}"),
             Step::Restart { kill: true } => f.write_str("kill -9, start"),
             Step::Restart { kill: false } => f.write_str("stop, start"),
-            Step::Look => f.write_str("compare watches"),
+            Step::CompareWatches => f.write_str("compare watches"),
         }
     }
 }

@@ -27,7 +27,7 @@ const ALWAYS: &str = "always";
 
 /// An event or notification that a watch received, independent of batching.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Told {
+pub(super) enum Notice {
     Created,
     Ended { compacted: i64, reason: String },
     Event(Box<mvccpb::Event>),
@@ -35,8 +35,8 @@ pub(super) enum Told {
 
 pub(super) struct Watches {
     requests: Sender<WatchRequest>,
-    answers: Streaming<WatchResponse>,
-    told: BTreeMap<i64, Vec<Told>>,
+    responses: Streaming<WatchResponse>,
+    notices: BTreeMap<i64, Vec<Notice>>,
     /// Watches ended by a compaction. The timing of their cancel confirmation varies.
     ended: BTreeSet<i64>,
 }
@@ -54,8 +54,8 @@ impl Watches {
             stream.metadata_mut().insert("token", token.parse()?);
         }
         let opened = timeout(LIMIT, client.watch(stream)).await.context("the watch stream does not open")?;
-        let answers = opened?.into_inner();
-        let mut watches = Watches { requests, answers, told: BTreeMap::new(), ended: BTreeSet::new() };
+        let responses = opened?.into_inner();
+        let mut watches = Watches { requests, responses, notices: BTreeMap::new(), ended: BTreeSet::new() };
         watches.created().await?;
         Ok(watches)
     }
@@ -68,10 +68,11 @@ impl Watches {
 
     async fn created(&mut self) -> Result<()> {
         loop {
-            let answer = timeout(LIMIT, self.answers.message()).await.context("no watch was created")??;
-            let answer = answer.context("the watch stream has ended")?;
-            let created = answer.created;
-            self.take(answer).await?;
+            let response =
+                timeout(LIMIT, self.responses.message()).await.context("no watch was created")??;
+            let response = response.context("the watch stream has ended")?;
+            let created = response.created;
+            self.take(response).await?;
             if created {
                 return Ok(());
             }
@@ -91,7 +92,7 @@ impl Watches {
     }
 
     /// The responses of all watches up to this revision, by watch id; rejected watches share the id -1.
-    pub(super) async fn up_to(&mut self, revision: i64) -> Result<BTreeMap<i64, Vec<Told>>> {
+    pub(super) async fn up_to(&mut self, revision: i64) -> Result<BTreeMap<i64, Vec<Notice>>> {
         let end = Instant::now() + LIMIT;
         let mut asked = None;
         loop {
@@ -100,15 +101,15 @@ impl Watches {
                 self.requests.send(request(progress)).await?;
                 asked = Some(Instant::now());
             }
-            match timeout(ASK_EVERY, self.answers.message()).await {
-                Ok(answer) => {
-                    let answer = answer?.context("the watch stream has ended")?;
-                    let reached = answer.header.as_ref().map_or(0, |header| header.revision);
-                    let progress = answer.watch_id == -1 && !answer.created && !answer.canceled;
+            match timeout(ASK_EVERY, self.responses.message()).await {
+                Ok(response) => {
+                    let response = response?.context("the watch stream has ended")?;
+                    let reached = response.header.as_ref().map_or(0, |header| header.revision);
+                    let progress = response.watch_id == -1 && !response.created && !response.canceled;
                     if progress && reached >= revision {
-                        return Ok(std::mem::take(&mut self.told));
+                        return Ok(std::mem::take(&mut self.notices));
                     }
-                    self.take(answer).await?;
+                    self.take(response).await?;
                 }
                 Err(_) if Instant::now() > end => bail!("no response to the progress request"),
                 Err(_) => {}
@@ -116,31 +117,32 @@ impl Watches {
         }
     }
 
-    async fn take(&mut self, answer: WatchResponse) -> Result<()> {
+    async fn take(&mut self, response: WatchResponse) -> Result<()> {
         // A watch ended by a compaction counts as lagging until it is also cancelled.
-        if answer.compact_revision != 0 {
-            self.send_cancel(answer.watch_id).await?;
+        if response.compact_revision != 0 {
+            self.send_cancel(response.watch_id).await?;
         }
-        self.note(answer);
+        self.note(response);
         Ok(())
     }
 
-    fn note(&mut self, answer: WatchResponse) {
-        if answer.created {
-            self.ended.remove(&answer.watch_id);
-        } else if self.ended.contains(&answer.watch_id) {
+    fn note(&mut self, response: WatchResponse) {
+        if response.created {
+            self.ended.remove(&response.watch_id);
+        } else if self.ended.contains(&response.watch_id) {
             return;
         }
-        if answer.compact_revision != 0 {
-            self.ended.insert(answer.watch_id);
+        if response.compact_revision != 0 {
+            self.ended.insert(response.watch_id);
         }
-        let told = self.told.entry(answer.watch_id).or_default();
-        if answer.created {
-            told.push(Told::Created);
+        let notices = self.notices.entry(response.watch_id).or_default();
+        if response.created {
+            notices.push(Notice::Created);
         }
-        told.extend(answer.events.into_iter().map(|event| Told::Event(Box::new(event))));
-        if answer.canceled {
-            told.push(Told::Ended { compacted: answer.compact_revision, reason: answer.cancel_reason });
+        notices.extend(response.events.into_iter().map(|event| Notice::Event(Box::new(event))));
+        if response.canceled {
+            notices
+                .push(Notice::Ended { compacted: response.compact_revision, reason: response.cancel_reason });
         }
     }
 }

@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn the_unit_allows_logs_and_the_wal_outside_the_data_dir() {
         let unit = std::fs::read_to_string(crate::paths::root().join("packaging/etcd.service")).unwrap();
-        // `strict` would make all other folders read-only.
+        // `strict` would make all other directories read-only.
         let protection: Vec<_> =
             unit.lines().filter_map(|line| line.strip_prefix("ProtectSystem=")).collect();
         assert_eq!(protection, ["full"]);

@@ -25,7 +25,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Package statically linked programs for this target, instead of programs for this machine. Building them needs
+    /// Package statically linked binaries for this target, instead of programs for this machine. Building them needs
     /// cargo-zigbuild; another architecture also needs qemu-user.
     #[arg(long, value_name = "TRIPLE")]
     target: Option<Target>,

@@ -12,7 +12,7 @@ use std::{
 
 pub(super) const NAMES: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
-/// The targets for statically linked programs.
+/// The targets for statically linked binaries.
 #[derive(Clone, Copy, ValueEnum)]
 pub(super) enum Target {
     #[value(name = "x86_64-unknown-linux-musl")]

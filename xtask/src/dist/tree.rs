@@ -1,4 +1,4 @@
-//! A temporary folder in which a package is laid out.
+//! A temporary directory in which a package is laid out.
 
 use anyhow::{Context, Result};
 use std::{
@@ -22,7 +22,7 @@ impl Tree {
         self.0.path()
     }
 
-    /// The full path of `name`, whose parent folders are created.
+    /// The full path of `name`, whose parent directories are created.
     pub(super) fn place(&self, name: &str) -> Result<PathBuf> {
         let path = self.root().join(name.trim_start_matches('/'));
         fs::create_dir_all(path.parent().unwrap_or(self.root()))?;

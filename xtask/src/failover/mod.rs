@@ -21,7 +21,7 @@ pub(crate) struct Options {
     /// Our server. By default it is built: for release for the table, and as for the tests otherwise.
     #[arg(long, global = true)]
     ours: Option<PathBuf>,
-    /// Folder of the official `etcd` for the table; by default the current release, built with Go.
+    /// Directory of the official `etcd` for the table; by default the current release, built with Go.
     #[arg(long)]
     official: Option<PathBuf>,
     /// Measurements of which the table shows the median.

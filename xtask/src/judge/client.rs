@@ -1,7 +1,7 @@
 //! The life of a client: its link, its calls, its pause and its lease. The neighbour is a client too.
 
 use super::{
-    data::{self, PATIENCE, expect, patiently},
+    data::{self, STALL_TIMEOUT, expect, with_timeout},
     gateway::Gateway,
     scenario::{BASE_TTL_S, NEIGHBOUR_BYTES, Plan, Work},
     verdict::Failure,
@@ -89,7 +89,7 @@ impl Client {
         };
         let work = async {
             for number in (0..).take_while(|_| !is_done.get()) {
-                self.note(patiently(round(number)).await);
+                self.note(with_timeout(round(number)).await);
                 sleep(TICK).await;
             }
             Ok(())
@@ -111,7 +111,7 @@ impl Client {
         work: impl Future<Output = Result<(), Status>>,
     ) -> Result<(), Status> {
         let mut leases = LeaseClient::new(self.direct.clone());
-        let id = patiently(leases.lease_grant(LeaseGrantRequest::new(ttl_s))).await?.into_inner().id;
+        let id = with_timeout(leases.lease_grant(LeaseGrantRequest::new(ttl_s))).await?.into_inner().id;
         let renew = async || {
             let renewal = move |()| LeaseKeepAliveRequest { id };
             let ticks = stream::iter([()]).chain(stream::repeat(RENEWAL_INTERVAL).then(sleep));
@@ -127,7 +127,8 @@ impl Client {
             }
         };
         tokio::select! { result = work => self.note(result), () = keep => {} }
-        let left = patiently(leases.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false })).await?;
+        let left =
+            with_timeout(leases.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false })).await?;
         self.failures.borrow_mut().extend((left.get_ref().ttl < 0).then_some(Failure::LeaseLost));
         Ok(())
     }
@@ -157,15 +158,15 @@ impl Client {
     }
 }
 
-/// Returns an error once the link has made no progress for `PATIENCE` plus the planned pause.
+/// Returns an error once the link has made no progress for `STALL_TIMEOUT` plus the planned pause.
 async fn stall(plan: &Plan, relay: &Relay) -> Status {
-    let patience = PATIENCE + Duration::from_secs(plan.pause.map_or(0, |pause| pause.seconds));
+    let limit = STALL_TIMEOUT + Duration::from_secs(plan.pause.map_or(0, |pause| pause.seconds));
     let (mut moved_bytes, mut moved_at) = (0, Instant::now());
-    while moved_at.elapsed() < patience {
+    while moved_at.elapsed() < limit {
         sleep(TICK).await;
         if relay.moved_bytes() > moved_bytes + PROGRESS_BYTES {
             (moved_bytes, moved_at) = (relay.moved_bytes(), Instant::now());
         }
     }
-    Status::deadline_exceeded(format!("no progress for {patience:?}"))
+    Status::deadline_exceeded(format!("no progress for {limit:?}"))
 }

@@ -18,7 +18,7 @@ use tonic::{Status, transport::Channel};
 /// The most that [`fill`] has in flight.
 pub(super) const FILL_BYTES: usize = 4 << 20;
 /// A client gives up after this long without progress, not counting its own pause.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Values are slices of this, and cost nothing to make.
 static NOISE: LazyLock<Bytes> = LazyLock::new(|| {
@@ -52,7 +52,7 @@ pub(super) async fn fill(plan: &Plan, channel: &Channel) -> Result<(), Status> {
     let per_txn = (1_000_000 / plan.value_bytes).clamp(1, 100);
     let write = async |puts: &[PutRequest]| {
         let txn = puts.iter().cloned().fold(TxnRequest::default(), TxnRequest::and_then);
-        patiently(KvClient::new(channel.clone()).txn(txn)).await.map(drop)
+        with_timeout(KvClient::new(channel.clone()).txn(txn)).await.map(drop)
     };
     let width = (FILL_BYTES / (per_txn * plan.value_bytes)).max(1);
     stream::iter(all.chunks(per_txn)).map(write).buffer_unordered(width).try_collect().await
@@ -70,8 +70,8 @@ pub(super) fn expect(holds: bool, otherwise: &str) -> Result<(), Status> {
     if holds { Ok(()) } else { Err(Status::data_loss(format!("got {otherwise}"))) }
 }
 
-/// Gives a short call [`PATIENCE`].
-pub(super) async fn patiently<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let late = |_| Status::deadline_exceeded(format!("no response for {PATIENCE:?}"));
-    tokio::time::timeout(PATIENCE, call).await.map_err(late)?
+/// Limits a short call to [`STALL_TIMEOUT`].
+pub(super) async fn with_timeout<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    let late = |_| Status::deadline_exceeded(format!("no response for {STALL_TIMEOUT:?}"));
+    tokio::time::timeout(STALL_TIMEOUT, call).await.map_err(late)?
 }

@@ -35,7 +35,7 @@ pub(crate) struct Options {
     /// Seeds that run at the same time. They mostly wait.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     jobs: u16,
-    /// Folder of the official programs; by default the release whose behaviour ours follows, built with Go.
+    /// Directory of the official binaries; by default the release whose behaviour ours follows, built with Go.
     #[arg(long)]
     official: Option<PathBuf>,
     /// Our server; built by default.
@@ -72,7 +72,7 @@ fn judge(seed: u64, programs: [&Path; 2], ports: &[members::Ports; 2]) -> Option
     });
     match (official.context("etcd"), ours.context("ours")) {
         (Ok(official), Ok(ours)) => {
-            let verdict = Verdict::of(scenario.is_crowded(), &official, &ours);
+            let verdict = Verdict::of(scenario.is_overloaded(), &official, &ours);
             let word = if verdict.failed { "FAILED" } else { "ok" };
             let ratio = verdict.ratio.map_or("none".to_owned(), |ratio| format!("{ratio:.2}"));
             let times = format!("etcd {:.1} s, ours {:.1} s, ratio {ratio}", official.seconds, ours.seconds);

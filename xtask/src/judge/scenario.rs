@@ -130,7 +130,7 @@ impl Scenario {
     }
 
     /// Whether the clients have more than half the budget in flight.
-    pub(super) fn is_crowded(&self) -> bool {
+    pub(super) fn is_overloaded(&self) -> bool {
         self.in_flight_bytes() > self.budget_bytes / 2
     }
 }

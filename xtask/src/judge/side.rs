@@ -2,7 +2,7 @@
 
 use super::{
     client::Client,
-    data::{self, patiently},
+    data::{self, with_timeout},
     members::{Members, Ports},
     scenario::{Scenario, Work},
     verdict::{Failure, Outcome},
@@ -54,7 +54,8 @@ async fn run_clients(scenario: &Scenario, member: SocketAddr) -> Result<Outcome>
         scenario.clients.iter().zip(&mut clients).filter(|(_, failures)| failures.is_empty())
     {
         let count = RangeRequest { count_only: true, ..RangeRequest::prefix(format!("/{}/", plan.number)) };
-        let left = patiently(KvClient::new(direct.clone()).range(count)).await?.into_inner().count as usize;
+        let left =
+            with_timeout(KvClient::new(direct.clone()).range(count)).await?.into_inner().count as usize;
         let expected = if plan.work == Work::DeletionsWithPrevKv { 0 } else { plan.groups() * plan.keys };
         if left != expected {
             failures.push(Failure::Wrong(format!("{left} keys are stored, not {expected}")));

@@ -50,7 +50,7 @@ pub(super) struct Verdict {
 }
 
 impl Verdict {
-    pub(super) fn of(is_crowded: bool, official: &Outcome, ours: &Outcome) -> Verdict {
+    pub(super) fn of(is_overloaded: bool, official: &Outcome, ours: &Outcome) -> Verdict {
         let (mut failed, mut remarks) = (false, Vec::new());
         let clients = (1..).map(|n| format!("client {n}")).zip(official.clients.iter().zip(&ours.clients));
         for (name, (official, ours)) in
@@ -63,7 +63,7 @@ impl Verdict {
                 let is_allowed = match failure {
                     Failure::Wrong(_) => false,
                     Failure::LeaseLost => official.contains(failure),
-                    Failure::TooManyRequests | Failure::ClosedAfterLongPause if is_crowded => true,
+                    Failure::TooManyRequests | Failure::ClosedAfterLongPause if is_overloaded => true,
                     _ => official.iter().any(|failure| *failure != Failure::LeaseLost),
                 };
                 failed |= !is_allowed;
@@ -86,13 +86,13 @@ mod tests {
     use super::{Failure::*, *};
     use std::io;
 
-    fn passes(is_crowded: bool, official: &[Failure], ours: &[Failure]) -> bool {
+    fn passes(is_overloaded: bool, official: &[Failure], ours: &[Failure]) -> bool {
         let outcome = |failures: &[Failure]| Outcome {
             seconds: 1.0,
             clients: vec![failures.to_vec()],
             neighbour: vec![],
         };
-        !Verdict::of(is_crowded, &outcome(official), &outcome(ours)).failed
+        !Verdict::of(is_overloaded, &outcome(official), &outcome(ours)).failed
     }
 
     #[test]

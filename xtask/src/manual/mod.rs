@@ -1,6 +1,6 @@
 //! `cargo xtask manual`: runs the commands of the manual as they are written, and checks its links and paths.
 //!
-//! Each script in `xtask/manual` follows sections of some pages and checks the outcome. It runs in an empty folder
+//! Each script in `xtask/manual` follows sections of some pages and checks the outcome. It runs in an empty directory
 //! outside the checkout, and in namespaces of its own: the pages' fixed ports are free there, and no process outlives it.
 
 mod links;
@@ -46,10 +46,10 @@ const TAIL_LINES: usize = 30;
 
 #[derive(Args, Default)]
 pub(crate) struct Options {
-    /// Folder with our three programs; by default they are built as for tests.
+    /// Directory with our three binaries; by default they are built as for tests.
     #[arg(long)]
     programs: Option<PathBuf>,
-    /// Folder with the official programs to move from; the current release by default.
+    /// Directory with the official binaries to migrate from; the current release by default.
     #[arg(long)]
     official: Option<PathBuf>,
     /// Parts to run, comma-separated; all by default.
@@ -126,7 +126,7 @@ fn script(name: &str, programs: &Path, options: &Options) -> Result<Outcome> {
     }
 }
 
-/// A command that runs its further arguments in new namespaces, with our programs first on the path.
+/// A command that runs its further arguments in new namespaces, with our binaries first on the path.
 fn isolated(programs: &Path) -> Command {
     let path = format!("{}:{}:/usr/sbin:/sbin", programs.display(), env::var("PATH").unwrap_or_default());
     let mut command = Command::new("timeout");

@@ -15,7 +15,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// The official programs, or ours.
+/// The official binaries, or ours.
 #[derive(Clone, Copy)]
 struct Programs<'a> {
     name: &'static str,

@@ -79,7 +79,7 @@ pub(super) fn run(official: &Path, ours: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Backs up the data dir `old` and starts our server on the copy, then backs that up for the official server.
+/// Backs up the data directory `old` and starts our server on the copy, then backs that up for the official server.
 fn copies(official: &Path, ours: &Path, dir: &Path) -> Result<()> {
     let extra = ["--enable-v2=true", "--force-new-cluster=true"];
     let mut from = "old";

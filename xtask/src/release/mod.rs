@@ -29,7 +29,7 @@ enum Step {
         /// `v` and the version.
         tag: String,
     },
-    /// Unpack this machine's tarball: its programs must name the commit, and pass the tutorial and a cluster's move.
+    /// Unpack this machine's tarball: its programs must name the commit, and pass the tutorial and a migration.
     Test,
     /// Add the chart, and SHA256SUMS for all packages of this version. Needs Helm.
     Assemble,

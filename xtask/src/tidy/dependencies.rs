@@ -32,7 +32,7 @@ pub(crate) fn check(crates: &[Crate], allowed: &Table, restricted: &Table) -> Ve
     violations
 }
 
-/// The transitive closure of a folder's row.
+/// The transitive closure of a directory's row.
 fn reachable(folder: &str, allowed: &Table) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut open = vec![folder.to_owned()];

@@ -8,7 +8,7 @@ use std::{fs, path::Path};
 /// A crate of the workspace.
 #[derive(Debug)]
 pub(crate) struct Crate {
-    /// Its folder, relative to the root.
+    /// Its directory, relative to the root.
     pub(crate) folder: String,
     /// Folders of the workspace's crates that it uses, tests included.
     pub(crate) ours: Vec<String>,

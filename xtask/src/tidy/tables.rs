@@ -6,20 +6,20 @@
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maps each name in a table's first column to those in the second. A folder that ends in `/*` matches all below it.
+/// Maps each name in a table's first column to those in the second. A directory that ends in `/*` matches all below it.
 pub(super) type Table = BTreeMap<String, BTreeSet<String>>;
 
-/// For each crate's folder, the workspace crates that it may depend on.
+/// For each crate's directory, the workspace crates that it may depend on.
 pub(super) fn allowed(document: &str) -> Result<Table> {
     read(document, "arrows")
 }
 
-/// For each restricted third-party crate, the folders that may depend on it.
+/// For each restricted third-party crate, the directories that may depend on it.
 pub(super) fn restricted(document: &str) -> Result<Table> {
     read(document, "fences")
 }
 
-/// For each core's folder, the files that are exempt from the rule against I/O.
+/// For each core's directory, the files that are exempt from the rule against I/O.
 pub(super) fn cores(document: &str) -> Result<Table> {
     read(document, "cores")
 }

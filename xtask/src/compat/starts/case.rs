@@ -1,10 +1,10 @@
-//! One start-up case, and the reason why the programs may differ in it.
+//! One startup case, and the reason why the programs may differ in it.
 //!
 //! A line is read as a shell would read it. Its words:
 //!
 //! | word | |
 //! |---|---|
-//! | `@` | the flags with which a member serves: its name, folder and addresses, and quick elections |
+//! | `@` | the flags with which a member serves: its name, directory and addresses, and quick elections |
 //! | `env:NAME=VALUE` | a variable of the environment |
 //! | `file:TEXT` | the text of `etcd.conf.yml`, which the program is told to read; `\n` ends a line, `@` stands for the keys of the flags above |
 //! | `see:METHOD WHERE /PATH [BODY]` | a request to the running server, whose response is compared; WHERE is client, peer or metrics |
@@ -16,7 +16,7 @@
 //! One that begins with `since VERSION:` is for that release and later ones only.
 //! `{client}`, `{peer}` and `{metrics}` in any of them are the addresses (with `http://`) at which this start may listen.
 
-use super::{super::column::Version, ending::Ending, probe::Probe};
+use super::{super::column::Version, outcome::Outcome, probe::Probe};
 use anyhow::{Result, bail, ensure};
 
 /// The flags of a working member.
@@ -34,7 +34,7 @@ const FLAGS: [&str; 10] = [
     "--snapshot-count=10000",
 ];
 
-/// A start-up case.
+/// A startup case.
 #[derive(Debug, Default)]
 pub(super) struct Case {
     pub(super) line: usize,
@@ -50,7 +50,7 @@ pub(super) struct Case {
 struct Reason {
     text: String,
     /// The reason covers only the message text.
-    of_words: bool,
+    is_about_message: bool,
     /// The first official release that behaves like ours.
     by: Option<Version>,
     /// The first official release that differs.
@@ -58,11 +58,11 @@ struct Reason {
 }
 
 impl Reason {
-    fn parse(text: &str, of_words: bool) -> Result<Reason> {
+    fn parse(text: &str, is_about_message: bool) -> Result<Reason> {
         let version = |word| {
             text.strip_prefix(word).and_then(|rest| rest.split(':').next()).map(Version::parse).transpose()
         };
-        Ok(Reason { text: text.to_owned(), of_words, by: version("by ")?, since: version("since ")? })
+        Ok(Reason { text: text.to_owned(), is_about_message, by: version("by ")?, since: version("since ")? })
     }
 }
 
@@ -97,12 +97,12 @@ impl Case {
     }
 
     /// The reason that permits this difference from the given official release.
-    pub(super) fn reason(&self, release: Version, official: &Ending, ours: &Ending) -> Option<&str> {
-        let same = official.same_but_for_words(ours);
+    pub(super) fn reason(&self, release: Version, official: &Outcome, ours: &Outcome) -> Option<&str> {
+        let same = official.differs_only_in_message(ours);
         let fits = |reason: &&Reason| {
             reason.by.is_none_or(|by| release < by)
                 && reason.since.is_none_or(|since| release >= since)
-                && (same || !reason.of_words)
+                && (same || !reason.is_about_message)
         };
         self.reasons.iter().find(fits).map(|reason| reason.text.as_str())
     }

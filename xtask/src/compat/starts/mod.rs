@@ -1,4 +1,4 @@
-//! Compares the start-up of the official `etcd` and ours, with flags, environment and configuration files.
+//! Compares the startup of the official `etcd` and ours, with flags, environment and configuration files.
 //!
 //! Each line of `xtask/compat/starts.cases` is one case. Both programs get the same flags, variables and file, in an
 //! empty directory and at separate addresses. The outcome is compared: the exit code and message of a failure, or the
@@ -6,7 +6,7 @@
 //! line.
 
 mod case;
-mod ending;
+mod outcome;
 mod probe;
 mod run;
 
@@ -14,13 +14,13 @@ use super::column::Version;
 use crate::{parallel, paths};
 use anyhow::{Context, Result, bail, ensure};
 use case::Case;
-use ending::Ending;
+use outcome::Outcome;
 use std::{fs, path::Path};
 
 /// Concurrent cases. Each is one process that runs for at most a second, mostly waiting for the disk.
 const JOBS: usize = 4;
 
-/// Runs each start-up case with the programs in `official` and `ours`, and compares the results. Skips cases that do
+/// Runs each startup case with the programs in `official` and `ours`, and compares the results. Skips cases that do
 /// not contain `only`.
 pub(super) fn compare(official: &Path, ours: &Path, only: &str) -> Result<()> {
     let version = Version::of_server(official)?;
@@ -35,7 +35,7 @@ pub(super) fn compare(official: &Path, ours: &Path, only: &str) -> Result<()> {
     report(&cases, outcomes, version)
 }
 
-fn report(cases: &[Case], pairs: Vec<Result<(Ending, Ending)>>, version: Version) -> Result<()> {
+fn report(cases: &[Case], pairs: Vec<Result<(Outcome, Outcome)>>, version: Version) -> Result<()> {
     let (mut served, mut equal, mut explained) = (0, 0, 0);
     let mut failures = Vec::new();
     for (case, pair) in cases.iter().zip(pairs) {

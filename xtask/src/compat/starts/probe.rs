@@ -7,7 +7,7 @@ use regex::Regex;
 use std::{io::Read, net::SocketAddr, time::Duration};
 
 /// The response timeout.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A request.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl Probe {
     pub(super) fn ask(&self, hosts: &Hosts) -> String {
         let Probe { method, path, body, .. } = self;
         let shown = match exchange(hosts.address(&self.place), method, path, body) {
-            Ok(answer) => alike(&hosts.hide(&answer)),
+            Ok(answer) => normalise(&hosts.hide(&answer)),
             // A reset and a refused connection both count as no response.
             Err(_) => NO_ANSWER.to_owned(),
         };
@@ -65,7 +65,7 @@ pub(super) fn answers(address: SocketAddr) -> bool {
 
 fn exchange(address: SocketAddr, method: &str, path: &str, body: &str) -> Result<String> {
     let origin = [("Origin", "http://elsewhere:80")];
-    let mut stream = http::open(&address.to_string(), (method, path), &origin, body, PATIENCE)?;
+    let mut stream = http::open(&address.to_string(), (method, path), &origin, body, TIMEOUT)?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).context("a binary response, or a timeout")?;
     if answer.is_empty() {
@@ -75,7 +75,7 @@ fn exchange(address: SocketAddr, method: &str, path: &str, body: &str) -> Result
 }
 
 /// The parts of a response that can be compared between servers.
-fn alike(answer: &str) -> String {
+fn normalise(answer: &str) -> String {
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((answer, ""));
     let status = head.lines().next().and_then(|line| line.split(' ').nth(1)).unwrap_or("?");
     let header = |name: &str| {
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn responses_are_normalised() {
         let answer = "HTTP/1.1 200 OK\r\nDate: now\r\nAccess-Control-Allow-Origin: *\r\n\r\n{\"id\": 1234567890123, \"n\":\"5\"}\n";
-        assert_eq!(alike(answer), r#"200 origin="*" {"id":ID,"n":"5"}"#);
-        assert_eq!(alike("HTTP/1.1 421 Misdirected\r\n\r\nwhy"), r#"421 origin="" "#);
+        assert_eq!(normalise(answer), r#"200 origin="*" {"id":ID,"n":"5"}"#);
+        assert_eq!(normalise("HTTP/1.1 421 Misdirected\r\n\r\nwhy"), r#"421 origin="" "#);
     }
 }

@@ -1,6 +1,6 @@
 //! Runs one program in its own directory and at its own addresses, until it exits or serves.
 
-use super::{case::Case, ending::Ending, probe, probe::Probe};
+use super::{case::Case, outcome::Outcome, probe, probe::Probe};
 use anyhow::{Result, bail};
 use oxetcd_testkit::{Process, READY, WaitError};
 use std::{
@@ -55,7 +55,7 @@ impl Hosts {
 }
 
 /// Starts `program` as `case` says, and stops it when it serves.
-pub(super) fn run(program: &Path, case: &Case, number: usize) -> Result<Ending> {
+pub(super) fn run(program: &Path, case: &Case, number: usize) -> Result<Outcome> {
     let (dir, hosts) = (tempfile::tempdir()?, Hosts::of(number));
     // Killed on drop: other tests compare how a server stops.
     let process = Process::spawn(command(program, case, dir.path(), &hosts)?);
@@ -72,8 +72,8 @@ pub(super) fn run(program: &Path, case: &Case, number: usize) -> Result<Ending> 
         (!may_exit).then_some(answers)
     });
     match answers {
-        Ok(answers) => Ok(Ending::serving(&log(), files(dir.path())?, answers)),
-        Err(WaitError::Exited(exited)) => Ok(Ending::refused(exited.status.code(), &log())),
+        Ok(answers) => Ok(Outcome::serving(&log(), files(dir.path())?, answers)),
+        Err(WaitError::Exited(exited)) => Ok(Outcome::refused(exited.status.code(), &log())),
         Err(error) => bail!("{} neither exits nor serves: {error}", program.display()),
     }
 }
@@ -89,7 +89,7 @@ fn command(program: &Path, case: &Case, dir: &Path, hosts: &Hosts) -> Result<Com
     Ok(command)
 }
 
-/// Lists a folder, two levels deep.
+/// Lists a directory, two levels deep.
 fn files(dir: &Path) -> Result<BTreeSet<String>> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(dir)? {

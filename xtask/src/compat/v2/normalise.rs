@@ -25,7 +25,7 @@ const FRAMING: [&str; 5] = ["date", "content-length", "transfer-encoding", "conn
 /// Headers with cluster-specific values.
 const OWN: [&str; 3] = ["x-etcd-cluster-id", "x-raft-index", "x-raft-term"];
 /// Fields that depend on the time, and counters that the servers' own reads change.
-const MOMENTS: [&str; 13] = [
+const VOLATILE_FIELDS: [&str; 13] = [
     "expiration",
     "startTime",
     "uptime",
@@ -80,7 +80,7 @@ impl Normaliser {
     fn body(&self, line: &str, sorted: bool) -> String {
         match serde_json::from_str::<Value>(line) {
             Ok(mut value) if value.is_object() => {
-                level(&mut value, sorted);
+                normalise_json(&mut value, sorted);
                 // The order of fields is taken from their positions in the text.
                 format!("{} as {}", self.text(&value.to_string()), fields(line))
             }
@@ -90,23 +90,23 @@ impl Normaliser {
 }
 
 /// Normalises timestamps and unordered lists.
-fn level(value: &mut Value, sorted: bool) {
+fn normalise_json(value: &mut Value, sorted: bool) {
     match value {
         Value::Object(fields) => {
             for (name, value) in fields.iter_mut() {
-                if MOMENTS.contains(&name.as_str()) {
-                    *value = Value::from("a moment");
+                if VOLATILE_FIELDS.contains(&name.as_str()) {
+                    *value = Value::from("volatile");
                 } else if name == "ttl" {
                     *value = Value::from(value.as_i64().unwrap_or(0).signum());
                 } else {
-                    level(value, sorted);
+                    normalise_json(value, sorted);
                 }
             }
             if let Some(Value::Array(nodes)) = fields.get_mut("nodes").filter(|_| !sorted) {
                 nodes.sort_by_key(|node| node["key"].as_str().unwrap_or_default().to_owned());
             }
         }
-        Value::Array(list) => list.iter_mut().for_each(|value| level(value, sorted)),
+        Value::Array(list) => list.iter_mut().for_each(|value| normalise_json(value, sorted)),
         _ => {}
     }
 }

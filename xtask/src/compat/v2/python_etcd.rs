@@ -20,7 +20,7 @@ fn python() -> Result<PathBuf> {
     Ok(dir.join("bin/python"))
 }
 
-/// Runs the flows against members of the program in the folder `programs`.
+/// Runs the flows against members of the program in the directory `programs`.
 pub(super) fn run(programs: &Path) -> Result<()> {
     let python = python()?;
     let (dir, program) = (tempfile::TempDir::with_prefix("python-etcd-")?, programs.join("etcd"));

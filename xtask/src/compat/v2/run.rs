@@ -28,7 +28,7 @@ struct Runner {
     records: Vec<Record>,
 }
 
-/// Runs a script on a fresh server in the folder `programs`.
+/// Runs a script on a fresh server in the directory `programs`.
 pub(super) fn run(script: &Script, programs: &Path, flags: &[&str]) -> Result<Vec<Record>> {
     let dir = tempfile::TempDir::with_prefix("compat-v2-")?;
     let server =

@@ -127,7 +127,7 @@ pub(super) fn quorum(cluster: &Cluster<'_>, at: usize) -> Result<()> {
 
 /// Every user can log in at every voter.
 pub(super) fn logins(cluster: &Cluster<'_>) -> Result<()> {
-    enable_users(cluster)?;
+    enable_auth(cluster)?;
     for at in cluster.voters() {
         cluster
             .model
@@ -135,20 +135,20 @@ pub(super) fn logins(cluster: &Cluster<'_>) -> Result<()> {
             .iter()
             .try_for_each(|name| until(|| log_in(&cluster.members[at], name)).map(drop))?;
     }
-    disable_users(cluster)
+    disable_auth(cluster)
 }
 
 fn log_in(member: &Member, name: &str) -> Result<Value> {
     member.call("auth/authenticate", &json!({ "name": name, "password": name }))
 }
 
-/// Turns authentication on, and returns a token of root.
-pub(super) fn enable_users(cluster: &Cluster<'_>) -> Result<String> {
+/// Enables authentication, and returns a token of root.
+pub(super) fn enable_auth(cluster: &Cluster<'_>) -> Result<String> {
     until(|| log_in(cluster.first(), "root").or_else(|_| cluster.first().call("auth/enable", &json!({}))))?;
     Ok(until(|| log_in(cluster.first(), "root"))?["token"].as_str().context("no token")?.to_owned())
 }
 
-pub(super) fn disable_users(cluster: &Cluster<'_>) -> Result<()> {
+pub(super) fn disable_auth(cluster: &Cluster<'_>) -> Result<()> {
     until(|| match log_in(cluster.first(), "root") {
         Ok(login) => cluster.first().call_as(login["token"].as_str(), "auth/disable", &json!({})).map(drop),
         refused => or_already(refused, "not enabled"),

@@ -45,15 +45,15 @@ pub(super) struct Cluster<'a> {
     pub(super) releases: &'a Releases,
     pub(super) seed: u64,
     pub(super) rng: Rng,
-    /// The folder of its certificates, if members also listen with TLS.
+    /// The directory of its certificates, if members also listen with TLS.
     pub(super) certificates: Option<PathBuf>,
-    /// The official release that it runs, or ran before the move.
+    /// The official release that it runs, or ran before the migration.
     pub(super) release: Release,
     pub(super) members: Vec<Member>,
     pub(super) model: Model,
-    /// The `--initial-cluster-token` of its founding or last restore.
+    /// The `--initial-cluster-token` of its bootstrap or last restore.
     token: String,
-    story: Vec<String>,
+    history: Vec<String>,
     serial: u32,
     dir: TempDir,
 }
@@ -66,7 +66,7 @@ impl<'a> Cluster<'a> {
     /// A cluster without members yet.
     pub(super) fn new(releases: &'a Releases, seed: u64) -> Result<Self> {
         let (rng, dir) = (Rng::with_seed(seed), TempDir::with_prefix(format!("past-{seed}-"))?);
-        let (members, model, story) = (Vec::new(), Model::default(), Vec::new());
+        let (members, model, history) = (Vec::new(), Model::default(), Vec::new());
         let certificates = (seed % 2 == 1).then(|| dir.path().join("certificates"));
         if let Some(dir) = &certificates {
             certs::write(dir)?;
@@ -79,19 +79,19 @@ impl<'a> Cluster<'a> {
             release: Release::Early35,
             members,
             model,
-            story,
+            history,
             token: String::new(),
             serial: 0,
             dir,
         })
     }
 
-    pub(super) fn tell(&mut self, event: impl Into<String>) {
-        self.story.push(event.into());
+    pub(super) fn record(&mut self, event: impl Into<String>) {
+        self.history.push(event.into());
     }
 
-    pub(super) fn story(&self) -> String {
-        self.story.join(", ")
+    pub(super) fn history(&self) -> String {
+        self.history.join(", ")
     }
 
     /// Ends all processes, and keeps their files.
@@ -182,7 +182,7 @@ impl<'a> Cluster<'a> {
         until(|| member.call(path, &request)).map(drop)
     }
 
-    /// Starts all members as the founders of a cluster, or from a restore.
+    /// Starts all members, to bootstrap a cluster or after a restore.
     pub(super) fn start_all(&mut self) -> Result<()> {
         let count = self.any_snapshot_count();
         (0..self.members.len()).try_for_each(|at| self.launch(at, self.release, count, &[]))?;
@@ -204,8 +204,8 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Makes `members` the founders of a cluster with this token.
-    pub(super) fn set_founders(&mut self, mut members: Vec<Member>, token: &str) {
+    /// Makes `members` the initial members of a cluster with this token.
+    pub(super) fn set_initial_members(&mut self, mut members: Vec<Member>, token: &str) {
         let all = initial_cluster(members.iter().map(|member| &**member));
         for member in &mut members {
             member.is_learner = false;
@@ -238,7 +238,7 @@ impl<'a> Cluster<'a> {
             old
         };
         let members = (0..size).map(new).collect();
-        self.set_founders(members, token);
+        self.set_initial_members(members, token);
         for member in &self.members {
             let mut restore = Command::new(
                 self.releases.tool(tool, if tool == Release::V34 { "etcdctl" } else { "etcdutl" }),

@@ -32,17 +32,17 @@ const EVENTS: [(Event, usize); 13] = [
     (restart, 1),
 ];
 
-/// Founds the cluster and lets it age. Fails if etcd does not survive that.
-pub(super) fn live(cluster: &mut Cluster<'_>) -> Result<()> {
+/// Bootstraps the cluster, and applies random events to it. Fails if etcd does not survive that.
+pub(super) fn create_history(cluster: &mut Cluster<'_>) -> Result<()> {
     use Release::{Early35, V34, V37};
     // Without 3.6 no upgrade leads to 3.7.
     let late = (!cluster.releases.has(Release::V36)).then_some(V37);
-    let births: Vec<Release> =
-        [V34, Early35].into_iter().chain(late).filter(|birth| cluster.releases.has(*birth)).collect();
-    cluster.release = births[cluster.rng.usize(..births.len())];
-    let founders = (0..[1, 3][cluster.rng.usize(..2)]).map(|_| cluster.new_member()).collect();
-    cluster.set_founders(founders, "first");
-    cluster.tell(format!("{} born under {:?}", cluster.members.len(), cluster.release));
+    let first_releases: Vec<Release> =
+        [V34, Early35].into_iter().chain(late).filter(|release| cluster.releases.has(*release)).collect();
+    cluster.release = first_releases[cluster.rng.usize(..first_releases.len())];
+    let members = (0..[1, 3][cluster.rng.usize(..2)]).map(|_| cluster.new_member()).collect();
+    cluster.set_initial_members(members, "first");
+    cluster.record(format!("{} members bootstrapped by {:?}", cluster.members.len(), cluster.release));
     cluster.start_all()?;
     user(cluster)?;
     lease(cluster)?;
@@ -55,7 +55,7 @@ pub(super) fn live(cluster: &mut Cluster<'_>) -> Result<()> {
     if cluster.release == V34 {
         upgrade(cluster)?;
     }
-    // The move restarts each member, so etcd must survive that too. A change that is refused afterwards stays in the log.
+    // The migration restarts each member, so etcd must survive that too. A change that is refused afterwards stays in the log.
     restart_all(cluster, cluster.release, SNAPSHOT_NEVER)?;
     if cluster.rng.bool() {
         refused_changes(cluster)?;
@@ -64,7 +64,7 @@ pub(super) fn live(cluster: &mut Cluster<'_>) -> Result<()> {
     if let Some(at) =
         cluster.members.iter().position(|member| member.is_learner).filter(|_| cluster.rng.bool())
     {
-        cluster.tell("new URLs for the learner");
+        cluster.record("new URLs for the learner");
         relocate(cluster, at)?;
     }
     checks::all(cluster).map(drop)
@@ -75,14 +75,14 @@ pub(super) fn restart_all(cluster: &mut Cluster<'_>, release: Release, snapshot_
 }
 
 fn restart(cluster: &mut Cluster<'_>) -> Result<()> {
-    cluster.tell("raft snapshots");
+    cluster.record("raft snapshots");
     restart_all(cluster, cluster.release, SNAPSHOT_OFTEN)
 }
 
 fn upgrade(cluster: &mut Cluster<'_>) -> Result<()> {
     let successors = cluster.release.successors().iter().filter(|release| cluster.releases.has(**release));
     let Some(&release) = cluster.rng.choice(successors.collect::<Vec<_>>()) else { return Ok(()) };
-    cluster.tell(format!("upgrade to {release:?}"));
+    cluster.record(format!("upgrade to {release:?}"));
     if cluster.release.has_v2() && !release.has_v2() {
         // Delete the v2 keys, as etcd's manual requires. Hidden keys stay: operators and etcd both overlook
         // them.
@@ -109,7 +109,7 @@ fn downgrade(cluster: &mut Cluster<'_>) -> Result<()> {
     let Some(release) = cluster.release.predecessor().filter(|release| cluster.releases.has(*release)) else {
         return Ok(());
     };
-    cluster.tell(format!("downgrade to {release:?}"));
+    cluster.record(format!("downgrade to {release:?}"));
     let request = json!({ "action": "ENABLE", "version": release.cluster_version() });
     until(|| {
         or_already(cluster.first().call("maintenance/downgrade", &request), "downgrade job in progress")
@@ -132,12 +132,12 @@ fn restore(cluster: &mut Cluster<'_>) -> Result<()> {
     let (size, keeps_addresses) = ([1, 2, 3, 3][cluster.rng.usize(..4)], cluster.rng.u8(..3) > 0);
     let token = if cluster.rng.bool() { "first".to_owned() } else { format!("token{}", cluster.serial()) };
     let addresses = if keeps_addresses { "the same" } else { "new" };
-    cluster.tell(format!("restore by {tool:?} to {size} at {addresses} addresses with {token}"));
+    cluster.record(format!("restore by {tool:?} to {size} at {addresses} addresses with {token}"));
     cluster.restore(tool, size, keeps_addresses, &token)
 }
 
 fn force_new_cluster(cluster: &mut Cluster<'_>) -> Result<()> {
-    cluster.tell("--force-new-cluster");
+    cluster.record("--force-new-cluster");
     let at = cluster.any_voter();
     cluster.wait_for(at)?;
     cluster.members.iter().for_each(|member| member.stop());
@@ -151,19 +151,19 @@ fn add_voter(cluster: &mut Cluster<'_>) -> Result<()> {
     if cluster.members.len() == MAX_MEMBERS {
         return Ok(());
     }
-    cluster.tell("add a voter");
+    cluster.record("add a voter");
     cluster.add(cluster.release, false)
 }
 
 /// Adds a learner, unless there is one, and mostly promotes it.
 fn add_learner(cluster: &mut Cluster<'_>) -> Result<()> {
     if cluster.members.len() < MAX_MEMBERS && cluster.voters().len() == cluster.members.len() {
-        cluster.tell("add a learner");
+        cluster.record("add a learner");
         cluster.add(cluster.release, true)?;
     }
     match cluster.members.iter().position(|member| member.is_learner) {
         Some(at) if cluster.rng.u8(..4) > 0 => {
-            cluster.tell("promote");
+            cluster.record("promote");
             cluster.promote(at)
         }
         _ => Ok(()),
@@ -175,7 +175,7 @@ fn remove(cluster: &mut Cluster<'_>) -> Result<()> {
     if cluster.voters() == [at] {
         return Ok(());
     }
-    cluster.tell("remove");
+    cluster.record("remove");
     let id = cluster.members[at].id()?;
     // Keep the process alive until its removal has committed.
     let _removed = cluster.members.remove(at);
@@ -184,7 +184,7 @@ fn remove(cluster: &mut Cluster<'_>) -> Result<()> {
 
 /// Changes that a script repeats. etcd logs them, and refuses them only when it applies them.
 fn refused_changes(cluster: &mut Cluster<'_>) -> Result<()> {
-    cluster.tell("refused changes");
+    cluster.record("refused changes");
     let at = cluster.rng.usize(..cluster.members.len());
     let taken =
         json!({ "peerURLs": [cluster.members[at].peer_url()], "isLearner": cluster.rng.u8(..4) == 0 });
@@ -204,7 +204,7 @@ fn refused_changes(cluster: &mut Cluster<'_>) -> Result<()> {
 }
 
 fn new_url(cluster: &mut Cluster<'_>) -> Result<()> {
-    cluster.tell("new URLs");
+    cluster.record("new URLs");
     let at = cluster.any_voter();
     relocate(cluster, at)
 }
@@ -225,7 +225,7 @@ pub(super) fn v2_data(cluster: &mut Cluster<'_>) -> Result<()> {
     if !cluster.release.has_v2() {
         return Ok(());
     }
-    cluster.tell("v2 data");
+    cluster.record("v2 data");
     let serial = cluster.serial();
     let keys = [
         ("plain", "tea", "tea"),

@@ -1,15 +1,17 @@
-//! Clusters with a random past under official releases move over member by member, and back.
+//! Migrates clusters with a random history under official releases to ours, member by member, and rolls them
+//! back.
 //!
-//! A seed draws the release of the cluster's birth and a series of ordinary [`events`]. If etcd itself does not survive them, the past
-//! is discarded. Otherwise the cluster must pass all [`checks`] after each step of the move. The first member may refuse to move, if
-//! its [`rehearsal`] said so, and the way out that it names works.
+//! A seed selects the release that bootstraps the cluster, and a series of ordinary [`events`]. If etcd itself
+//! does not survive those, the history is discarded. Otherwise the cluster must pass all [`checks`] after each
+//! step of the migration. The first member may refuse to migrate, but only if its [`dry_run`] has predicted the
+//! refusal, and the remedy that the refusal names works.
 
 mod checks;
 mod cluster;
+mod dry_run;
 mod events;
 mod member;
-mod moving;
-mod rehearsal;
+mod migration;
 mod releases;
 
 pub(super) use releases::Releases;
@@ -26,7 +28,7 @@ enum Verdict {
     Failed,
 }
 
-/// Runs the `seeds`, `jobs` at a time. With `is_first_only`, each ends once its first member has moved.
+/// Runs the `seeds`, `jobs` at a time. With `is_first_only`, each ends once its first member has migrated.
 pub(super) fn run(releases: &Releases, seeds: Range<u64>, jobs: usize, is_first_only: bool) -> Result<()> {
     let seeds = Vec::from_iter(seeds);
     let verdicts = parallel::map(seeds.len(), jobs, |at| run_seed(releases, seeds[at], is_first_only));
@@ -39,9 +41,9 @@ pub(super) fn run(releases: &Releases, seeds: Range<u64>, jobs: usize, is_first_
             .collect()
     };
     let [passed, discarded, failed] = [Verdict::Passed, Verdict::Discarded, Verdict::Failed].map(seeds_with);
-    println!("pasts: {} passed, {} discarded, {} failed", passed.len(), discarded.len(), failed.len());
-    ensure!(failed.is_empty(), "clusters with these seeds did not move: {failed:?}");
-    ensure!(!passed.is_empty(), "etcd survived none of the pasts");
+    println!("histories: {} passed, {} discarded, {} failed", passed.len(), discarded.len(), failed.len());
+    ensure!(failed.is_empty(), "clusters with these seeds did not migrate: {failed:?}");
+    ensure!(!passed.is_empty(), "etcd survived none of the histories");
     Ok(())
 }
 
@@ -53,22 +55,22 @@ fn run_seed(releases: &Releases, seed: u64, is_first_only: bool) -> Verdict {
             return Verdict::Failed;
         }
     };
-    if let Err(error) = events::live(&mut cluster) {
-        println!("seed {seed} discarded: {}: {error:#}", cluster.story());
+    if let Err(error) = events::create_history(&mut cluster) {
+        println!("seed {seed} discarded: {}: {error:#}", cluster.history());
         return Verdict::Discarded;
     }
-    let moved = if is_first_only {
-        moving::move_first(&mut cluster).map(drop)
+    let migrated = if is_first_only {
+        migration::migrate_first(&mut cluster).map(drop)
     } else {
-        moving::over_and_back(&mut cluster)
+        migration::migrate_and_roll_back(&mut cluster)
     };
-    match moved {
+    match migrated {
         Ok(()) => {
-            println!("seed {seed} passed: {}", cluster.story());
+            println!("seed {seed} passed: {}", cluster.history());
             Verdict::Passed
         }
         Err(error) => {
-            println!("seed {seed} FAILED: {}: {error:#}", cluster.story());
+            println!("seed {seed} FAILED: {}: {error:#}", cluster.history());
             println!("seed {seed}: its data dirs and logs are in {}", cluster.keep().display());
             Verdict::Failed
         }

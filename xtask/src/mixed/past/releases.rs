@@ -1,4 +1,4 @@
-//! The programs that a past can use.
+//! The programs that a history can use.
 
 use std::{
     collections::BTreeMap,
@@ -57,13 +57,13 @@ impl Release {
 pub(crate) struct Releases(BTreeMap<Release, PathBuf>);
 
 impl Releases {
-    /// From the folders of 3.5.1 and 3.7, which every past needs, and our server.
+    /// From the directories of 3.5.1 and 3.7, which every history needs, and our server.
     pub(crate) fn new(early_3_5: &Path, current: &Path, ours: PathBuf) -> Self {
         let official = [(Release::Early35, early_3_5.join("etcd")), (Release::V37, current.join("etcd"))];
         Releases(official.into_iter().chain([(Release::Ours, ours)]).collect())
     }
 
-    /// Adds those of 3.4, a late 3.5 and 3.6 that have a folder.
+    /// Adds those of 3.4, a late 3.5 and 3.6 that have a directory.
     pub(crate) fn with(mut self, folders: [Option<PathBuf>; 3]) -> Self {
         let releases = [Release::V34, Release::Late35, Release::V36].into_iter().zip(folders);
         self.0.extend(releases.filter_map(|(release, folder)| Some((release, folder?.join("etcd")))));

@@ -74,7 +74,7 @@ impl Servers {
         Ok(Servers { proxy, member, ports, has_ipv6, with_tls, dir })
     }
 
-    /// The folder of the socket.
+    /// The directory of the socket.
     pub(super) fn dir(&self) -> &Path {
         self.dir.path()
     }

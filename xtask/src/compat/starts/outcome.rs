@@ -4,7 +4,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Settings that only one of the two servers has, or that identify it.
-const OF_ONE: [&str; 27] = [
+const SERVER_SPECIFIC: [&str; 27] = [
     "level",
     "ts",
     "caller",
@@ -42,7 +42,7 @@ const RENAMED: (&str, &str) = ("quota-size-bytes", "quota-backend-bytes");
 
 /// How a start ended.
 #[derive(Debug)]
-pub(super) enum Ending {
+pub(super) enum Outcome {
     Refused {
         code: Option<i32>,
         words: String,
@@ -52,21 +52,21 @@ pub(super) enum Ending {
         settings: BTreeMap<String, Value>,
         /// Log messages about environment variables.
         variables: BTreeSet<String>,
-        /// Its folder, two levels deep.
+        /// Its directory, two levels deep.
         files: BTreeSet<String>,
         /// The responses to a member list request and to the case's own requests.
         answers: Vec<String>,
     },
 }
 
-impl Ending {
+impl Outcome {
     /// The outcome of a process that exited after printing `log`.
-    pub(super) fn refused(code: Option<i32>, log: &str) -> Ending {
-        Ending::Refused { code, words: words(code, log) }
+    pub(super) fn refused(code: Option<i32>, log: &str) -> Outcome {
+        Outcome::Refused { code, words: words(code, log) }
     }
 
     /// A process that serves, and has printed `log`.
-    pub(super) fn serving(log: &str, files: BTreeSet<String>, answers: Vec<String>) -> Ending {
+    pub(super) fn serving(log: &str, files: BTreeSet<String>, answers: Vec<String>) -> Outcome {
         let lines: Vec<Value> = json_lines(log).collect();
         let started = lines.iter().find(|line| line["msg"] == "starting an etcd server");
         let of = |(name, value): (&String, &Value)| {
@@ -75,8 +75,8 @@ impl Ending {
             let value =
                 if name == "auto-compaction-mode" && value == "" { "periodic".into() } else { value.clone() };
             // Discovery uses v2 until 3.5 and v3 since 3.6; ours logs it on completion.
-            let of_one = OF_ONE.contains(&name) || name.starts_with("discovery-");
-            (!of_one).then(|| (name.to_owned(), value))
+            let is_server_specific = SERVER_SPECIFIC.contains(&name) || name.starts_with("discovery-");
+            (!is_server_specific).then(|| (name.to_owned(), value))
         };
         let settings =
             started.and_then(Value::as_object).map(|fields| fields.iter().filter_map(of).collect());
@@ -88,15 +88,15 @@ impl Ending {
             text.contains("environment variable").then_some(text)
         };
         let settings = settings.unwrap_or_default();
-        Ending::Serves { settings, variables: lines.iter().filter_map(about).collect(), files, answers }
+        Outcome::Serves { settings, variables: lines.iter().filter_map(about).collect(), files, answers }
     }
 
     pub(super) fn serves(&self) -> bool {
-        matches!(self, Ending::Serves { .. })
+        matches!(self, Outcome::Serves { .. })
     }
 
     /// The differences, with the official value first.
-    pub(super) fn differences(&self, ours: &Ending) -> Vec<String> {
+    pub(super) fn differences(&self, ours: &Outcome) -> Vec<String> {
         let mut found = Vec::new();
         let mut compare = |what: &str, official: &dyn std::fmt::Debug, ours: &dyn std::fmt::Debug| {
             let (official, ours) = (format!("{official:?}"), format!("{ours:?}"));
@@ -105,13 +105,13 @@ impl Ending {
             }
         };
         match (self, ours) {
-            (Ending::Refused { code, words }, Ending::Refused { code: our_code, words: our_words }) => {
+            (Outcome::Refused { code, words }, Outcome::Refused { code: our_code, words: our_words }) => {
                 compare("code", code, our_code);
                 compare("words", words, our_words);
             }
             (
-                Ending::Serves { settings, variables, files, answers },
-                Ending::Serves {
+                Outcome::Serves { settings, variables, files, answers },
+                Outcome::Serves {
                     settings: our_settings,
                     variables: our_variables,
                     files: our_files,
@@ -133,9 +133,9 @@ impl Ending {
     }
 
     /// Whether both refuse with the same code.
-    pub(super) fn same_but_for_words(&self, other: &Ending) -> bool {
+    pub(super) fn differs_only_in_message(&self, other: &Outcome) -> bool {
         match (self, other) {
-            (Ending::Refused { code, .. }, Ending::Refused { code: other, .. }) => code == other,
+            (Outcome::Refused { code, .. }, Outcome::Refused { code: other, .. }) => code == other,
             _ => false,
         }
     }
@@ -179,11 +179,11 @@ mod tests {
 
     #[test]
     fn wording_waiver_excuses_only_message_text() {
-        let refused = |code, log: &str| Ending::refused(Some(code), log);
+        let refused = |code, log: &str| Outcome::refused(Some(code), log);
         let (one, two, three) = (refused(2, "a"), refused(2, "b"), refused(1, "a"));
-        assert!(one.same_but_for_words(&two) && !one.same_but_for_words(&three));
+        assert!(one.differs_only_in_message(&two) && !one.differs_only_in_message(&three));
         assert_eq!((one.differences(&two).len(), one.differences(&three).len()), (1, 1));
-        let serves = Ending::serving("", BTreeSet::new(), Vec::new());
-        assert!(!serves.same_but_for_words(&one) && serves.differences(&one).len() == 1);
+        let serves = Outcome::serving("", BTreeSet::new(), Vec::new());
+        assert!(!serves.differs_only_in_message(&one) && serves.differences(&one).len() == 1);
     }
 }
