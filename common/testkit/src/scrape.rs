@@ -45,24 +45,4 @@ impl Scrape {
     pub fn sum(&self, wanted: impl Fn(&str) -> bool) -> f64 {
         self.0.iter().filter(|(series, _)| wanted(series)).map(|(_, value)| value).sum()
     }
-
-    /// The upper bound, in milliseconds, of the longest time that a histogram in seconds has seen since `before`.
-    pub fn longest_ms(&self, before: &Scrape, histogram: &str) -> f64 {
-        let bound = |name: &str| {
-            name.strip_prefix(histogram)?
-                .strip_prefix("_bucket{le=\"")?
-                .strip_suffix("\"}")?
-                .parse::<f64>()
-                .ok()
-        };
-        let mut buckets: Vec<(f64, f64)> = self
-            .0
-            .iter()
-            .filter_map(|(name, count)| Some((bound(name)?, count - before.value(name))))
-            .collect();
-        buckets.sort_by(|one, other| one.0.total_cmp(&other.0));
-        // Buckets are cumulative.
-        let all = buckets.last().map_or(0.0, |(_, count)| *count);
-        buckets.iter().find(|(_, count)| *count >= all).map_or(f64::NAN, |(bound, _)| bound * 1e3)
-    }
 }
