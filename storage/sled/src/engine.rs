@@ -111,7 +111,7 @@ impl Sled {
         if let Err(error) = self.dir.finish(generation) {
             // If the copy is marked as complete all the same, the next open would prefer it, and lose later
             // commits to the old database. So no more commits are allowed then.
-            writer.is_failed = self.dir.is_complete(generation);
+            writer.is_failed |= self.dir.is_complete(generation);
             return Err(error);
         }
         writer.generation = generation;
