@@ -1,8 +1,8 @@
 //! Property-based testing with [proptest] (feature `proptest`).
 //!
 //! [`strategy`] generates keys, ranges and transactions, and [`wide`] mixes unusual ones in.
-//! [`check_steps`] runs random sequences of steps, and shrinks one
-//! that fails. The suites of `oxetcd-mvcc`, `oxetcd-lease` and `oxetcd-watch` are built from these.
+//! [`check_steps`] runs random sequences of steps, and shrinks a sequence that fails. All exported test suites
+//! and `oxetcd-sim` run on it, so they report a [`Failure`] in the same way.
 //!
 //! ```
 //! use oxetcd_api::testing::{check_steps, proptest::collection::vec, same, strategy};
@@ -16,10 +16,13 @@
 //! ```
 
 mod brief;
+mod panics;
 mod runner;
 pub mod strategy;
 pub mod wide;
 
 pub use brief::Brief;
+#[doc(hidden)]
+pub use panics::check_rule;
 pub use proptest;
 pub use runner::{Failure, Mismatch, check_steps, holds, same};

@@ -1,15 +1,20 @@
 //! Runs random sequences of steps, and reduces a failure to the steps that cause it.
 
+use super::panics;
 use proptest::{
     strategy::Strategy,
-    test_runner::{Config, TestCaseError, TestError, TestRunner},
+    test_runner::{
+        Config, FailurePersistence, FileFailurePersistence, RngSeed, TestCaseError, TestError, TestRunner,
+    },
 };
 use std::{
+    cell::Cell,
     fmt::{self, Debug, Display},
-    panic::{AssertUnwindSafe, catch_unwind},
+    hash::{BuildHasher, RandomState},
+    time::{Duration, Instant},
 };
 
-/// proptest's default stops before long sequences are minimal.
+/// The default limit of runs while a failure shrinks. proptest's own stops before long sequences are minimal.
 const SHRINK_RUNS: u32 = 10_000;
 /// How much of a value is shown before, and from, its first difference.
 const SHOWN_CHARS: (usize, usize) = (80, 200);
@@ -59,7 +64,7 @@ pub fn holds(rule: &str, condition: bool) -> Result<(), Mismatch> {
     if condition { Ok(()) } else { Err(Mismatch(format!("violated: {rule}"))) }
 }
 
-/// A failing sequence from which no step can be removed. `Debug` prints the same report as `Display`.
+/// A failing sequence of steps, after shrinking. `Debug` prints the same report as `Display`.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Failure {
@@ -67,13 +72,15 @@ pub struct Failure {
     pub steps: Vec<String>,
     /// The mismatch or panic that they cause.
     pub reason: String,
+    /// A sentence that says how to get the same failure again.
+    pub replay: String,
 }
 
 impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "after these steps:")?;
         (1..).zip(&self.steps).try_for_each(|(number, step)| writeln!(f, "{number:4}. {step}"))?;
-        f.write_str(&self.reason)
+        write!(f, "{}\n{}", self.reason, self.replay)
     }
 }
 
@@ -85,37 +92,99 @@ impl Debug for Failure {
 
 impl std::error::Error for Failure {}
 
-/// Calls `run` with random sequences. It must begin from a fresh state each time.
+/// Calls `run` with random sequences of steps, and shrinks the first sequence that fails. `run` must begin from a
+/// fresh state each time.
 ///
 /// The default `config` has 256 sequences and a random seed; `PROPTEST_CASES` and `PROPTEST_RNG_SEED` change that.
+/// With `Config::with_source_file(file!())`, or a `failure_persistence` of your own, a failure is saved in a
+/// regression file, and later runs try the saved sequences first.
+///
+/// Only the first panic of `run` is printed, not those during shrinking.
 ///
 /// # Errors
-/// When `run` returns a mismatch or panics.
+/// When `run` returns a mismatch or panics. The failure describes the last call of `run` that has failed.
 pub fn check_steps<S: Clone + Debug>(
     config: Config,
     steps: impl Strategy<Value = Vec<S>>,
     run: impl Fn(&[S]) -> Result<(), Mismatch>,
 ) -> Result<(), Failure> {
-    let reason_of = |steps: &[S]| match catch_unwind(AssertUnwindSafe(|| run(steps))) {
-        Ok(outcome) => outcome.err().map(|mismatch| mismatch.0),
-        Err(panic) => {
-            let text = panic.downcast_ref::<String>().map(String::as_str);
-            Some(format!("panic: {}", text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default()))
-        }
+    // proptest does not reveal a seed that it has chosen itself.
+    let seed = match config.rng_seed {
+        RngSeed::Fixed(seed) => seed,
+        RngSeed::Random => RandomState::new().hash_one(()),
     };
-    let config = Config { failure_persistence: None, max_shrink_iters: SHRINK_RUNS, ..config };
+    let config = with_defaults(Config { rng_seed: RngSeed::Fixed(seed), ..config });
+    let persistence = config.failure_persistence.as_ref();
+    let saved_cases = persistence.map_or(0, |file| file.load_persisted_failures2(config.source_file).len());
+
+    let cases = Cell::new(0_usize);
+    let first_failure_at = Cell::new(None);
+    let reason_of = |steps: &[S]| {
+        let is_shrinking = first_failure_at.get().is_some();
+        let outcome = if is_shrinking {
+            panics::catch_silently(|| run(steps))
+        } else {
+            cases.set(cases.get() + 1);
+            panics::catch(|| run(steps))
+        };
+        let reason = match outcome {
+            Ok(result) => result.err()?.0,
+            Err(message) => format!("panic: {message}"),
+        };
+        if !is_shrinking {
+            first_failure_at.set(Some(Instant::now()));
+        }
+        Some(reason)
+    };
     let test = |steps: Vec<S>| reason_of(&steps).map_or(Ok(()), |reason| Err(TestCaseError::fail(reason)));
-    let (mut reason, mut steps) = match TestRunner::new(config).run(&steps, test) {
+    let (mut reason, mut steps) = match TestRunner::new(config.clone()).run(&steps, test) {
         Ok(()) => return Ok(()),
         Err(TestError::Fail(reason, steps)) => (reason.to_string(), steps),
         Err(TestError::Abort(reason)) => (reason.to_string(), Vec::new()),
     };
-    // proptest removes steps only before it simplifies them, which often makes more of them needless.
-    while let Some(shorter) = (0..steps.len()).find_map(|at| {
-        let fewer = [&steps[..at], &steps[at + 1..]].concat();
-        Some((reason_of(&fewer)?, fewer))
-    }) {
-        (reason, steps) = shorter;
+
+    // proptest removes steps only before it simplifies them, which often makes more of them needless. This loop
+    // goes round the sequence until no step can be removed, within the same limits as proptest's shrinking.
+    let time_limit = Duration::from_millis(config.max_shrink_time.into());
+    let is_late =
+        || !time_limit.is_zero() && first_failure_at.get().is_some_and(|at| at.elapsed() > time_limit);
+    let mut position = 0;
+    let mut needed_steps = 0;
+    for _ in 0..config.max_shrink_iters {
+        if needed_steps == steps.len() || is_late() {
+            break;
+        }
+        position %= steps.len();
+        let fewer = [&steps[..position], &steps[position + 1..]].concat();
+        if let Some(new_reason) = reason_of(&fewer) {
+            reason = new_reason;
+            steps = fewer;
+            needed_steps = 0;
+        } else {
+            position += 1;
+            needed_steps += 1;
+        }
     }
-    Err(Failure { steps: steps.iter().map(|step| format!("{step:?}")).collect(), reason })
+
+    // proptest runs the saved cases before the new ones.
+    let replay = if (1..=saved_cases).contains(&cases.get()) {
+        "To replay this failure, run the test again: its seed is in the regression file.".to_owned()
+    } else {
+        let case = cases.get().saturating_sub(saved_cases);
+        format!("To replay this failure, run the test with PROPTEST_RNG_SEED={seed} (case {case}).")
+    };
+    Err(Failure { steps: steps.iter().map(|step| format!("{step:?}")).collect(), reason, replay })
+}
+
+/// Replaces those of proptest's defaults that do not suit [`check_steps`], and keeps all that the user has chosen.
+fn with_defaults(mut config: Config) -> Config {
+    if config.max_shrink_iters == u32::MAX {
+        config.max_shrink_iters = SHRINK_RUNS;
+    }
+    // The default regression file is named after the source file. Without that name, proptest only prints a warning.
+    if config.source_file.is_none() {
+        let default = FileFailurePersistence::default();
+        config.failure_persistence.take_if(|persistence| FailurePersistence::eq(&default, &**persistence));
+    }
+    config
 }

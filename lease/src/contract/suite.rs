@@ -7,7 +7,7 @@ use super::{
 use crate::{LeaseBook, LeaseConfig, LeaseStore};
 use oxetcd_api::{
     LeaseId,
-    testing::{Failure, Mismatch, check_steps, holds, same},
+    testing::{Failure, Mismatch, check_steps, holds, proptest::prelude::ProptestConfig, same},
 };
 
 const CONFIG: LeaseConfig =
@@ -27,7 +27,15 @@ pub trait Subject: LeaseStore {
 /// # Errors
 /// When the book differs from the model.
 pub fn check_store<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
-    check_steps(Default::default(), wide_ops(), |ops| {
+    check_store_with(ProptestConfig::default(), new)
+}
+
+/// As [`check_store`], with your own number of cases, seed or regression file.
+///
+/// # Errors
+/// As [`check_store`].
+pub fn check_store_with<S: Subject>(config: ProptestConfig, new: impl Fn() -> S) -> Result<(), Failure> {
+    check_steps(config, wide_ops(), |ops| {
         let mut store = new();
         let mut test = Test { book: store.reopen(CONFIG), store, model: Model::new(CONFIG), now_ms: 7 };
         // End with a crash and a promotion, so that the last comparison checks what was stored.

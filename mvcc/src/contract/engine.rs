@@ -76,7 +76,18 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 /// # Errors
 /// When the engine fails, or a response differs from the model's.
 pub fn check_engine<E: Engine>(open: impl Fn(&Path) -> oxetcd_storage::Result<E>) -> Result<(), Failure> {
-    check_steps(ProptestConfig::default(), steps(), |steps| {
+    check_engine_with(ProptestConfig::default(), open)
+}
+
+/// As [`check_engine`], with your own number of cases, seed or regression file.
+///
+/// # Errors
+/// As [`check_engine`].
+pub fn check_engine_with<E: Engine>(
+    config: ProptestConfig,
+    open: impl Fn(&Path) -> oxetcd_storage::Result<E>,
+) -> Result<(), Failure> {
+    check_steps(config, steps(), |steps| {
         let dir = tempfile::tempdir()?;
         let engine: Arc<dyn Engine> = Arc::new(open(dir.path())?);
         run(&|| Ok(engine.clone()), steps)
@@ -90,7 +101,19 @@ pub fn check_engine<E: Engine>(open: impl Fn(&Path) -> oxetcd_storage::Result<E>
 pub fn check_durable_engine<E: Engine>(
     open: impl Fn(&Path) -> oxetcd_storage::Result<E>,
 ) -> Result<(), Failure> {
-    let config = ProptestConfig::with_cases(ProptestConfig::default().cases.div_ceil(DURABLE_DIVISOR));
+    check_durable_engine_with(ProptestConfig::default(), open)
+}
+
+/// As [`check_durable_engine`], with your own number of cases, seed or regression file. It also runs a quarter
+/// of the cases of `config`.
+///
+/// # Errors
+/// As [`check_durable_engine`].
+pub fn check_durable_engine_with<E: Engine>(
+    config: ProptestConfig,
+    open: impl Fn(&Path) -> oxetcd_storage::Result<E>,
+) -> Result<(), Failure> {
+    let config = ProptestConfig { cases: config.cases.div_ceil(DURABLE_DIVISOR), ..config };
     check_steps(config, steps(), |steps| {
         let dir = tempfile::tempdir()?;
         run(&|| Ok(Arc::new(open(dir.path())?)), steps)

@@ -6,7 +6,8 @@
 //! | your own implementation of etcd's key-value API | [`model_suite!`](crate::model_suite), with a [`Subject`] |
 //! | anything else | [`check_steps`], with [`ops`], [`wide_ops`], [`strategy`] or [`wide`], and a [`Model`] |
 //!
-//! A failure shrinks to a few steps, which it prints. `PROPTEST_CASES` sets the number of sequences.
+//! A [`Failure`] shows the shrunk steps and their seed. The macros also save the seed in proptest's regression file.
+//! `PROPTEST_CASES` sets the number of sequences.
 //!
 //! Both suites use the [`wide`] inputs, and some sequences begin with 400 keys or 256 revisions. Higher revisions occur only in
 //! requests. Neither sees a missing sync, a torn write or a race: they run in one thread, a crash only drops the engine, and a
@@ -19,11 +20,11 @@ mod op;
 mod preload;
 mod subject;
 
-pub use engine::{check_durable_engine, check_engine};
+pub use engine::{check_durable_engine, check_durable_engine_with, check_engine, check_engine_with};
 pub use model::{Content, Model, Refusal};
 pub use op::{Op, ops, wide_ops};
 pub use oxetcd_api::testing::{Failure, Mismatch, check_steps, holds, proptest, same, strategy, wide};
-pub use subject::{Subject, check_subject};
+pub use subject::{Subject, check_subject, check_subject_with};
 
 /// Defines the test `mvcc_on_the_engine_matches_the_model`. The argument opens the engine in a directory.
 ///
@@ -40,13 +41,15 @@ macro_rules! engine_suite {
     ($open:expr) => {
         #[test]
         fn mvcc_on_the_engine_matches_the_model() -> ::core::result::Result<(), $crate::contract::Failure> {
-            $crate::contract::check_engine($open)
+            let config = $crate::contract::proptest::test_runner::Config::with_source_file(file!());
+            $crate::contract::check_engine_with(config, $open)
         }
     };
     ($open:expr, durable) => {
         #[test]
         fn mvcc_on_the_engine_matches_the_model() -> ::core::result::Result<(), $crate::contract::Failure> {
-            $crate::contract::check_durable_engine($open)
+            let config = $crate::contract::proptest::test_runner::Config::with_source_file(file!());
+            $crate::contract::check_durable_engine_with(config, $open)
         }
     };
 }
@@ -63,7 +66,8 @@ macro_rules! model_suite {
     ($new:expr) => {
         #[test]
         fn the_store_matches_the_model() -> ::core::result::Result<(), $crate::contract::Failure> {
-            $crate::contract::check_subject($new)
+            let config = $crate::contract::proptest::test_runner::Config::with_source_file(file!());
+            $crate::contract::check_subject_with(config, $new)
         }
     };
 }

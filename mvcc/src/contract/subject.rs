@@ -52,7 +52,15 @@ impl Subject for Model {
 /// # Errors
 /// When a response differs from the model's.
 pub fn check_subject<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
-    check_steps(Default::default(), steps(), |steps| {
+    check_subject_with(ProptestConfig::default(), new)
+}
+
+/// As [`check_subject`], with your own number of cases, seed or regression file.
+///
+/// # Errors
+/// As [`check_subject`].
+pub fn check_subject_with<S: Subject>(config: ProptestConfig, new: impl Fn() -> S) -> Result<(), Failure> {
+    check_steps(config, steps(), |steps| {
         let (mut subject, mut model) = (new(), Model::default());
         let leases = strategy::LEASES.map(|_| subject.grant().inspect(|lease| model.grant(*lease)));
         let mut test = Test { subject, model, leases, reads: vec![RangeRequest::prefix("")] };

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use oxetcd_api::{
     Event, EventBatch, KeyRange,
     etcdserverpb::{WatchCreateRequest, watch_create_request::FilterType},
-    testing::{Failure, check_steps, holds, same},
+    testing::{Failure, check_steps, holds, proptest::prelude::ProptestConfig, same},
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -43,7 +43,15 @@ impl Subject for MemoryHistory {
 /// # Errors
 /// When a read or a watcher's reply differs from the model.
 pub fn check_history<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
-    check_steps(Default::default(), steps(), |steps| {
+    check_history_with(ProptestConfig::default(), new)
+}
+
+/// As [`check_history`], with your own number of cases, seed or regression file.
+///
+/// # Errors
+/// As [`check_history`].
+pub fn check_history_with<S: Subject>(config: ProptestConfig, new: impl Fn() -> S) -> Result<(), Failure> {
+    check_steps(config, steps(), |steps| {
         let faults = Mutex::new(Faults { indexed: true, read_revisions: 1000, failing: false });
         let history = Arc::new(Faulty { subject: Box::new(new()), faults, unpublished: Mutex::default() });
         let hub = Hub::new(history.clone(), || {});

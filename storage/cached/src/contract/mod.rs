@@ -4,7 +4,7 @@ mod readers;
 mod records;
 
 use crate::{Fence, Flush, Progress, Record, RecordStore};
-use oxetcd_api::Revision;
+use oxetcd_api::{Revision, testing::check_rule};
 
 /// A test, which takes a new, empty database, and panics if it fails.
 pub type Case = fn(&dyn RecordStore);
@@ -27,11 +27,11 @@ pub const CASES: [(&str, Case); 11] = [
 /// Runs all tests, each on a database from `new`.
 ///
 /// # Panics
-/// If one fails.
+/// If a test fails. The message names the rule that the store has broken.
 pub fn run(new: impl Fn() -> std::sync::Arc<dyn RecordStore>) {
     for (name, case) in CASES {
-        eprintln!("contract: {name}");
-        case(&*new());
+        let advice = "To replay this failure, run the test again, or only this entry of `contract::CASES`.";
+        check_rule(name, advice, || case(&*new()));
     }
 }
 
