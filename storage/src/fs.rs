@@ -100,6 +100,12 @@ impl Drop for LockedDir {
     }
 }
 
+/// The bytes that may still be written to the file system of `path`; `None` if that is unknown. An engine whose library
+/// cannot recover from a full disk can use it to refuse a batch with [`Error::Full`] in time.
+pub fn free_bytes(path: &Path) -> Option<u64> {
+    oxetcd_space::free_bytes(path)
+}
+
 /// Allocates disk space for the bytes `from..end` of `file`, without changing its length. No other thread may change that
 /// length meanwhile.
 ///

@@ -78,7 +78,7 @@ fn contract_failure_reports_are_short() {
         test.args(["broken::clauses_external", "--ignored"]).envs([(FAULT, fault), ("RUST_BACKTRACE", "0")]);
         let output = test.output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
-        assert!(!output.status.success() && text.contains("in this history"), "{fault}: {text:.2000}");
+        assert!(!output.status.success() && text.contains("after these steps"), "{fault}: {text:.2000}");
         assert!(text.len() < 8000, "{fault}: {} bytes: {text:.2000}", text.len());
     }
 }

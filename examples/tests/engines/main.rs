@@ -24,10 +24,6 @@ impl Subject for OnRedb {
     fn shrinks(&self) -> bool {
         false
     }
-
-    fn defragments_beside_commits(&self) -> bool {
-        false
-    }
 }
 
 oxetcd_storage::engine_contract!(OnRedb, durable);

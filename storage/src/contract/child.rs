@@ -14,6 +14,13 @@ use std::{
 const TASK: &str = "OXETCD_CONTRACT_TASK";
 const DIR: &str = "OXETCD_CONTRACT_DIR";
 const MARK: &str = "contract:";
+/// The first and the last report of a task that runs to its end.
+pub(super) const STARTED: &str = "started";
+pub(super) const PASSED: &str = "passed";
+/// The beginning of a report that carries a panic's location and message.
+const PANICKED: &str = "panicked";
+/// The script for a child that needs no special environment.
+pub(super) const NO_SETUP: &str = r#"exec "$@""#;
 
 /// How to start the test `child` of this program.
 pub struct Child {
@@ -48,20 +55,36 @@ impl Child {
         command
     }
 
-    /// Runs `task` to its end. Returns whether the engine met the contract; `None` if the child did not start.
-    pub(super) fn holds(&self, task: &str, dir: &Path, shell: &str) -> Option<bool> {
-        let mut process = self.command(task, dir, Some(shell)).spawn().ok()?;
+    /// Runs `task` to its end, after the shell script `shell`. Returns `false` if the script could not set up the
+    /// child's environment, so that the task has not started.
+    ///
+    /// # Panics
+    /// If the task fails.
+    #[must_use]
+    pub(super) fn try_run(&self, task: &str, dir: &Path, shell: &str) -> bool {
+        let Ok(mut process) = self.command(task, dir, Some(shell)).spawn() else { return false };
         let answer: Vec<_> = reports(&mut process).collect();
-        process.wait().expect("the child's end");
-        (!answer.is_empty()).then(|| answer == ["started", "held"])
+        let status = process.wait().expect("the child's end");
+        assert!(
+            answer.is_empty() || answer == [STARTED, PASSED],
+            "the child process ended early, with {status}"
+        );
+        !answer.is_empty()
+    }
+
+    /// Runs `task` to its end in a new directory, after the shell script `shell`, which has to work everywhere.
+    pub(super) fn run(&self, task: &str, shell: &str) {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        assert!(self.try_run(task, dir.path(), shell), "cannot start a child process with `{shell}`");
     }
 }
 
-/// The reports of a child process, in order.
+/// The reports of a child process, in order. The iterator panics with the child's message if the child has panicked.
 pub(super) fn reports(child: &mut std::process::Child) -> impl Iterator<Item = String> + use<> {
     let out = child.stdout.take().expect("is piped");
     let lines = BufReader::new(out).lines().map_while(Result::ok);
-    lines.filter_map(|line| Some(line.split_once(MARK)?.1.to_owned()))
+    let reports = lines.filter_map(|line| Some(line.split_once(MARK)?.1.to_owned()));
+    reports.inspect(|report| assert!(!report.starts_with(PANICKED), "a child process {report}"))
 }
 
 /// Reports to the parent.
@@ -80,13 +103,19 @@ pub fn run_child<S: Subject>(subject: &S) {
     let dir = PathBuf::from(std::env::var_os(DIR).expect("comes with the task"));
     // A panic in any thread ends the process: the other threads run until they are killed.
     std::panic::set_hook(Box::new(|panic| {
+        // The parent may have stopped reading, and then only shows standard error.
         eprintln!("the child {panic}");
+        report(format_args!(
+            "{PANICKED}: {}",
+            panic.to_string().trim_start_matches("panicked ").replace('\n', " ")
+        ));
         std::process::exit(1);
     }));
     match &task[..] {
         "commit" => crashes::commit_for_ever(subject, &dir),
         "defragment" => crashes::commit_beside_defragmenting(subject, &dir),
-        "fill" => full::fill_up(subject, &dir),
+        "fill-disk" => full::fill_up(subject, &dir, full::Limit::DiskSize),
+        "fill-file" => full::fill_up(subject, &dir, full::Limit::FileSize),
         "backup" => full::fill_up_during_backup(subject, &dir),
         "sync" => syncs::sync_on_failing_disk(subject, &dir),
         "count" => resources::work_with_few_files(subject, &dir),

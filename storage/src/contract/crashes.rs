@@ -99,7 +99,10 @@ fn names(dir: &Path) -> Vec<PathBuf> {
 
 /// Kills a committing process in each stage of a defragmentation. Stages are detected by files being created, removed
 /// or renamed. An engine that works in place is killed after a few rounds.
-pub fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Subject>(subject: &S, child: &Child) {
+pub(super) fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Subject>(
+    subject: &S,
+    child: &Child,
+) {
     /// Maximum directory changes before the kill, and the timeout for them.
     const CHANGES: usize = 12;
     const TIMEOUT: Duration = Duration::from_secs(20);
@@ -125,7 +128,7 @@ pub fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Subject>(s
                 }
             }
             process.kill().expect("kill the child");
-            reader.join().expect("reading does not panic").unwrap_or(first)
+            reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).unwrap_or(first)
         });
         assert_eq!(process.wait().expect("the child's end").code(), None, "the child failed: see its output");
         let found = check(&subject.open(dir.path()).expect("open after a kill"));
@@ -135,7 +138,7 @@ pub fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Subject>(s
 }
 
 /// Repeatedly kills a process that commits to one directory; no commit may be lost.
-pub fn killed_processes_lose_no_commit<S: Subject>(subject: &S, child: &Child) {
+pub(super) fn killed_processes_lose_no_commit<S: Subject>(subject: &S, child: &Child) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut reached = 0;
     for round in 0..6 {
@@ -152,8 +155,7 @@ pub fn killed_processes_lose_no_commit<S: Subject>(subject: &S, child: &Child) {
     }
 }
 
-/// A copy of an open engine's files, taken between two commits, holds all commits.
-pub fn copies_of_files_between_commits_are_whole<S: Subject>(subject: &S) {
+pub(super) fn copies_of_files_between_commits_are_whole<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
     for n in 1..=24 {

@@ -11,8 +11,7 @@ fn commit_something(engine: &dyn Engine) -> Model {
     Model::read(engine)
 }
 
-/// While an engine has a directory open, a second open fails, from this process or another.
-pub fn a_directory_has_one_user<S: Subject>(subject: &S, child: &Child) {
+pub(super) fn a_directory_has_one_user<S: Subject>(subject: &S, child: &Child) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let ask_child = || {
         let mut process = child.command("open", dir.path(), None).spawn().expect("start a child");
@@ -31,8 +30,7 @@ pub fn a_directory_has_one_user<S: Subject>(subject: &S, child: &Child) {
     Model::read(&subject.open(dir.path()).expect("open again")).assert_is(&model, "after reopening");
 }
 
-/// Files with foreign content are reported as [`Error::Corrupt`].
-pub fn foreign_files_are_refused<S: Subject>(subject: &S) {
+pub(super) fn foreign_files_are_refused<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     drop(commit_something(&subject.open(dir.path()).expect("an empty directory")));
     overwrite(dir.path());

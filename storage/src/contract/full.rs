@@ -3,46 +3,57 @@
 //! Each runs in a child process: one with a file size limit, which works everywhere, and one on a small tmpfs, if this
 //! user may mount one.
 
-use super::{Child, Model, Subject, child::report};
+use super::{
+    Child, Model, Subject,
+    child::{PASSED, STARTED, report},
+    skip,
+};
 use crate::{Batch, Durability, Engine, Error, Table};
 use std::{fs, ops::ControlFlow, path::Path};
 
-/// Files may have 16 MiB (or 32: shells count in different blocks); writing more is an error, not a signal.
-const LIMITED_FILES: &str = r#"trap '' XFSZ; ulimit -f 32768 || exit 1; exec "$@""#;
-/// A file system of 32 MiB over the directory, seen by this process alone.
-const SMALL_DEVICE: &str =
-    r#"exec unshare -rm sh -c 'mount -t tmpfs -o size=32m tmpfs "$0" && exec "$@"' "$0" "$@""#;
+/// The size of a small disk, and the limit on a file's size, before [`Subject::preallocated_bytes`] is added.
+const DISK_BYTES: u64 = 32 << 20;
+const FILE_BYTES: u64 = 16 << 20;
+/// The approximate size of each batch that fills the disk.
+const BATCH_BYTES: u64 = 256 << 10;
+const NEVER_FULL: &str = "far more was committed than there is space for";
+const SIZE_ADVICE: &str =
+    "if the engine creates large files in advance, state their size in Subject::preallocated_bytes";
 
-/// A batch that does not fit fails with [`Error::Full`] and has no effect. Earlier commits stay readable, also after
-/// reopening.
-pub fn full_devices_refuse_whole_batches<S: Subject>(subject: &S, child: &Child) {
+/// What keeps the engine in a child process from growing.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Limit {
+    DiskSize,
+    FileSize,
+}
+
+pub(super) fn full_devices_refuse_whole_batches<S: Subject>(subject: &S, child: &Child) {
+    // POSIX shells count blocks of 512 bytes. With the signal ignored, a write beyond the limit returns an error.
+    let blocks = (FILE_BYTES + subject.preallocated_bytes()) / 512;
+    let limit_files = format!(r#"trap '' XFSZ; ulimit -f {blocks} || exit 1; exec "$@""#);
     let dir = tempfile::tempdir().expect("a temporary directory");
-    assert_eq!(child.holds("fill", dir.path(), LIMITED_FILES), Some(true));
+    assert!(child.try_run("fill-file", dir.path(), &limit_files), "cannot limit the size of files");
     let found = Model::read(&subject.open(dir.path()).expect("open with space"));
-    assert!(found.table(Table::Meta).contains_key(&b"committed"[..]));
+    let has_commits = found.table(Table::Meta).contains_key(&b"committed"[..]);
+    assert!(has_commits, "the commits are lost when the engine is opened with space again");
+    run_on_small_disk(child, "fill-disk", DISK_BYTES + subject.preallocated_bytes());
+}
+
+pub(super) fn a_disk_may_fill_during_a_backup<S: Subject>(subject: &S, child: &Child) {
+    run_on_small_disk(child, "backup", DISK_BYTES + subject.preallocated_bytes());
+}
+
+/// Runs `task` in a child process, on a file system of `disk_bytes` that only this child sees.
+pub(super) fn run_on_small_disk(child: &Child, task: &str, disk_bytes: u64) {
+    let mount = format!(r#"mount -t tmpfs -o size={disk_bytes} tmpfs "$0" && exec "$@""#);
     let dir = tempfile::tempdir().expect("a temporary directory");
-    match child.holds("fill", dir.path(), SMALL_DEVICE) {
-        None => skip("cannot mount a small tmpfs in a user namespace; tested with a file size limit only"),
-        result => assert_eq!(result, Some(true)),
+    if !child.try_run(task, dir.path(), &format!(r#"exec unshare -rm sh -c '{mount}' "$0" "$@""#)) {
+        skip("cannot mount a small tmpfs in a user namespace");
     }
 }
 
-/// The disk fills while a checkpoint is open. The engine stays readable, and takes commits again once there is space.
-/// The checkpoint may fail from then on, but must not return wrong records.
-pub fn a_disk_may_fill_during_a_backup<S: Subject>(_: &S, child: &Child) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    match child.holds("backup", dir.path(), SMALL_DEVICE) {
-        None => skip("cannot mount a small tmpfs in a user namespace"),
-        result => assert_eq!(result, Some(true)),
-    }
-}
-
-/// As `oxetcd_testkit::skip`, on which a published crate cannot depend.
-pub(super) fn skip(reason: &str) {
-    let line = format!("SKIPPED {}: {reason}\n", std::thread::current().name().unwrap_or("a test"));
-    let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
-    let is_required = std::env::var_os("OXETCD_REQUIRE_ALL").is_some_and(|value| value == "1");
-    assert!(!is_required, "OXETCD_REQUIRE_ALL=1 forbids skipping: {reason}");
+fn open_on_small_disk<S: Subject>(subject: &S, dir: &Path) -> S::Engine {
+    subject.open(dir).unwrap_or_else(|error| panic!("cannot create the engine: {error}; {SIZE_ADVICE}"))
 }
 
 fn batch(n: u64, records: u64) -> Batch {
@@ -60,28 +71,34 @@ fn batch(n: u64, records: u64) -> Batch {
     batch
 }
 
-/// Commits batches from number `first` on until one is refused, and returns the number of that batch.
-fn commit_until_full(engine: &dyn Engine, model: &mut Model, first: u64) -> u64 {
-    for n in first..1000 {
+/// Commits batches from number `first` on until one is refused, and returns the number of that batch. Returns
+/// `None` if the engine has accepted far more than fits on a small disk.
+fn commit_until_full<S: Subject>(
+    subject: &S,
+    engine: &S::Engine,
+    model: &mut Model,
+    first: u64,
+) -> Option<u64> {
+    for n in first..(8 * DISK_BYTES).max(2 * subject.preallocated_bytes()) / BATCH_BYTES {
         let next = batch(n, 500);
         let durability = if n % 2 == 0 { Durability::Synced } else { Durability::Buffered };
         match engine.commit(&next, durability) {
             Ok(()) => model.apply(&next),
-            Err(Error::Full(_)) => return n,
+            Err(Error::Full(_)) => return Some(n),
             Err(error) => panic!("a full disk must be reported as Error::Full: {error}"),
         }
     }
-    panic!("far more was committed than there is space for");
+    None
 }
 
 /// The child process of [`a_disk_may_fill_during_a_backup`].
 pub(super) fn fill_up_during_backup<S: Subject>(subject: &S, dir: &Path) {
-    report("started");
+    report(STARTED);
     let data = dir.join("data");
     let ballast = dir.join("ballast");
     fs::create_dir(&data).expect("make a directory");
     fs::write(&ballast, vec![1; 12 << 20]).expect("write");
-    let engine = subject.open(&data).expect("open with space");
+    let engine = open_on_small_disk(subject, &data);
     let mut model = Model::new();
     let first = batch(0, 500);
     engine.commit(&first, Durability::Synced).expect("commit");
@@ -89,7 +106,7 @@ pub(super) fn fill_up_during_backup<S: Subject>(subject: &S, dir: &Path) {
     let checkpoint = engine.checkpoint().expect("checkpoint");
     let backed_up = model.table(Table::Key).clone();
 
-    let refused = commit_until_full(&engine, &mut model, 1);
+    let refused = commit_until_full(subject, &engine, &mut model, 1).expect(NEVER_FULL);
     Model::read(&engine).assert_is(&model, "after a refused batch beside a checkpoint");
     // An engine that has refused the batch before the disk was full may have a size limit of its own.
     let may_have_limit = oxetcd_space::free_bytes(dir).is_some_and(|free_bytes| free_bytes > 1 << 20);
@@ -117,27 +134,35 @@ pub(super) fn fill_up_during_backup<S: Subject>(subject: &S, dir: &Path) {
     Model::read(&engine).assert_is(&model, "after the backup");
     drop(engine);
     Model::read(&subject.open(&data).expect("open again")).assert_is(&model, "after reopening");
-    report("held");
+    report(PASSED);
 }
 
 /// The child process: commits until the disk is full.
-pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path) {
-    report("started");
-    let engine = subject.open(dir).expect("open with space");
+pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path, limit: Limit) {
+    report(STARTED);
+    let engine = open_on_small_disk(subject, dir);
     let mut model = Model::new();
-    let n = commit_until_full(&engine, &mut model, 0);
-    assert!(n > 4, "full after {n} batches of 256 KiB");
-    Model::read(&engine).assert_is(&model, "after a refused batch");
-    // The engine is still full, and still intact.
-    let error = engine.commit(&batch(n, 500), Durability::Synced).expect_err("no space");
-    assert!(matches!(error, Error::Full(_)), "{error}");
-    let found = engine.get(Table::Key, &[0; 16]).expect("get");
-    assert!(found.as_ref() == model.table(Table::Key).get(&[0; 16][..]), "a full engine reads a wrong value");
-    free(subject, &engine, &mut model);
+    if let Some(refused) = commit_until_full(subject, &engine, &mut model, 0) {
+        assert!(refused > 4, "the engine is full after {refused} batches of 256 KiB; {SIZE_ADVICE}");
+        Model::read(&engine).assert_is(&model, "after a refused batch");
+        // The engine is still full, and still intact.
+        let error = engine.commit(&batch(refused, 500), Durability::Synced).expect_err("no space");
+        assert!(matches!(error, Error::Full(_)), "a full disk must be reported as Error::Full: {error}");
+        let found = engine.get(Table::Key, &[0; 16]).expect("get");
+        assert!(
+            found.as_ref() == model.table(Table::Key).get(&[0; 16][..]),
+            "a full engine reads a wrong value"
+        );
+        free(subject, &engine, &mut model);
+    } else {
+        // An engine may spread its records over files that all stay below the limit. If it has ignored a failed
+        // write instead, the comparison after reopening finds that.
+        assert!(limit == Limit::FileSize, "{NEVER_FULL}");
+    }
     drop(engine);
     Model::read(&subject.open(dir).expect("open without space"))
         .assert_is(&model, "after reopening without space");
-    report("held");
+    report(PASSED);
 }
 
 /// Deletes the older half, which must succeed, and writes into the freed space.
@@ -147,12 +172,14 @@ fn free<S: Subject>(subject: &S, engine: &S::Engine, model: &mut Model) {
         let mut batch = Batch::new();
         keys.iter().for_each(|key| _ = batch.delete(Table::Key, key.clone()));
         batch.put(Table::Meta, "compacted", keys[0].clone());
-        engine.commit(&batch, Durability::Synced).expect("a batch that frees space");
+        engine
+            .commit(&batch, Durability::Synced)
+            .expect("a full engine must accept a small batch of deletions; see Batch::may_use_reserve");
         model.apply(&batch);
     }
     if subject.reuses_room() {
         let next = batch(1 << 40, 500);
-        engine.commit(&next, Durability::Synced).expect("there is space again");
+        engine.commit(&next, Durability::Synced).expect("the space of deleted records must be reused; if it is not, return false from Subject::reuses_room");
         model.apply(&next);
     }
     Model::read(engine).assert_is(model, "after freeing space");

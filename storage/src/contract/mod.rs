@@ -30,6 +30,10 @@
 //! * `churn` (only with `durable, strict, robust, bounded`): disk use under steady overwrites and compactions. This
 //!   level also checks that a sync reaches the disk.
 //!
+//! Each check is a function of this module, and its documentation is the rule that it checks. A failure prints that
+//! rule. Random histories also print the shrunk history and its seed, and save the seed in proptest's regression
+//! file. [`Subject::waivers`] turns a single check off.
+//!
 //! The limits that it checks: keys of 1 byte to 32 KiB, values of 0 bytes to 10 MiB, also after reopening. A batch with an empty key is
 //! refused, and a scan whose end is not above its start is empty. Opening a directory that is in use gives
 //! [`Error::Locked`](crate::Error::Locked), opening foreign files [`Error::Corrupt`](crate::Error::Corrupt).
@@ -50,41 +54,19 @@ mod neighbours;
 mod reads;
 mod recovery;
 mod resources;
+mod rules;
 mod sizes;
 mod syncs;
 mod views;
 
 pub use child::{Child, run_child as child};
-pub use churn::files_level_off_under_churn;
-pub use crashes::{
-    copies_of_files_between_commits_are_whole, killed_processes_lose_no_commit,
-    killed_processes_lose_nothing_in_any_stage_of_defragmenting,
-};
-pub use files::{a_directory_has_one_user, foreign_files_are_refused};
-pub use full::{a_disk_may_fill_during_a_backup, full_devices_refuse_whole_batches};
-pub use model::{Model, random_histories_match_the_model};
-pub use neighbours::{
-    closed_engines_are_unlocked_beside_forks, defragmenting_keeps_owners_and_modes,
-    replaced_files_stay_intact_for_readers,
-};
-pub use reads::{
-    keys_and_values_have_their_limits, later_changes_of_a_batch_win, lookups_answer_in_order,
-    scans_keep_their_bounds, visitors_may_read,
-};
-pub use recovery::recovery_keeps_what_it_recovers_from;
-pub use resources::{
-    a_backup_adds_nothing_to_the_bytes_in_use, a_failed_defragmentation_says_so,
-    deleted_records_are_not_in_use, few_files_are_open,
-};
-pub use sizes::{
-    checkpoints_do_not_count_as_in_use, commits_beside_defragmenting_are_kept,
-    commits_do_not_wait_for_a_defragmentation, defragmenting_keeps_and_shrinks, sizes_are_plausible,
-};
-pub use syncs::{a_sync_changes_no_records, a_sync_reaches_the_disk};
-pub use views::{batches_are_seen_whole, checkpoints_stay_as_they_were};
+pub use model::Model;
+pub use oxetcd_api::testing::proptest;
+pub use rules::*;
 
 use crate::{Engine, Result};
-use std::path::Path;
+use proptest::test_runner::Config;
+use std::{io::Write, path::Path};
 
 /// The engine under test.
 pub trait Subject: Sync {
@@ -103,15 +85,21 @@ pub trait Subject: Sync {
         true
     }
 
-    /// Whether commits continue during a defragmentation. Return `false` if they block, or if the engine does not
-    /// defragment.
+    /// Whether commits continue during a defragmentation. Return `false` if they block.
     fn defragments_beside_commits(&self) -> bool {
         true
     }
 
-    /// Whether defragmenting makes a half-empty engine smaller at once.
+    /// Whether defragmenting makes a half-empty engine smaller at once. Return `false` if the engine keeps the
+    /// default [`Engine::defragment`], which does nothing.
     fn shrinks(&self) -> bool {
         true
+    }
+
+    /// The length of the files that the engine creates in advance, such as a journal of a fixed size. The checks
+    /// add this to their small disks, to their limit on a file's size, and to the sizes that they accept.
+    fn preallocated_bytes(&self) -> u64 {
+        0
     }
 
     /// The fixed part of the engine's bound on disk use, which the level `bounded` checks.
@@ -123,6 +111,43 @@ pub trait Subject: Sync {
     fn disk_multiple(&self) -> u64 {
         4
     }
+
+    /// The checks that do not apply to this engine. Each prints `WAIVED` and its reason instead of running.
+    fn waivers(&self) -> &[Waiver] {
+        &[]
+    }
+
+    /// The configuration of [`random_histories_match_the_model`]. The default runs 40 histories and shrinks a failure
+    /// for up to 30 seconds, unless proptest's environment variables say otherwise.
+    fn proptest_config(&self) -> Config {
+        proptest::test_runner::contextualize_config(Config {
+            cases: 40,
+            max_shrink_time: 30_000,
+            ..Config::default()
+        })
+    }
+}
+
+/// A check that an engine does not have to pass. See [`Subject::waivers`].
+#[derive(Clone, Copy, Debug)]
+pub struct Waiver {
+    /// The name of the check, which is also the name of its test: `"foreign_files_are_refused"`.
+    pub check: &'static str,
+    /// Why the engine cannot pass it.
+    pub reason: &'static str,
+}
+
+/// Reports that this machine cannot run a check. It does the same as `oxetcd_testkit::skip`, on which a published
+/// crate cannot depend.
+fn skip(reason: &str) {
+    print_uncaptured(&format!("SKIPPED {}: {reason}", std::thread::current().name().unwrap_or("a test")));
+    let is_required = std::env::var_os("OXETCD_REQUIRE_ALL").is_some_and(|value| value == "1");
+    assert!(!is_required, "OXETCD_REQUIRE_ALL=1 forbids skipping: {reason}");
+}
+
+/// Prints a line even if the test passes. The test harness would hide the output of `eprintln!`.
+fn print_uncaptured(line: &str) {
+    let _ = std::io::stderr().write_all(format!("{line}\n").as_bytes());
 }
 
 /// Defines a test for every clause of the contract. `durable` adds those on files and crashes; `durable, strict` also
@@ -133,8 +158,12 @@ pub trait Subject: Sync {
 #[macro_export]
 macro_rules! engine_contract {
     ($subject:expr) => {
+        #[test]
+        fn random_histories_match_the_model() {
+            $crate::contract::random_histories_in_file(&$subject, file!());
+        }
+
         $crate::engine_contract!(@tests $subject;
-            random_histories_match_the_model
             scans_keep_their_bounds
             lookups_answer_in_order
             later_changes_of_a_batch_win

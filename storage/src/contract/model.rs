@@ -6,13 +6,11 @@ use super::{
 };
 use crate::{Batch, Checkpoint, Durability, Engine, Op, Table};
 use bytes::Bytes;
-use proptest::{
-    collection::vec,
-    prelude::*,
-    sample::select,
-    test_runner::{Config, TestError, TestRunner},
+use oxetcd_api::testing::{
+    Mismatch, check_steps,
+    proptest::{collection::vec, option, prelude::*, sample::select},
 };
-use std::{cell::Cell, collections::BTreeMap, ops::ControlFlow, path::Path};
+use std::{collections::BTreeMap, fmt, ops::ControlFlow, path::Path};
 
 /// The expected contents of an engine: one sorted map per table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -95,7 +93,6 @@ impl Model {
     }
 }
 
-/// Histories fail with an error: a panic would be printed at every step of shrinking.
 type Checked<T = ()> = Result<T, Violation>;
 
 fn failed(call: &'static str) -> impl Fn(crate::Error) -> Violation {
@@ -103,7 +100,7 @@ fn failed(call: &'static str) -> impl Fn(crate::Error) -> Violation {
 }
 
 /// An operation on an engine.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 enum Event {
     Commit(Batch, Durability),
     Reopen,
@@ -113,6 +110,50 @@ enum Event {
     Get(Table, Vec<Bytes>),
     /// A scan that stops after so many records.
     Scan(Table, Bytes, Option<Bytes>, usize),
+}
+
+impl fmt::Debug for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Event::Commit(batch, durability) => {
+                write!(f, "commit ({durability:?})")?;
+                for Op { table, key, value } in batch.ops() {
+                    match value {
+                        Some(value) => {
+                            write!(f, "\n        put {table:?} {} {}", literal(key), literal(value))?
+                        }
+                        None => write!(f, "\n        delete {table:?} {}", literal(key))?,
+                    }
+                }
+                Ok(())
+            }
+            Event::Reopen => f.write_str("reopen"),
+            Event::Defragment => f.write_str("defragment"),
+            Event::Checkpoint => f.write_str("take a checkpoint"),
+            Event::Get(table, keys) => {
+                let keys: Vec<_> = keys.iter().map(|key| literal(key)).collect();
+                write!(f, "get {table:?} [{}]", keys.join(", "))
+            }
+            Event::Scan(table, from, to, limit) => {
+                let to = to.as_deref().map(literal).unwrap_or_default();
+                write!(f, "scan {table:?} {}..{to}, and stop after {limit} records", literal(from))
+            }
+        }
+    }
+}
+
+/// Describes a generated key or value exactly, but briefly: a long value by its length, and a long key by the
+/// length of its repeated first byte.
+fn literal(bytes: &[u8]) -> String {
+    const LONG: usize = 40;
+    let repeats = bytes.iter().take_while(|byte| **byte == bytes[0]).count();
+    if bytes.len() > LONG && patterned(bytes.len()) == bytes {
+        format!("({} bytes that count from 0 to 250, repeatedly)", bytes.len())
+    } else if repeats > LONG {
+        format!("({repeats} times {}, then {})", literal(&bytes[..1]), literal(&bytes[repeats..]))
+    } else {
+        format!("\"{}\"", bytes.escape_ascii())
+    }
 }
 
 fn table() -> impl Strategy<Value = Table> {
@@ -147,7 +188,7 @@ pub(super) fn has_files(dir: &Path) -> bool {
 }
 
 fn batch() -> impl Strategy<Value = Batch> {
-    let op = (table(), key(), proptest::option::weighted(0.7, value()));
+    let op = (table(), key(), option::weighted(0.7, value()));
     vec(op.prop_map(|(table, key, value)| Op { table, key, value }), 0..60).prop_map(Batch::from_iter)
 }
 
@@ -160,39 +201,23 @@ fn event() -> impl Strategy<Value = Event> {
         1 => Just(Event::Defragment),
         2 => Just(Event::Checkpoint),
         3 => (table(), vec(key(), 0..20)).prop_map(|(table, keys)| Event::Get(table, keys)),
-        6 => (table(), from, proptest::option::of(key()), 1..30_usize)
+        6 => (table(), from, option::of(key()), 1..30_usize)
             .prop_map(|(table, from, to, stop)| Event::Scan(table, from, to, stop)),
     ]
 }
 
-/// After random operations the engine and every checkpoint match the model.
-pub fn random_histories_match_the_model<S: Subject>(subject: &S) {
-    let cases = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(40);
-    let config = Config {
-        cases,
-        failure_persistence: None,
-        max_shrink_iters: 2000,
-        max_shrink_time: 10_000,
-        ..Config::default()
-    };
-    let has_panicked = Cell::new(false);
-    let run = |events| {
-        // The flag stays set when the engine panics. Such a history is not shrunk.
-        if has_panicked.replace(true) {
-            return Ok(());
-        }
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let outcome = Run::new(subject, dir.path()).run(events);
-        has_panicked.set(false);
-        outcome.map_err(|violation| TestCaseError::fail(violation.to_string()))
-    };
-    match TestRunner::new(config).run(&vec(event(), 1..25), run) {
-        Ok(()) => {}
-        Err(TestError::Abort(reason)) => panic!("{reason}"),
-        Err(TestError::Fail(reason, events)) => {
-            let events: Vec<_> = events.iter().map(brief).collect();
-            panic!("{reason}\nin this history:\n  {}", events.join("\n  "));
-        }
+pub(super) fn random_histories_match_the_model<S: Subject>(subject: &S) {
+    check_histories(subject, subject.proptest_config());
+}
+
+/// Runs random histories, each in a new directory, and panics with the shrunk form of the first that fails.
+pub(super) fn check_histories<S: Subject>(subject: &S, config: ProptestConfig) {
+    let outcome = check_steps(config, vec(event(), 1..25), |events| {
+        let dir = tempfile::tempdir()?;
+        Run::new(subject, dir.path()).run(events).map_err(Mismatch::new)
+    });
+    if let Err(failure) = outcome {
+        panic!("{failure}");
     }
 }
 
@@ -212,8 +237,8 @@ impl<'s, S: Subject> Run<'s, S> {
         Run { subject, dir, engine, model: Model::new(), checkpoint: None, is_durable }
     }
 
-    fn run(self, events: Vec<Event>) -> Checked {
-        let run = events.into_iter().try_fold(self, Self::happen)?;
+    fn run(self, events: &[Event]) -> Checked {
+        let run = events.iter().cloned().try_fold(self, Self::happen)?;
         run.check_checkpoint()?;
         run.check_tables()?;
         run.happen(Event::Reopen)?.check_tables().map_err(|error| Violation::AfterReopening(Box::new(error)))

@@ -1,8 +1,10 @@
 //! Behaviour towards other processes: forked children, programs that read the engine's files, and the files' owner.
+//!
+//! File descriptors belong to the whole process, so the checks that depend on them run in a child process.
 
 use super::{
     Child, Subject,
-    child::{report, reports},
+    child::{NO_SETUP, PASSED, STARTED, report},
     sizes::fill_from,
 };
 use crate::{Batch, Durability, Engine, Table};
@@ -19,26 +21,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A closed engine has released its lock, even if a child between `fork` and `exec` still shares its descriptors.
-pub fn closed_engines_are_unlocked_beside_forks<S: Subject>(_: &S, child: &Child) {
-    run_alone(child, "fork");
+pub(super) fn closed_engines_are_unlocked_beside_forks<S: Subject>(_: &S, child: &Child) {
+    child.run("fork", NO_SETUP);
 }
 
-/// A defragmentation leaves the old files intact for a program that has them open.
-pub fn replaced_files_stay_intact_for_readers<S: Subject>(_: &S, child: &Child) {
-    run_alone(child, "hold");
-}
-
-/// Descriptors are per process, so these tests must not share theirs with others.
-fn run_alone(child: &Child, task: &str) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut process = child.command(task, dir.path(), None).spawn().expect("start a child");
-    let answer: Vec<_> = reports(&mut process).collect();
-    process.wait().expect("the child's end");
-    assert_eq!(answer, ["passed"]);
+pub(super) fn replaced_files_stay_intact_for_readers<S: Subject>(_: &S, child: &Child) {
+    child.run("hold", NO_SETUP);
 }
 
 pub(super) fn reopen_beside_forks<S: Subject>(subject: &S, dir: &Path) {
+    report(STARTED);
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         for _ in 0..3 {
@@ -55,7 +47,7 @@ pub(super) fn reopen_beside_forks<S: Subject>(subject: &S, dir: &Path) {
         }
         is_over.store(true, Ordering::Relaxed);
     });
-    report("passed");
+    report(PASSED);
 }
 
 #[allow(unsafe_code)]
@@ -70,6 +62,7 @@ fn fork_and_linger() {
 }
 
 pub(super) fn hold_replaced_files<S: Subject>(subject: &S, dir: &Path) {
+    report(STARTED);
     let engine = subject.open(dir).expect("an empty directory");
     (0..5).for_each(|part| fill_from(&engine, part << 32));
     let open_large = || -> Vec<_> {
@@ -98,7 +91,7 @@ pub(super) fn hold_replaced_files<S: Subject>(subject: &S, dir: &Path) {
         assert!(length(file) > 16 << 20, "an open file was truncated to {} bytes", length(file));
         assert!(head(file) == before || head(file) != [0; 4096], "an open file was zeroed");
     }
-    report("passed");
+    report(PASSED);
 }
 
 fn length(file: &File) -> u64 {
@@ -123,8 +116,7 @@ fn entries(dir: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| entries(&path).into_iter().chain([path])).collect()
 }
 
-/// The files keep their modes through a defragmentation, and their owner if root runs it.
-pub fn defragmenting_keeps_owners_and_modes<S: Subject>(subject: &S) {
+pub(super) fn defragmenting_keeps_owners_and_modes<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     fill_from(&subject.open(dir.path()).expect("an empty directory"), 0);
     for path in entries(dir.path()).into_iter().chain([dir.path().to_owned()]) {

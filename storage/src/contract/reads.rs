@@ -24,8 +24,7 @@ fn scan_keys(engine: &dyn Engine, table: Table, from: &[u8], to: Option<&[u8]>, 
     keys
 }
 
-/// Scans respect their bounds, stop when the visitor breaks, and stay inside their table.
-pub fn scans_keep_their_bounds<S: Subject>(subject: &S) {
+pub(super) fn scans_keep_their_bounds<S: Subject>(subject: &S) {
     let (_dir, engine) = open(subject);
     let mut batch = Batch::new();
     for table in Table::ALL {
@@ -57,8 +56,7 @@ pub fn scans_keep_their_bounds<S: Subject>(subject: &S) {
     }
 }
 
-/// `get_many` visits its keys in the given order, and stops when the visitor breaks.
-pub fn lookups_answer_in_order<S: Subject>(subject: &S) {
+pub(super) fn lookups_answer_in_order<S: Subject>(subject: &S) {
     let (_dir, engine) = open(subject);
     let mut batch = Batch::new();
     (0..100_u8).for_each(|n| _ = batch.put(Table::Key, vec![n], vec![n; usize::from(n) * 100]));
@@ -77,8 +75,7 @@ pub fn lookups_answer_in_order<S: Subject>(subject: &S) {
     engine.get_many(Table::Key, &[], &mut |_, _| panic!("nothing was asked for")).expect("get_many");
 }
 
-/// The last change of a key in a batch wins, and tables are independent.
-pub fn later_changes_of_a_batch_win<S: Subject>(subject: &S) {
+pub(super) fn later_changes_of_a_batch_win<S: Subject>(subject: &S) {
     let (_dir, engine) = open(subject);
     let mut batch = Batch::new();
     batch.put(Table::Meta, "a", "1").delete(Table::Meta, "a").put(Table::Meta, "b", "1").put(
@@ -100,9 +97,7 @@ pub fn later_changes_of_a_batch_win<S: Subject>(subject: &S) {
     engine.commit(&Batch::new(), Durability::Synced).expect("a batch without changes");
 }
 
-/// Keys of 1 byte to 32 KiB and values of 0 bytes to 10 MiB are held, in order, also by a checkpoint and after
-/// reopening; an empty key is refused.
-pub fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
+pub(super) fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
     let (dir, mut engine) = open(subject);
     let mut batch = Batch::new();
     batch.put(Table::Key, "empty value", "").put(Table::Key, "large", patterned(10 << 20));
@@ -142,8 +137,7 @@ pub fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
     assert_eq!(engine.get(Table::Meta, b"beside it").expect("get"), None);
 }
 
-/// A visitor may itself read from the engine.
-pub fn visitors_may_read<S: Subject>(subject: &S) {
+pub(super) fn visitors_may_read<S: Subject>(subject: &S) {
     let (_dir, engine) = open(subject);
     let mut batch = Batch::new();
     (0..50_u8)

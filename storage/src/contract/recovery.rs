@@ -1,6 +1,6 @@
 //! Damaged files: recovery never destroys what it recovers from.
 
-use super::{Model, Subject, crashes::copy_files};
+use super::{Model, Subject, crashes::copy_files, proptest::test_runner::RngSeed};
 use crate::{Batch, Durability, Engine, Table};
 use fastrand::Rng;
 use std::{
@@ -59,12 +59,13 @@ impl Damage {
     }
 }
 
-/// After random damage to one file, an open that fails names that file and changes none. Whether it fails or not,
-/// opening and reading destroy nothing: with the file repaired, all records are back.
-pub fn recovery_keeps_what_it_recovers_from<S: Subject>(subject: &S) {
+pub(super) fn recovery_keeps_what_it_recovers_from<S: Subject>(subject: &S) {
     let [closed, crashed] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
-    let mut rng =
-        Rng::with_seed(std::env::var("PROPTEST_RNG_SEED").map_or(1, |seed| seed.parse().unwrap_or(1)));
+    let seed = match subject.proptest_config().rng_seed {
+        RngSeed::Fixed(seed) => seed,
+        RngSeed::Random => 1,
+    };
+    let mut rng = Rng::with_seed(seed);
     let mut engine = subject.open(closed.path()).expect("an empty directory");
     for round in 0..24_u8 {
         let mut batch = Batch::new();
@@ -89,7 +90,8 @@ pub fn recovery_keeps_what_it_recovers_from<S: Subject>(subject: &S) {
                 .map(|_| Damage::random(&mut rng, bytes.len()))
                 .chain(Damage::truncations(bytes.len()))
             {
-                let case = format!("{damage:?} in {} after {state}", name.display());
+                let case =
+                    format!("{damage:?} in {} after {state} (PROPTEST_RNG_SEED={seed})", name.display());
                 let dir = tempfile::tempdir().expect("a temporary directory");
                 copy_files(original, dir.path());
                 damage.apply(&dir.path().join(name));

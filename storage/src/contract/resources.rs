@@ -1,6 +1,11 @@
 //! An engine within a member's limits: the quota, open files and a disk without space.
 
-use super::{Child, Model, Subject, child::report, full::skip, sizes::fill_from};
+use super::{
+    Child, Model, Subject,
+    child::{PASSED, STARTED, report},
+    full::run_on_small_disk,
+    sizes::fill_from,
+};
 use crate::{Batch, Durability, Engine, Table};
 use std::{
     fs::{self, File},
@@ -12,9 +17,6 @@ use std::{
 
 /// A member reserves 150 descriptors, and needs about half of them for its log and its peers.
 const FEW_FILES: &str = r#"ulimit -n 80 || exit 1; exec "$@""#;
-/// A file system of 64 MiB over the directory, seen by this process alone.
-const SMALL_DEVICE: &str =
-    r#"exec unshare -rm sh -c 'mount -t tmpfs -o size=64m tmpfs "$0" && exec "$@"' "$0" "$@""#;
 
 fn delete(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
     let mut batch = Batch::new();
@@ -22,9 +24,9 @@ fn delete(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
     engine.commit(&batch, Durability::Synced).expect("commit");
 }
 
-/// Deleted records stop counting against the quota without a defragmentation, and a reopening does not bring them back.
-/// The records here do not compress. An engine that compresses may count deleted ones, up to the uncompressed size of the live ones.
-pub fn deleted_records_are_not_in_use<S: Subject>(subject: &S) {
+/// The records here do not compress. An engine that compresses may count deleted records, up to the uncompressed
+/// size of the live records.
+pub(super) fn deleted_records_are_not_in_use<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let in_use = |engine: &dyn Engine| engine.size().expect("size").in_use_bytes;
     let engine = subject.open(dir.path()).expect("an empty directory");
@@ -52,9 +54,8 @@ fn fill_compressible(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
     }
 }
 
-/// The files and the removed records that a backup still reads do not count against the quota, during it or after it.
-/// The records compress, so their own size is no useful bound for an engine that compresses them.
-pub fn a_backup_adds_nothing_to_the_bytes_in_use<S: Subject>(subject: &S) {
+/// The records here compress, so their own size is no useful bound for an engine that compresses them.
+pub(super) fn a_backup_adds_nothing_to_the_bytes_in_use<S: Subject>(subject: &S) {
     const RECORDS: u64 = 2048;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
@@ -88,14 +89,12 @@ pub fn a_backup_adds_nothing_to_the_bytes_in_use<S: Subject>(subject: &S) {
     assert_unchanged("when the backup had ended");
 }
 
-/// Writing and defragmenting large values leaves descriptors for the rest of the process.
-pub fn few_files_are_open<S: Subject>(_: &S, child: &Child) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    assert_eq!(child.holds("count", dir.path(), FEW_FILES), Some(true));
+pub(super) fn few_files_are_open<S: Subject>(_: &S, child: &Child) {
+    child.run("count", FEW_FILES);
 }
 
 pub(super) fn work_with_few_files<S: Subject>(subject: &S, dir: &Path) {
-    report("started");
+    report(STARTED);
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -114,20 +113,15 @@ pub(super) fn work_with_few_files<S: Subject>(subject: &S, dir: &Path) {
         (0..3).for_each(|_| engine.defragment().expect("defragment"));
         is_over.store(true, Ordering::Release);
     });
-    report("held");
+    report(PASSED);
 }
 
-/// A defragmentation without space for its copy fails, and the engine takes commits as soon as there is space again.
-pub fn a_failed_defragmentation_says_so<S: Subject>(_: &S, child: &Child) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    match child.holds("squeeze", dir.path(), SMALL_DEVICE) {
-        None => skip("cannot mount a small tmpfs in a user namespace"),
-        result => assert_eq!(result, Some(true)),
-    }
+pub(super) fn a_failed_defragmentation_says_so<S: Subject>(subject: &S, child: &Child) {
+    run_on_small_disk(child, "squeeze", (64 << 20) + subject.preallocated_bytes());
 }
 
 pub(super) fn defragment_without_space<S: Subject>(subject: &S, dir: &Path) {
-    report("started");
+    report(STARTED);
     let (data, ballast) = (dir.join("data"), dir.join("ballast"));
     fs::create_dir(&data).expect("make a directory");
     let engine = subject.open(&data).expect("an empty directory");
@@ -145,5 +139,5 @@ pub(super) fn defragment_without_space<S: Subject>(subject: &S, dir: &Path) {
     model.apply(&batch);
     engine.defragment().expect("defragment with space");
     Model::read(&engine).assert_is(&model, "after a failed defragmentation");
-    report("held");
+    report(PASSED);
 }

@@ -29,21 +29,24 @@ pub(super) fn fill_from(engine: &dyn Engine, start: u64) {
     engine.sync().expect("sync");
 }
 
-/// The reported size grows with the written data, and not much beyond it.
-pub fn sizes_are_plausible<S: Subject>(subject: &S) {
+pub(super) fn sizes_are_plausible<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
     let Size { total_bytes: empty, .. } = engine.size().expect("size");
-    assert!(empty < 2 * MIB, "{empty} bytes without a record");
+    let preallocated = subject.preallocated_bytes();
+    assert!(
+        empty < 2 * MIB + preallocated,
+        "an empty engine has {empty} bytes; if it creates files in advance, state their size in \
+         Subject::preallocated_bytes"
+    );
     fill(&engine);
     let Size { total_bytes, in_use_bytes } = engine.size().expect("size");
     assert!(in_use_bytes <= total_bytes, "{in_use_bytes} used of {total_bytes}");
-    assert!((4 * MIB..24 * MIB).contains(&total_bytes), "{total_bytes} bytes for 4 MiB");
+    assert!((4 * MIB..24 * MIB + preallocated).contains(&total_bytes), "{total_bytes} bytes for 4 MiB");
     assert!(in_use_bytes >= 3 * MIB, "{in_use_bytes} bytes used for 4 MiB");
 }
 
-/// Space that only a checkpoint still needs is not in use: it must not count against the quota.
-pub fn checkpoints_do_not_count_as_in_use<S: Subject>(subject: &S) {
+pub(super) fn checkpoints_do_not_count_as_in_use<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
     fill(&engine);
@@ -54,8 +57,7 @@ pub fn checkpoints_do_not_count_as_in_use<S: Subject>(subject: &S) {
     assert!(held.in_use_bytes < before.in_use_bytes / 4 * 5, "{held:?} after {before:?}");
 }
 
-/// Defragmenting keeps all records, and reclaims the space of deleted ones.
-pub fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
+pub(super) fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
     engine.defragment().expect("defragment without a record");
@@ -71,9 +73,16 @@ pub fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     Model::read(&engine).assert_is(&before, "after defragmenting");
     let after = engine.size().expect("size");
     if subject.shrinks() {
-        assert!(after.total_bytes < full.total_bytes / 2, "{after:?} of {full:?}");
+        assert!(
+            after.total_bytes < full.total_bytes / 2 + subject.preallocated_bytes(),
+            "with an eighth of the records left, a defragmentation has only gone from {full:?} to {after:?}; if \
+             the engine keeps the default Engine::defragment, return false from Subject::shrinks"
+        );
     } else {
-        assert!(after.total_bytes <= full.total_bytes * 3, "{after:?} of {full:?}");
+        assert!(
+            after.total_bytes <= full.total_bytes * 3,
+            "a defragmentation has grown {full:?} to {after:?}"
+        );
     }
     let mut batch = Batch::new();
     batch.put(Table::Meta, "after", "1").delete(Table::Meta, "mark");
@@ -83,8 +92,7 @@ pub fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     Model::read(&engine).assert_is(&wanted, "after a later commit");
 }
 
-/// Commits during a defragmentation, including deletions, survive it and a reopening.
-pub fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
+pub(super) fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
     fill(&engine);
@@ -118,8 +126,7 @@ pub fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
     }
 }
 
-/// Commits complete while a defragmentation is copying.
-pub fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S) {
+pub(super) fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S) {
     /// Commits that must begin and end within one defragmentation. One or two may slip in at its edges.
     const INSIDE: usize = 5;
     const TIMEOUT: Duration = Duration::from_secs(50);
@@ -132,6 +139,9 @@ pub fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S) {
         let mut batch = Batch::new();
         (first..first + 500).for_each(|n| _ = batch.put(Table::Key, n.to_be_bytes().to_vec(), vec![7; 4000]));
         engine.commit(&batch, Durability::Buffered).expect("commit");
+    }
+    if defragments_instantly(&engine) {
+        return eprintln!("not applicable: a defragmentation is too short for a commit to wait for it");
     }
     // Counts starts and ends of defragmentations, so it is odd while one runs.
     let (edges, is_enough, began) = (AtomicUsize::new(0), AtomicBool::new(false), Instant::now());
@@ -160,7 +170,18 @@ pub fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S) {
         is_enough.store(true, Ordering::Release);
         assert!(
             run.1 >= INSIDE,
-            "commits wait until a defragmentation has ended: see Subject::defragments_beside_commits"
+            "commits wait until a defragmentation has ended; if that is intended, return false from \
+             Subject::defragments_beside_commits"
         );
     });
+}
+
+/// Whether a defragmentation returns at once, as the default [`Engine::defragment`] does. Copying the megabytes
+/// in `engine` would take far longer. It takes several measurements, because the thread may be preempted.
+fn defragments_instantly(engine: &dyn Engine) -> bool {
+    (0..3).any(|_| {
+        let began = Instant::now();
+        engine.defragment().expect("defragment");
+        began.elapsed() < Duration::from_micros(100)
+    })
 }

@@ -1,11 +1,14 @@
 //! Checks of [`Engine::sync`].
 
-use super::{Child, Model, Subject, child::report, full::skip};
+use super::{
+    Child, Model, Subject,
+    child::{NO_SETUP, PASSED, STARTED, report},
+    skip,
+};
 use crate::{Batch, Durability, Engine, Table};
 use std::path::Path;
 
-/// A sync changes no record, and leaves none of its own behind.
-pub fn a_sync_changes_no_records<S: Subject>(subject: &S) {
+pub(super) fn a_sync_changes_no_records<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
     let mut model = Model::new();
@@ -19,13 +22,10 @@ pub fn a_sync_changes_no_records<S: Subject>(subject: &S) {
     Model::read(&engine).assert_is(&model, "after a sync");
 }
 
-/// A buffered commit and a sync reach the disk. The check makes `fsync`, `fdatasync` and `msync` fail, and expects
-/// one of the two calls to report that. It does not suit an engine that syncs only by `O_DSYNC` or io_uring.
-pub fn a_sync_reaches_the_disk<S: Subject>(_: &S, child: &Child) {
+pub(super) fn a_sync_reaches_the_disk<S: Subject>(_: &S, child: &Child) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    match child.holds("sync", dir.path(), r#"exec "$@""#) {
-        None => skip("cannot make system calls fail with a seccomp filter"),
-        result => assert_eq!(result, Some(true)),
+    if !child.try_run("sync", dir.path(), NO_SETUP) {
+        skip("cannot make system calls fail with a seccomp filter");
     }
 }
 
@@ -36,10 +36,10 @@ pub(super) fn sync_on_failing_disk<S: Subject>(subject: &S, dir: &Path) {
     // A first commit may sync for other reasons, such as a new file.
     put(Durability::Synced).expect("commit");
     if fail_syncs() {
-        report("started");
+        report(STARTED);
         let outcome = put(Durability::Buffered).and_then(|()| engine.sync());
         assert!(outcome.is_err(), "a commit and a sync succeed although the disk fails every sync");
-        report("held");
+        report(PASSED);
     }
     // Closing on a failing disk is not under test.
     std::mem::forget(engine);

@@ -41,8 +41,7 @@ fn number_of(mut scan: impl FnMut(&mut crate::Visit<'_>) -> crate::Result<()>) -
     n
 }
 
-/// Readers see all of a batch or none of it, and never an older state than before.
-pub fn batches_are_seen_whole<S: Subject>(subject: &S) {
+pub(super) fn batches_are_seen_whole<S: Subject>(subject: &S) {
     small_batches_are_seen_whole(subject);
     let dir = tempfile::tempdir().expect("a temporary directory");
     large::are_isolated(&subject.open(dir.path()).expect("an empty directory"));
@@ -94,8 +93,7 @@ fn small_batches_are_seen_whole<S: Subject>(subject: &S) {
     assert_eq!(number_of(|visit| engine.scan(Table::Key, b"", None, visit)), BATCHES);
 }
 
-/// A checkpoint is unaffected by later commits, defragmentation, and the release of other checkpoints.
-pub fn checkpoints_stay_as_they_were<S: Subject>(subject: &S) {
+pub(super) fn checkpoints_stay_as_they_were<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let engine = subject.open(dir.path()).expect("an empty directory");
     let mut model = Model::new();

@@ -73,7 +73,7 @@ fn suite_catches_corruption_on_reopen() {
 }
 
 #[test]
-#[should_panic = "in this history"]
+#[should_panic = "after these steps"]
 fn random_histories_have_values_above_64_kib() {
     let cut = |op: &mut Op| op.value.iter_mut().for_each(|value| value.truncate(1 << 16));
     contract::random_histories_match_the_model(&Replaying(Journal::default(), cut));

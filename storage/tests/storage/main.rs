@@ -2,6 +2,7 @@
 
 mod buffer;
 mod contract;
+mod contract_reports;
 mod defrag_backlog;
 mod isolation;
 mod memory;

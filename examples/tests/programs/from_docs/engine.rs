@@ -107,10 +107,6 @@ impl oxetcd_storage::contract::Subject for Volatile {
     fn open(&self, _: &Path) -> Result<Tiny> {
         Ok(Tiny::default())
     }
-
-    fn defragments_beside_commits(&self) -> bool {
-        false
-    }
 }
 
 oxetcd_storage::engine_contract!(Volatile);
