@@ -1,5 +1,7 @@
 #![doc = include_str!("../README.md")]
 
+#[cfg(feature = "proptest")]
+mod check;
 mod counts;
 mod machine;
 mod member;
@@ -12,8 +14,12 @@ mod simulation;
 mod twins;
 mod world;
 
+#[cfg(feature = "proptest")]
+pub use check::check;
 pub use counts::{Counts, Seen};
 pub use machine::{Check, Command, Context, Machine};
+#[cfg(feature = "proptest")]
+pub use oxetcd_api::testing::{Failure, proptest};
 pub use oxetcd_consensus::Replicated;
 pub use random::{Random, mix, mix_bytes};
 pub use simulation::{Outcome, Simulation, Violation};

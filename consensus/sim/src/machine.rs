@@ -86,6 +86,18 @@ pub(crate) enum Call {
     Read(u64),
 }
 
+impl Call {
+    /// Describes the call for a failure report, without the `prefix` that the simulator has added to a command.
+    pub(crate) fn describe(&self, prefix: &[u8]) -> String {
+        match self {
+            Call::Propose { data, .. } => {
+                format!("propose \"{}\"", data.strip_prefix(prefix).unwrap_or(data).escape_ascii())
+            }
+            Call::Read(_) => "read".to_owned(),
+        }
+    }
+}
+
 /// A [`Machine`]'s access to its member. Requests may get no response.
 pub struct Context<'a> {
     /// The run's only source of randomness.

@@ -22,6 +22,7 @@ pub(crate) enum Gate {
 }
 
 /// The parameters of a run. Times are in milliseconds, probabilities in thousandths.
+#[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) founders: u64,
     pub(crate) election_ticks: usize,
@@ -58,24 +59,79 @@ pub(crate) struct Plan {
     pub(crate) log_disk_bytes: u64,
     pub(crate) client_every: u64,
     pub(crate) fault_every: u64,
-    /// How often each kind of fault is drawn; see `faults`.
-    pub(crate) weights: [u64; FAULTS],
+    /// How often each kind of fault is drawn.
+    pub(crate) weights: [(FaultKind, u64); USUAL_WEIGHTS.len()],
 }
 
-/// Kinds of faults.
-pub(crate) const FAULTS: usize = 11;
+/// The kinds of injected faults.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum FaultKind {
+    /// A member crashes, and restarts later.
+    Crash,
+    /// One of a member's next disk operations fails.
+    DiskFailure,
+    /// All members crash at once.
+    ClusterCrash,
+    /// Some links are cut, in one direction or both.
+    Partition,
+    /// A member's process is suspended.
+    Pause,
+    /// A member's clock changes its rate.
+    ClockSkew,
+    /// A member is asked to transfer leadership.
+    LeadershipTransfer,
+    /// A member's syncs do not return for a while.
+    DiskHang,
+    /// The leader crashes, and its peers see refused connections.
+    LeaderKill,
+    /// The leader runs on, but its peers see refused connections.
+    Firewall,
+    /// An operator adds, promotes or removes a member.
+    MembershipChange,
+}
 
-/// Base weights: crash, disk failure, cluster-wide power cut, partition, pause, clock skew, leadership
-/// transfer, disk hang, killed leader, firewall, membership change.
-const USUAL: [u64; FAULTS] = [6, 6, 1, 6, 3, 2, 4, 2, 3, 3, 9];
+/// The relative frequencies of faults, before a run multiplies each by a random factor.
+const USUAL_WEIGHTS: [(FaultKind, u64); 11] = [
+    (FaultKind::Crash, 6),
+    (FaultKind::DiskFailure, 6),
+    (FaultKind::ClusterCrash, 1),
+    (FaultKind::Partition, 6),
+    (FaultKind::Pause, 3),
+    (FaultKind::ClockSkew, 2),
+    (FaultKind::LeadershipTransfer, 4),
+    (FaultKind::DiskHang, 2),
+    (FaultKind::LeaderKill, 3),
+    (FaultKind::Firewall, 3),
+    (FaultKind::MembershipChange, 9),
+];
 
 const MIXED: &[Release] =
     &[Release::Current, Release::Current, Release::Current, Release::Earlier, Release::Etcd];
 
 impl Plan {
+    /// Three members of the current release, with a reliable network and fast disks.
+    #[cfg(feature = "proptest")]
+    pub(crate) fn simple() -> Plan {
+        Plan {
+            founders: 3,
+            releases: &[Release::Current],
+            loss: 0,
+            duplication: 0,
+            latency: (1, 5),
+            ordered: true,
+            sync_time: 0,
+            apply_time: 0,
+            batching: 0,
+            client_every: 50,
+            weights: USUAL_WEIGHTS,
+            ..Plan::draw(&mut Random::new(0))
+        }
+    }
+
     pub(crate) fn draw(random: &mut Random) -> Plan {
         let calm = random.chance(150);
-        let weights = USUAL.map(|usual| if random.chance(700) { usual * random.between(1, 5) } else { 0 });
+        let weights = USUAL_WEIGHTS
+            .map(|(kind, usual)| (kind, if random.chance(700) { usual * random.between(1, 5) } else { 0 }));
         let latency = random.pick(&[(1, 5), (1, 60), (20, 40), (1, 300), (50, 500)]).unwrap_or((1, 5));
         let down_time = random.pick(&[TICK, 10 * TICK, 40 * TICK]).unwrap_or(TICK);
         Plan {

@@ -8,7 +8,7 @@ use oxetcd_consensus::Replicated;
 use std::{cell::RefCell, rc::Rc};
 
 /// Precedes each command, to tell an empty one from the empty entries of leaders and of the simulator.
-const MARK: &[u8] = b"c";
+pub(crate) const MARK: &[u8] = b"c";
 
 pub(crate) struct Adapter<S: Replicated, P> {
     pub(crate) state: S,

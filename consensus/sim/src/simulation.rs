@@ -3,8 +3,9 @@
 use crate::counts::Counts;
 use crate::machine::{Check, Machine};
 use crate::member::Build;
+use crate::plan::Plan;
 use crate::random::Random;
-use crate::replicated::Adapter;
+use crate::replicated::{Adapter, MARK};
 use crate::twins::Twins;
 use crate::world::World;
 use oxetcd_consensus::{Replica, Replicated};
@@ -14,12 +15,12 @@ use std::rc::Rc;
 
 /// A cluster that is ready to run.
 pub struct Simulation {
-    build: Build,
-    steps: u64,
-    verbose: bool,
+    pub(crate) build: Build,
+    pub(crate) steps: u64,
+    pub(crate) verbose: bool,
     /// Runs instead of the random faults.
-    drill: Option<fn(&mut World) -> Check>,
-    replaces_member: bool,
+    pub(crate) drill: Option<fn(&mut World) -> Check>,
+    pub(crate) replaces_member: bool,
 }
 
 /// A run without a violation.
@@ -44,7 +45,11 @@ pub struct Violation {
 impl Simulation {
     /// A cluster whose members each begin with the empty state that `machine` makes.
     pub fn new<M: Machine + 'static>(machine: impl Fn() -> M + 'static) -> Self {
-        let build = Build { machine: Box::new(move || Box::new(machine())), prepare: Box::new(|_| {}) };
+        let build = Build {
+            machine: Box::new(move || Box::new(machine())),
+            prepare: Box::new(|_| {}),
+            command_prefix: b"",
+        };
         Simulation { build, steps: 1000, verbose: false, drill: None, replaces_member: false }
     }
 
@@ -80,7 +85,10 @@ impl Simulation {
             propose: propose.clone(),
             twins: twins.clone(),
         };
-        Simulation { replaces_member: true, ..Simulation::new(machine) }
+        let mut simulation = Simulation::new(machine);
+        simulation.replaces_member = true;
+        simulation.build.command_prefix = MARK;
+        simulation
     }
 
     /// Events before the faults end; 1,000 by default.
@@ -131,7 +139,8 @@ impl Simulation {
         self
     }
 
-    /// Runs the cluster through the faults of this seed.
+    /// Runs the cluster through the faults of this seed. The function `check` (feature `proptest`) tries many runs,
+    /// and shrinks a failure to the commands and faults that cause it.
     ///
     /// # Errors
     /// The first violation.
@@ -148,7 +157,8 @@ impl Simulation {
     }
 
     fn play(self, seed: u64) -> Check<Outcome> {
-        let mut world = World::new(seed, self.build)?;
+        let mut random = Random::new(seed);
+        let mut world = World::new(Plan::draw(&mut random), random, self.build)?;
         world.verbose = self.verbose;
         let done = match self.drill {
             Some(drill) => drill(&mut world),

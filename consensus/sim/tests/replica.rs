@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use oxetcd_consensus::replica::{Sabotage, Shortcut};
+use oxetcd_sim::proptest::test_runner::{Config, RngSeed};
 use oxetcd_sim::{Check, Command, Context, Counts, Machine, Random, Replicated, Seen, Simulation, mix_bytes};
 use oxetcd_testkit::seeds;
 use std::{collections::BTreeSet, env, io};
@@ -222,4 +223,67 @@ fn mistakes_in_snapshots_are_caught_in_every_run() {
             assert!(violation.what.contains(advice), "{violation}");
         }
     }
+}
+
+#[test]
+#[ignore = "full tier"]
+fn scripts_pass_on_sound_machines() {
+    oxetcd_sim::check(Config::with_cases(100), cluster).unwrap();
+    oxetcd_sim::check(Config::with_cases(30), || {
+        Simulation::replicated_with_outputs(Seats::default, any_seat)
+    })
+    .unwrap();
+}
+
+#[test]
+fn a_failure_shrinks_to_the_commands_that_cause_it() {
+    let simulation = || {
+        Simulation::replicated_with_outputs(Seats::default, |seats, random| {
+            assert!(!seats.taken.is_superset(&[3, 5].into()), "seats 3 and 5 are both taken");
+            any_seat(seats, random)
+        })
+    };
+    let config = || Config { rng_seed: RngSeed::Fixed(7), ..Config::default() };
+    let failure = oxetcd_sim::check(config(), simulation).unwrap_err();
+    let report = failure.to_string();
+    println!("{report}");
+    for part in [r#"propose "\x03""#, r#"propose "\x05""#, "both taken", "PROPTEST_RNG_SEED=7"] {
+        assert!(report.contains(part), "no {part} in: {report}");
+    }
+    assert!(failure.steps.len() <= 6, "{report}");
+    assert_eq!(oxetcd_sim::check(config(), simulation), Err(failure));
+}
+
+/// Keeps its state through a crash but forgets its applied index, so it applies the log a second time.
+struct ForgetsIndex(Chain);
+
+impl Machine for ForgetsIndex {
+    fn request(&mut self, context: &mut Context<'_>) -> Check {
+        self.0.request(context)
+    }
+
+    fn apply(&mut self, command: Command, context: &mut Context<'_>) -> Check {
+        self.0.apply(command, context)
+    }
+
+    fn snapshot(&self) -> Check<Bytes> {
+        self.0.snapshot()
+    }
+
+    fn restore(&mut self, snapshot: Bytes) -> Check {
+        self.0.restore(snapshot)
+    }
+
+    fn recover(&mut self, _: bool, _: &mut Random) -> Check<Option<u64>> {
+        Ok(Some(0))
+    }
+}
+
+#[test]
+fn a_failure_shrinks_to_the_faults_that_cause_it() {
+    let config = Config { rng_seed: RngSeed::Fixed(7), ..Config::default() };
+    let failure = oxetcd_sim::check(config, || Simulation::new(|| ForgetsIndex(Chain(1)))).unwrap_err();
+    println!("{failure}");
+    let is_crash = |step: &String| ["crash", "killed", "will fail"].iter().any(|word| step.contains(word));
+    assert!(failure.steps.len() <= 5 && failure.steps.iter().any(is_crash), "{failure}");
 }

@@ -22,6 +22,8 @@ const SNAP_DIR: &str = "/data/snap";
 pub(crate) struct Build {
     pub(crate) machine: Box<dyn Fn() -> Box<dyn Machine>>,
     pub(crate) prepare: Box<Prepare>,
+    /// What the machine puts before each of the user's commands. Reports leave it out.
+    pub(crate) command_prefix: &'static [u8],
 }
 
 type Prepare = dyn Fn(&mut Replica<u64>);

@@ -90,7 +90,7 @@ impl World {
         self.process(id).is_some_and(|process| process.view.release == Release::Current)
     }
 
-    pub(super) fn await_leader(&mut self) -> Check {
+    pub(crate) fn await_leader(&mut self) -> Check {
         let end = self.now + 30 * ELECTION;
         while self.leader().is_none() {
             if self.now > end {
@@ -101,7 +101,8 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn pass(&mut self, time: u64) -> Check {
+    /// Runs all events of the next `time` milliseconds.
+    pub(crate) fn pass(&mut self, time: u64) -> Check {
         let end = self.now + time;
         while self.events.first_key_value().is_some_and(|((at, _), _)| *at <= end) {
             self.step()?;

@@ -7,7 +7,7 @@ use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState};
 use crate::counts::Seen;
 use crate::machine::Check;
 use crate::member::Member;
-use crate::plan::TICK;
+use crate::plan::{FaultKind, TICK};
 use crate::world::{Event, World};
 use oxetcd_consensus::replica::Input;
 
@@ -15,53 +15,79 @@ use oxetcd_consensus::replica::Input;
 const MAX_MEMBERS: usize = 7;
 
 impl World {
-    /// The next fault, if the run is not over.
+    /// Injects a fault and schedules the next one, unless the faults have ended.
     pub(crate) fn fault(&mut self) -> Check {
         if self.healed {
             return Ok(());
         }
         let delay = self.random.between(1, 2 * self.plan.fault_every);
         self.after(delay, Event::Fault);
-        let total: u64 = self.plan.weights.iter().sum();
-        let mut at = self.random.below(total);
-        let kind = self.plan.weights.iter().position(|&weight| {
-            let found = at < weight;
-            at = at.saturating_sub(weight);
-            found
-        });
-        let (up, all) = (self.up(), self.members.keys().copied().collect::<Vec<_>>());
+        self.inject_fault()
+    }
+
+    /// Draws a kind of fault by the plan's weights. Returns `None` if all weights are zero.
+    fn draw_fault(&mut self) -> Option<FaultKind> {
+        let mut point = self.random.below(self.plan.weights.iter().map(|(_, weight)| weight).sum());
+        for (kind, weight) in self.plan.weights {
+            if point < weight {
+                return Some(kind);
+            }
+            point -= weight;
+        }
+        None
+    }
+
+    /// Injects one random fault.
+    pub(crate) fn inject_fault(&mut self) -> Check {
+        let kind = self.draw_fault();
+        let up = self.up();
+        let all: Vec<u64> = self.members.keys().copied().collect();
+        // Member `id` is running, and member `any` may be down.
         let (Some(kind), Some(id), Some(any)) = (kind, self.random.pick(&up), self.random.pick(&all)) else {
             return Ok(());
         };
-        if self.verbose {
-            eprintln!("  fault {kind} for {id} ({any})");
-        }
         match kind {
-            0 => self.crash(id)?,
-            1 => self.break_disk(id),
-            2 => up.into_iter().try_for_each(|id| self.crash(id))?,
-            3 => self.partition(any),
-            4 => self.pause(any),
-            5 => self.skew(any),
-            6 => return self.tell(id, Input::TransferLeader(any)),
-            7 => {
+            FaultKind::Crash => {
+                self.note(format_args!("member {id} crashes"));
+                self.crash(id)?;
+            }
+            FaultKind::DiskFailure => self.break_disk(id),
+            FaultKind::ClusterCrash => {
+                self.note(format_args!("all members crash"));
+                for id in up {
+                    self.crash(id)?;
+                }
+            }
+            FaultKind::Partition => self.partition(any),
+            FaultKind::Pause => self.pause(any),
+            FaultKind::ClockSkew => self.skew(any),
+            FaultKind::LeadershipTransfer => {
+                self.note(format_args!("member {id} is asked to transfer leadership to member {any}"));
+                self.tell(id, Input::TransferLeader(any))?;
+            }
+            FaultKind::DiskHang => {
                 let leader = self.leader().filter(|_| self.random.chance(500));
                 self.hang_disk(leader.unwrap_or(id));
             }
-            8 => {
+            FaultKind::LeaderKill => {
                 let leader = self.leader().unwrap_or(id);
+                self.note(format_args!("member {leader} is killed, and its port refuses connections"));
                 self.crash(leader)?;
                 self.refuse(leader, &up);
             }
-            9 => {
+            FaultKind::Firewall => {
                 let dialers = if self.random.chance(700) { up } else { vec![any] };
                 let time = self.random.between(1, 15 * TICK);
-                self.firewall(self.leader().unwrap_or(id), &dialers, time);
+                let leader = self.leader().unwrap_or(id);
+                self.note(format_args!(
+                    "a firewall separates member {leader} from {dialers:?} for {time} ms"
+                ));
+                self.firewall(leader, &dialers, time);
             }
-            // Most operators send their request to the leader.
-            _ => {
+            FaultKind::MembershipChange => {
+                // Most operators send their request to the leader.
                 let leader = self.leader().filter(|_| self.random.chance(700));
-                return self.change_members(leader.unwrap_or(id), any);
+                self.change_members(leader.unwrap_or(id), any)?;
             }
         }
         Ok(())
@@ -74,6 +100,7 @@ impl World {
             _ => Fault::ShortWrite(self.random.below(3000) as usize),
         };
         let skip = self.random.below(12);
+        self.note(format_args!("the disk of member {id} will fail after {skip} operations, with {fault:?}"));
         if let Some(member) = self.members.get_mut(&id) {
             member.disk.fail_after(skip, fault);
             member.disk_may_fail = true;
@@ -110,12 +137,14 @@ impl World {
         }
         self.oracle.counts.see(Seen::Partition);
         let time = self.random.between(TICK, 25 * TICK);
+        self.note(format_args!("the links {:?} are cut for up to {time} ms", self.cut));
         self.after(time, Event::Heal);
     }
 
     /// Pauses a member's process for a while.
     fn pause(&mut self, id: u64) {
         let until = self.now + self.random.between(TICK, 20 * TICK);
+        self.note(format_args!("member {id} is paused until {until} ms"));
         if let Some(member) = self.members.get_mut(&id) {
             member.busy_until = until;
         }
@@ -124,6 +153,7 @@ impl World {
     /// Syncs do not return for a while.
     fn hang_disk(&mut self, id: u64) {
         let until = self.now + self.random.between(TICK, 60 * TICK);
+        self.note(format_args!("the disk of member {id} hangs until {until} ms"));
         if let Some(member) = self.members.get_mut(&id) {
             member.disk_hangs_until = until;
         }
@@ -133,6 +163,7 @@ impl World {
     fn skew(&mut self, id: u64) {
         let drift = self.plan.drift;
         let time = self.random.between(TICK - drift, TICK + drift);
+        self.note(format_args!("the clock of member {id} now takes {time} ms to count {TICK} ms"));
         if let Some(member) = self.members.get_mut(&id) {
             member.clock.set_pace(self.now, time);
         }
@@ -155,6 +186,7 @@ impl World {
         if node_id != new && !belongs(&known, node_id) {
             return Ok(());
         }
+        self.note(format_args!("an operator sends {kind:?} for member {node_id} to member {id}"));
         self.next_id += u64::from(node_id == new);
         let change = ConfChange { r#type: Some(kind.into()), node_id: Some(node_id), ..Default::default() };
         self.run(id, |process, around| {

@@ -21,6 +21,7 @@ use crate::plan::{Plan, TICK};
 use crate::random::{Random, mix};
 use oxetcd_consensus::{SnapError, WalError, raftpb::Message, replica::Input};
 use std::collections::{BTreeMap, BTreeSet};
+use std::{cell::RefCell, fmt, rc::Rc};
 
 /// The most by which two conversions of one deadline to the true time differ.
 const ROUNDING_MS: u64 = 2;
@@ -71,6 +72,9 @@ pub(crate) enum Event {
     Operate,
 }
 
+/// The requests and faults of a scripted run so far, one line each. It is shared, so that it outlives a panic.
+pub(crate) type Story = Rc<RefCell<Vec<String>>>;
+
 /// A cluster and its simulated environment.
 pub(crate) struct World {
     pub(crate) plan: Plan,
@@ -99,6 +103,8 @@ pub(crate) struct World {
     pub(crate) healed: bool,
     pub(crate) trace: u64,
     pub(crate) verbose: bool,
+    /// `Some` if a script makes the requests and faults, instead of the world's own random events.
+    pub(crate) story: Option<Story>,
     pub(crate) next_id: u64,
     last_id: u64,
     build: Build,
@@ -109,9 +115,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, build: Build) -> Check<World> {
-        let mut random = Random::new(seed);
-        let plan = Plan::draw(&mut random);
+    pub(crate) fn new(plan: Plan, random: Random, build: Build) -> Check<World> {
         let founders = plan.founders;
         let mut world = World {
             plan,
@@ -131,6 +135,7 @@ impl World {
             healed: false,
             trace: 0,
             verbose: false,
+            story: None,
             next_id: founders + 1,
             last_id: 0,
             build,
@@ -155,7 +160,17 @@ impl World {
         self.events.insert((self.now + delay, self.sequence), event);
     }
 
-    /// The next event.
+    /// Adds a request or a fault to the story, and to the verbose output.
+    pub(crate) fn note(&self, what: fmt::Arguments<'_>) {
+        if self.verbose {
+            eprintln!("  {what}");
+        }
+        if let Some(story) = &self.story {
+            story.borrow_mut().push(format!("at {} ms, {what}", self.now));
+        }
+    }
+
+    /// Runs the next event.
     pub(crate) fn step(&mut self) -> Check {
         let ((time, _), event) = self.events.pop_first().ok_or("nothing will ever happen again")?;
         self.now = time;
@@ -217,6 +232,7 @@ impl World {
                 self.bring_back(id);
                 Ok(())
             }
+            Event::Client | Event::Fault if self.story.is_some() => Ok(()),
             Event::Client => {
                 if !self.healed {
                     self.after(self.plan.client_every, Event::Client);
@@ -377,11 +393,26 @@ impl World {
         self.members.values().filter(|member| member.process.is_some()).map(|member| member.id).collect()
     }
 
-    fn client(&mut self) -> Check {
+    /// Lets a client of a random running member make a request.
+    pub(crate) fn client(&mut self) -> Check {
         let mut up = self.up();
         up.retain(|id| self.members[id].busy_until <= self.now);
         let Some(id) = self.random.pick(&up).filter(|_| !self.healed) else { return Ok(()) };
-        self.run(id, |process, around| process.call(around, |machine, context| machine.request(context)))?;
+        self.note(format_args!("a client of member {id} makes a request"));
+        let story = self.story.clone();
+        let command_prefix = self.build.command_prefix;
+        self.run(id, |process, around| {
+            process.call(around, |machine, context| {
+                machine.request(context)?;
+                if let Some(story) = story {
+                    let calls: Vec<_> =
+                        context.calls.iter().map(|call| call.describe(command_prefix)).collect();
+                    *story.borrow_mut().last_mut().expect("was just noted") +=
+                        &format!(": {}", calls.join(", "));
+                }
+                Ok(())
+            })
+        })?;
         self.replay_read_round(id)
     }
 }

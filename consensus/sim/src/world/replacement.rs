@@ -11,6 +11,7 @@ impl World {
         let old = self.random.pick(&voters).ok_or("the cluster has no voter")?;
         let new = self.next_id;
         self.next_id += 1;
+        self.note(format_args!("an operator replaces member {old} by the empty member {new}"));
         let applied = self.oracle.last_applied();
         self.change_until(ConfChangeType::ConfChangeAddLearnerNode, new, |world| {
             world.members.contains_key(&new)
@@ -35,11 +36,16 @@ impl World {
         done: impl Fn(&World) -> bool,
     ) -> Check {
         let change = ConfChange { r#type: Some(kind.into()), node_id: Some(id), ..Default::default() };
+        // A script's own steps are its only requests: the shrinker could not remove those made here.
+        let is_scripted = self.story.is_some();
         self.until(
             |process, around| {
                 let node = process.replica.node();
                 if node.leads_in(node.term()) {
                     process.propose_change(change.clone(), around);
+                }
+                if is_scripted {
+                    return Ok(());
                 }
                 process.call(around, |machine, context| machine.request(context))
             },
