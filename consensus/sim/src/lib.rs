@@ -8,10 +8,8 @@ mod member;
 mod oracle;
 mod plan;
 mod random;
-mod release;
 mod replicated;
 mod simulation;
-mod twins;
 mod world;
 
 #[cfg(feature = "proptest")]

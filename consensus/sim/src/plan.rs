@@ -4,8 +4,10 @@
 //! happens. So each seed draws its own: some networks lose a lot, some disks are slow, some runs are mostly
 //! membership changes.
 
+use crate::machine::Check;
 use crate::random::Random;
-use crate::release::Release;
+use oxetcd_consensus::Node;
+use oxetcd_consensus::raftpb::{Message, MessageType};
 
 /// The tick length of an accurate clock.
 pub(crate) const TICK: u64 = 100;
@@ -19,6 +21,37 @@ pub(crate) enum Gate {
     Library,
     /// As a [`Driver`](oxetcd_consensus::Driver): all messages pass.
     Open,
+}
+
+/// What a member behaves like until its next start. All releases host the same replica, and differ in how they treat
+/// proposals and dead leaders. A *stamp* is the term in a forwarded proposal, outside which it must be dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    /// Declares fast failover, and uses it under a leader that declares it too.
+    Current,
+    /// An earlier release of ours. It drops stamped proposals, and holds the others until there is a leader.
+    Earlier,
+    /// etcd. It takes a stamp for the sender's term, and drops the proposals that it cannot pass on at once.
+    Etcd,
+}
+
+impl Release {
+    /// Whether `node` gets to see `message`. Fails if the message would harm this program.
+    pub(crate) fn receives(self, message: &Message, node: &Node) -> Check<bool> {
+        if message.r#type() != MessageType::MsgProp {
+            return Ok(true);
+        }
+        let stamp = message.term();
+        let would_forward = stamp == node.term() && node.takes_proposals() && !node.leads_in(stamp);
+        match self {
+            Release::Current => Ok(true),
+            Release::Earlier => Ok(stamp == 0),
+            Release::Etcd if would_forward || stamp > node.term() => {
+                Err(format!("etcd gets a proposal with the stamp {stamp}, a term that it has not led").into())
+            }
+            Release::Etcd => Ok(node.takes_proposals()),
+        }
+    }
 }
 
 /// The parameters of a run. Times are in milliseconds, probabilities in thousandths.

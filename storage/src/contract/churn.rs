@@ -1,6 +1,6 @@
 //! Disk use under steady overwrites and compactions.
 
-use super::Subject;
+use super::{Subject, open_new};
 use crate::{Batch, Durability, Engine, Table};
 use bytes::Bytes;
 use std::{cell::Cell, fs, os::unix::fs::MetadataExt, path::Path};
@@ -49,8 +49,7 @@ pub(super) fn files_level_off_under_churn<S: Subject>(subject: &S) {
 /// stay below it. The run therefore continues until the files are smaller than all values written so far, which
 /// proves that space is reclaimed, or until they exceed the limit.
 fn churn<S: Subject>(subject: &S, keys: usize, value_bytes: usize, limit_bytes: u64) -> u64 {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (dir, engine) = open_new(subject);
     let mut rng = fastrand::Rng::with_seed(1);
     // Values are slices of this, so that they do not compress.
     let mut noise = vec![0; 2 * BATCH_BYTES];

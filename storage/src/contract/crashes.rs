@@ -3,11 +3,13 @@
 use super::{
     Child, Model, Subject,
     child::{report, reports},
+    files::entries,
+    open_new,
 };
 use crate::{Batch, Durability, Engine, Table};
 use std::{
     fs,
-    path::{Path, PathBuf},
+    path::Path,
     sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
@@ -86,17 +88,6 @@ pub(super) fn commit_beside_defragmenting<S: Subject>(subject: &S, dir: &Path) {
     });
 }
 
-/// Names of all files below a directory, skipping any that disappear during the scan.
-fn names(dir: &Path) -> Vec<PathBuf> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        names.extend(self::names(&entry.path()));
-        names.push(entry.path());
-    }
-    names.sort();
-    names
-}
-
 /// Kills a committing process in each stage of a defragmentation. Stages are detected by files being created, removed
 /// or renamed. An engine that works in place is killed after a few rounds.
 pub(super) fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Subject>(
@@ -115,14 +106,14 @@ pub(super) fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Sub
             Some((batch.parse::<u64>().ok()?, rounds.parse::<usize>().ok()?))
         });
         let first = reports.next().expect("the child failed: see its output");
-        let (mut seen, mut left, began) = (names(dir.path()), changes, Instant::now());
+        let (mut seen, mut left, began) = (entries(dir.path()), changes, Instant::now());
         let rounds = AtomicUsize::new(0);
         let (reported, _) = std::thread::scope(|scope| {
             let reader =
                 scope.spawn(|| reports.inspect(|(_, now)| rounds.store(*now, Ordering::Relaxed)).last());
             let is_running = || !reader.is_finished() && began.elapsed() < TIMEOUT;
             while left > 0 && rounds.load(Ordering::Relaxed) <= first.1 + changes && is_running() {
-                let now = names(dir.path());
+                let now = entries(dir.path());
                 if now != seen {
                     (seen, left) = (now, left - 1);
                 }
@@ -156,8 +147,7 @@ pub(super) fn killed_processes_lose_no_commit<S: Subject>(subject: &S, child: &C
 }
 
 pub(super) fn copies_of_files_between_commits_are_whole<S: Subject>(subject: &S) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (dir, engine) = open_new(subject);
     for n in 1..=24 {
         engine.commit(&numbered(n), Durability::Synced).expect("commit");
         if n == 12 {

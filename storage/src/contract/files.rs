@@ -2,7 +2,10 @@
 
 use super::{Child, Model, Subject, child::reports};
 use crate::{Batch, Durability, Engine, Error, Table};
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 fn commit_something(engine: &dyn Engine) -> Model {
     let mut batch = Batch::new();
@@ -33,18 +36,18 @@ pub(super) fn a_directory_has_one_user<S: Subject>(subject: &S, child: &Child) {
 pub(super) fn foreign_files_are_refused<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     drop(commit_something(&subject.open(dir.path()).expect("an empty directory")));
-    overwrite(dir.path());
+    for path in entries(dir.path()).iter().filter(|path| !path.is_dir()) {
+        let length = path.metadata().expect("metadata").len();
+        fs::write(path, vec![0x5a; length as usize]).expect("overwrite");
+    }
     let error = subject.open(dir.path()).err().expect("files full of nonsense");
     assert!(matches!(error, Error::Corrupt(_)), "{error}");
 }
 
-fn overwrite(dir: &Path) {
-    for entry in fs::read_dir(dir).expect("list") {
-        let path = entry.expect("list").path();
-        match fs::metadata(&path).expect("look").len() {
-            _ if path.is_dir() => overwrite(&path),
-            0 => {}
-            len => fs::write(&path, vec![0x5a; len as usize]).expect("overwrite"),
-        }
-    }
+/// The paths of all files and directories below `dir`, sorted. It skips those that the engine removes meanwhile.
+pub(super) fn entries(dir: &Path) -> Vec<PathBuf> {
+    let children = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut paths: Vec<_> = children.flat_map(|path| entries(&path).into_iter().chain([path])).collect();
+    paths.sort();
+    paths
 }

@@ -21,7 +21,7 @@
 //!
 //! * `model`: random histories against sorted maps, with reopenings, checkpoints and defragmenting.
 //! * `reads`, `sizes`, `syncs`: edge cases of single calls.
-//! * `views`, `large`: what readers see during concurrent commits, in batches and scans of up to 33,000 records and 4 MiB.
+//! * `views`: what readers see during concurrent commits, in batches and scans of up to 33,000 records and 4 MiB.
 //! * `crashes`, `full`, `files` (durable engines only): killed processes, full disks, locked or damaged directories.
 //!   For a child process the test binary runs itself with only the test `child`.
 //! * `neighbours` (only with `durable, strict`): forked children, other readers of the files, owners and modes.
@@ -42,13 +42,11 @@
 //! syncs the wrong file, or in the wrong order, passes. Below the level `bounded`, so does one that never syncs.
 
 pub mod bench;
-mod brief;
 mod child;
 mod churn;
 mod crashes;
 mod files;
 mod full;
-mod large;
 mod model;
 mod neighbours;
 mod reads;
@@ -135,6 +133,13 @@ pub struct Waiver {
     pub check: &'static str,
     /// Why the engine cannot pass it.
     pub reason: &'static str,
+}
+
+/// Opens the engine in a new temporary directory, which exists until the first result is dropped.
+fn open_new<S: Subject>(subject: &S) -> (tempfile::TempDir, S::Engine) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let engine = subject.open(dir.path()).expect("an engine opens in an empty directory");
+    (dir, engine)
 }
 
 /// Reports that this machine cannot run a check. It does the same as `oxetcd_testkit::skip`, on which a published

@@ -5,6 +5,7 @@
 use super::{
     Child, Subject,
     child::{NO_SETUP, PASSED, STARTED, report},
+    files::entries,
     sizes::fill_from,
 };
 use crate::{Batch, Durability, Engine, Table};
@@ -14,7 +15,7 @@ use std::{
         fs::{FileExt, MetadataExt, PermissionsExt, chown},
         process::CommandExt,
     },
-    path::{Path, PathBuf},
+    path::Path,
     process::Command,
     sync::atomic::{AtomicBool, Ordering},
     thread,
@@ -108,12 +109,6 @@ fn descriptors_below(dir: &Path) -> usize {
     let dir = dir.canonicalize().expect("the directory");
     let open = fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
     open.filter(|fd| fs::read_link(fd.path()).is_ok_and(|path| path.starts_with(&dir))).count()
-}
-
-/// Everything below `dir`.
-fn entries(dir: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    paths.flat_map(|path| entries(&path).into_iter().chain([path])).collect()
 }
 
 pub(super) fn defragmenting_keeps_owners_and_modes<S: Subject>(subject: &S) {

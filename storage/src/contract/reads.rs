@@ -2,17 +2,11 @@
 
 use super::{
     Model, Subject,
-    brief::brief,
-    model::{has_files, patterned},
+    model::{brief, has_files, patterned},
+    open_new,
 };
 use crate::{Batch, Durability, Engine, Table};
 use std::ops::ControlFlow::{Break, Continue};
-
-fn open<S: Subject>(subject: &S) -> (tempfile::TempDir, S::Engine) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
-    (dir, engine)
-}
 
 fn scan_keys(engine: &dyn Engine, table: Table, from: &[u8], to: Option<&[u8]>, stop: usize) -> Vec<Vec<u8>> {
     let mut keys = Vec::new();
@@ -25,7 +19,7 @@ fn scan_keys(engine: &dyn Engine, table: Table, from: &[u8], to: Option<&[u8]>, 
 }
 
 pub(super) fn scans_keep_their_bounds<S: Subject>(subject: &S) {
-    let (_dir, engine) = open(subject);
+    let (_dir, engine) = open_new(subject);
     let mut batch = Batch::new();
     for table in Table::ALL {
         for key in [&b"\x00"[..], b"a", b"aa", b"b", b"\xff", b"\xff\xff"] {
@@ -57,7 +51,7 @@ pub(super) fn scans_keep_their_bounds<S: Subject>(subject: &S) {
 }
 
 pub(super) fn lookups_answer_in_order<S: Subject>(subject: &S) {
-    let (_dir, engine) = open(subject);
+    let (_dir, engine) = open_new(subject);
     let mut batch = Batch::new();
     (0..100_u8).for_each(|n| _ = batch.put(Table::Key, vec![n], vec![n; usize::from(n) * 100]));
     engine.commit(&batch, Durability::Buffered).expect("commit");
@@ -76,7 +70,7 @@ pub(super) fn lookups_answer_in_order<S: Subject>(subject: &S) {
 }
 
 pub(super) fn later_changes_of_a_batch_win<S: Subject>(subject: &S) {
-    let (_dir, engine) = open(subject);
+    let (_dir, engine) = open_new(subject);
     let mut batch = Batch::new();
     batch.put(Table::Meta, "a", "1").delete(Table::Meta, "a").put(Table::Meta, "b", "1").put(
         Table::Meta,
@@ -98,7 +92,7 @@ pub(super) fn later_changes_of_a_batch_win<S: Subject>(subject: &S) {
 }
 
 pub(super) fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
-    let (dir, mut engine) = open(subject);
+    let (dir, mut engine) = open_new(subject);
     let mut batch = Batch::new();
     batch.put(Table::Key, "empty value", "").put(Table::Key, "large", patterned(10 << 20));
     let lengths = [1, 254, 255, 256, 510, 511, 512, 513, 1023, 2000, 4096, 32 << 10];
@@ -138,7 +132,7 @@ pub(super) fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
 }
 
 pub(super) fn visitors_may_read<S: Subject>(subject: &S) {
-    let (_dir, engine) = open(subject);
+    let (_dir, engine) = open_new(subject);
     let mut batch = Batch::new();
     (0..50_u8)
         .for_each(|n| _ = batch.put(Table::Key, vec![n], vec![n]).put(Table::Lease, vec![n], vec![n, n]));

@@ -1,6 +1,6 @@
 //! Damaged files: recovery never destroys what it recovers from.
 
-use super::{Model, Subject, crashes::copy_files, proptest::test_runner::RngSeed};
+use super::{Model, Subject, crashes::copy_files, files::entries, proptest::test_runner::RngSeed};
 use crate::{Batch, Durability, Engine, Table};
 use fastrand::Rng;
 use std::{
@@ -126,17 +126,9 @@ fn open_damaged<S: Subject>(subject: &S, dir: &Path, name: &Path, case: &str) {
 
 /// The files below `root`, by their relative paths.
 fn contents(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let (mut files, mut dirs) = (BTreeMap::new(), vec![root.to_owned()]);
-    while let Some(dir) = dirs.pop() {
-        for entry in fs::read_dir(dir).expect("list") {
-            let path = entry.expect("list").path();
-            if path.is_dir() {
-                dirs.push(path);
-            } else {
-                let name = path.strip_prefix(root).expect("it is below the root");
-                files.insert(name.to_owned(), fs::read(&path).expect("read"));
-            }
-        }
-    }
-    files
+    let read = |path: PathBuf| {
+        let name = path.strip_prefix(root).expect("it is below the root");
+        (name.to_owned(), fs::read(&path).expect("read"))
+    };
+    entries(root).into_iter().filter(|path| !path.is_dir()).map(read).collect()
 }

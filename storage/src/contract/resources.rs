@@ -4,6 +4,7 @@ use super::{
     Child, Model, Subject,
     child::{PASSED, STARTED, report},
     full::run_on_small_disk,
+    open_new,
     sizes::fill_from,
 };
 use crate::{Batch, Durability, Engine, Table};
@@ -57,8 +58,7 @@ fn fill_compressible(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
 /// The records here compress, so their own size is no useful bound for an engine that compresses them.
 pub(super) fn a_backup_adds_nothing_to_the_bytes_in_use<S: Subject>(subject: &S) {
     const RECORDS: u64 = 2048;
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (_dir, engine) = open_new(subject);
     fill_compressible(&engine, 0..RECORDS);
     engine.defragment().expect("defragment");
     let before = engine.size().expect("size").in_use_bytes;

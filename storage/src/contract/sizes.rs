@@ -1,6 +1,6 @@
 //! Size reporting and defragmentation.
 
-use super::{Model, Subject};
+use super::{Model, Subject, open_new};
 use crate::{Batch, Durability, Engine, Size, Table};
 use std::{
     sync::atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -30,8 +30,7 @@ pub(super) fn fill_from(engine: &dyn Engine, start: u64) {
 }
 
 pub(super) fn sizes_are_plausible<S: Subject>(subject: &S) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (_dir, engine) = open_new(subject);
     let Size { total_bytes: empty, .. } = engine.size().expect("size");
     let preallocated = subject.preallocated_bytes();
     assert!(
@@ -47,8 +46,7 @@ pub(super) fn sizes_are_plausible<S: Subject>(subject: &S) {
 }
 
 pub(super) fn checkpoints_do_not_count_as_in_use<S: Subject>(subject: &S) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (_dir, engine) = open_new(subject);
     fill(&engine);
     let before = engine.size().expect("size");
     let _checkpoint = engine.checkpoint().expect("checkpoint");
@@ -58,8 +56,7 @@ pub(super) fn checkpoints_do_not_count_as_in_use<S: Subject>(subject: &S) {
 }
 
 pub(super) fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (_dir, engine) = open_new(subject);
     engine.defragment().expect("defragment without a record");
     fill(&engine);
     let full = engine.size().expect("size");
@@ -93,8 +90,7 @@ pub(super) fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
 }
 
 pub(super) fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (dir, engine) = open_new(subject);
     fill(&engine);
     let (mut model, is_over) = (Model::read(&engine), AtomicBool::new(false));
     std::thread::scope(|scope| {
@@ -133,8 +129,7 @@ pub(super) fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S)
     if !subject.defragments_beside_commits() {
         return eprintln!("not applicable: the engine does not defragment beside commits");
     }
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (_dir, engine) = open_new(subject);
     for first in (0..4000_u64).step_by(500) {
         let mut batch = Batch::new();
         (first..first + 500).for_each(|n| _ = batch.put(Table::Key, n.to_be_bytes().to_vec(), vec![7; 4000]));

@@ -3,14 +3,13 @@
 use super::{
     Child, Model, Subject,
     child::{NO_SETUP, PASSED, STARTED, report},
-    skip,
+    open_new, skip,
 };
 use crate::{Batch, Durability, Engine, Table};
 use std::path::Path;
 
 pub(super) fn a_sync_changes_no_records<S: Subject>(subject: &S) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (_dir, engine) = open_new(subject);
     let mut model = Model::new();
     engine.sync().expect("sync without a record");
     Model::read(&engine).assert_is(&model, "after a sync without a record");

@@ -1,12 +1,28 @@
 //! The isolation of readers from concurrent commits.
 
-use super::{Model, Subject, brief::same, large};
-use crate::{Batch, Durability, Engine, Table};
+use super::{Model, Subject, model::same, open_new};
+use crate::{Batch, Durability, Engine, Result, Table, Visit};
+use bytes::Bytes;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     ops::ControlFlow::Continue,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Barrier,
+        atomic::{AtomicBool, Ordering},
+        mpsc,
+    },
+    thread,
+    time::Duration,
 };
+
+/// The records of a large batch: more rows than fit in an SQL statement of 65,535 parameters.
+const RECORDS: u32 = 33_000;
+/// With values of this size, a batch exceeds the 4 MiB of a gRPC message.
+const VALUE_BYTES: usize = 128;
+const FIRST: u32 = 0;
+const LAST: u32 = RECORDS - 1;
+/// How long a scan waits for a commit beside it. An engine may hold the commit back until the scan ends.
+const COMMIT_WAIT: Duration = Duration::from_secs(2);
 
 /// Batch `n`: in each table, stores `n` under the first and last key, and leaves `n % 16` records between
 /// them. A reader can thus detect a mix of batches.
@@ -25,7 +41,7 @@ fn numbered(n: u64) -> Batch {
 }
 
 /// Returns the number of the batch that a scan sees. Panics if the scan mixes batches.
-fn number_of(mut scan: impl FnMut(&mut crate::Visit<'_>) -> crate::Result<()>) -> u64 {
+fn number_of(mut scan: impl FnMut(&mut Visit<'_>) -> Result<()>) -> u64 {
     let (mut numbers, mut between) = (BTreeSet::new(), 0);
     scan(&mut |key, value| {
         match key {
@@ -43,17 +59,16 @@ fn number_of(mut scan: impl FnMut(&mut crate::Visit<'_>) -> crate::Result<()>) -
 
 pub(super) fn batches_are_seen_whole<S: Subject>(subject: &S) {
     small_batches_are_seen_whole(subject);
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    large::are_isolated(&subject.open(dir.path()).expect("an empty directory"));
+    let (_dir, engine) = open_new(subject);
+    large_batches_are_seen_whole(&engine);
 }
 
 fn small_batches_are_seen_whole<S: Subject>(subject: &S) {
     const BATCHES: u64 = 150;
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (_dir, engine) = open_new(subject);
     engine.commit(&numbered(0), Durability::Buffered).expect("commit");
     let is_over = AtomicBool::new(false);
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
         let readers = [0, 1].map(|reader| {
             let (engine, is_over) = (&engine, &is_over);
             scope.spawn(move || {
@@ -94,8 +109,7 @@ fn small_batches_are_seen_whole<S: Subject>(subject: &S) {
 }
 
 pub(super) fn checkpoints_stay_as_they_were<S: Subject>(subject: &S) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine = subject.open(dir.path()).expect("an empty directory");
+    let (_dir, engine) = open_new(subject);
     let mut model = Model::new();
     let mut checkpoints = vec![(engine.checkpoint().expect("checkpoint"), model.clone())];
     for n in 0..60_u64 {
@@ -119,7 +133,7 @@ pub(super) fn checkpoints_stay_as_they_were<S: Subject>(subject: &S) {
     }
     // A scan from the middle, on another thread, as snapshots are sent from any thread.
     let (checkpoint, wanted) = checkpoints.swap_remove(1);
-    let from_m = std::thread::spawn(move || {
+    let from_m = thread::spawn(move || {
         let mut keys = Vec::new();
         let visit = &mut |key: &[u8], _: &[u8]| {
             keys.push(key.to_vec());
@@ -136,4 +150,63 @@ pub(super) fn checkpoints_stay_as_they_were<S: Subject>(subject: &S) {
         Model::read_checkpoint(checkpoint.as_ref()).assert_is(&wanted, "a checkpoint");
     }
     Model::read(&engine).assert_is(&model, "the engine");
+}
+
+/// Checks batches and scans that are too large for one call of a typical backend, on an empty engine.
+fn large_batches_are_seen_whole(engine: &dyn Engine) {
+    // New records, and then changed ones.
+    for version in [1, 2] {
+        commit_is_atomic(engine, version);
+    }
+    scan_has_one_view(engine, 3, |visit| engine.scan(Table::Key, b"", None, visit));
+    scan_has_one_view(engine, 4, |visit| engine.checkpoint()?.scan(Table::Key, b"", visit));
+}
+
+fn batch_of(records: impl IntoIterator<Item = u32>, version: u8) -> Batch {
+    let (mut batch, value) = (Batch::new(), Bytes::from(vec![version; VALUE_BYTES]));
+    for record in records {
+        batch.put(Table::Key, record.to_be_bytes().to_vec(), value.clone());
+    }
+    batch
+}
+
+/// Reads both ends of a batch in turn while it is committed. Once one has changed, the other must have too.
+fn commit_is_atomic(engine: &dyn Engine, version: u8) {
+    let (batch, start) = (batch_of(FIRST..=LAST, version), Barrier::new(2));
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            start.wait();
+            engine.commit(&batch, Durability::Buffered).expect("commit");
+        });
+        start.wait();
+        let mut is_whole = true;
+        while !writer.is_finished() {
+            let read = |record: u32| engine.get(Table::Key, &record.to_be_bytes()).expect("get");
+            is_whole &= [FIRST, LAST, FIRST].map(read).is_sorted();
+            thread::yield_now();
+        }
+        assert!(is_whole, "a reader saw part of a batch of {RECORDS} changes");
+    });
+}
+
+/// Changes both ends of the table in one batch while `scan` is at its first record.
+fn scan_has_one_view(engine: &dyn Engine, version: u8, scan: impl FnOnce(&mut Visit<'_>) -> Result<()>) {
+    let mut seen = BTreeMap::new();
+    thread::scope(|scope| {
+        scan(&mut |key, value| {
+            if seen.is_empty() {
+                let (committed, wait) = mpsc::channel();
+                scope.spawn(move || {
+                    engine.commit(&batch_of([FIRST, LAST], version), Durability::Buffered).expect("commit");
+                    _ = committed.send(());
+                });
+                _ = wait.recv_timeout(COMMIT_WAIT);
+            }
+            seen.insert(u32::from_be_bytes(key.try_into().expect("a key of 4 bytes")), value[0]);
+            Continue(())
+        })
+        .expect("scan");
+    });
+    assert_eq!(seen.len(), RECORDS as usize, "the number of records in a long scan");
+    assert_eq!(seen[&FIRST], seen[&LAST], "a scan of {RECORDS} records saw part of a later batch");
 }

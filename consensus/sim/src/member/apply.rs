@@ -45,6 +45,23 @@ impl Process {
         Ok(())
     }
 
+    /// Proposes an empty command of the simulator's own.
+    pub(crate) fn propose_empty(&mut self, around: &mut Around<'_>) -> Check {
+        self.call(around, |_, context| {
+            context.propose("");
+            Ok(())
+        })
+    }
+
+    /// Begins a linearizable read of the simulator's own.
+    pub(crate) fn begin_read(&mut self, around: &mut Around<'_>) -> Check {
+        self.call(around, |_, context| {
+            context.read();
+            Ok(())
+        })
+    }
+
+    /// Proposes a membership change, under a new request id.
     pub(crate) fn propose_change(&mut self, change: ConfChange, around: &mut Around<'_>) {
         *around.last_id += 1;
         self.wait_for(*around.last_id, around);

@@ -6,11 +6,10 @@ mod start;
 
 use crate::machine::Machine;
 use crate::oracle::Oracle;
-use crate::plan::{Plan, TICK};
+use crate::plan::{Plan, Release, TICK};
 use crate::random::Random;
-use crate::release::Release;
 use oxetcd_consensus::disk::MemDisk;
-use oxetcd_consensus::raftpb::{ConfChange, ConfState, Entry, Message, Snapshot};
+use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, Message, Snapshot};
 use oxetcd_consensus::replica::{Host, Input};
 use oxetcd_consensus::{Replica, SnapStore, Wal};
 use std::cell::Cell;
@@ -22,6 +21,11 @@ pub(crate) use start::Build;
 const TIMEOUT: u64 = 70 * TICK;
 /// One in this many proposals is withdrawn at any tick that finds it unsent. Few would last until their timeout.
 const EARLY_WITHDRAWALS: u64 = 8;
+
+/// A membership change of the member `id`.
+pub(crate) fn conf_change(kind: ConfChangeType, id: u64) -> ConfChange {
+    ConfChange { r#type: Some(kind.into()), node_id: Some(id), ..Default::default() }
+}
 
 /// The environment of a member.
 pub(crate) struct Around<'a> {

@@ -3,9 +3,8 @@
 use super::{Around, Clock, Member, Process, RaftThread, TIMEOUT, View};
 use crate::counts::Seen;
 use crate::machine::{Check, Machine};
-use crate::plan::{Plan, TICK};
+use crate::plan::{Plan, Release, TICK};
 use crate::random::Random;
-use crate::release::Release;
 use bytes::Bytes;
 use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::node::bootstrap;

@@ -5,8 +5,8 @@
 
 use super::World;
 use crate::machine::Check;
-use crate::plan::TICK;
-use crate::release::Release;
+use crate::member::Process;
+use crate::plan::{Release, TICK};
 
 const ELECTION_TICKS: u64 = 10;
 pub(super) const ELECTION: u64 = ELECTION_TICKS * TICK;
@@ -61,12 +61,7 @@ impl World {
         let stamping: Vec<u64> =
             followers.iter().copied().filter(|id| self.is_current(*id) && self.is_current(leader)).collect();
         for &id in followers {
-            self.run(id, |process, around| {
-                process.call(around, |_, context| {
-                    context.propose("");
-                    Ok(())
-                })
-            })?;
+            self.run(id, Process::propose_empty)?;
             let pause = self.random.below(8);
             self.pass(pause)?;
         }

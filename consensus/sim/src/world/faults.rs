@@ -2,11 +2,11 @@
 
 use oxetcd_consensus::disk::Fault;
 use oxetcd_consensus::node::Role;
-use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState};
+use oxetcd_consensus::raftpb::{ConfChangeType, ConfState};
 
 use crate::counts::Seen;
 use crate::machine::Check;
-use crate::member::Member;
+use crate::member::{Member, conf_change};
 use crate::plan::{FaultKind, TICK};
 use crate::world::{Event, World};
 use oxetcd_consensus::replica::Input;
@@ -188,7 +188,7 @@ impl World {
         }
         self.note(format_args!("an operator sends {kind:?} for member {node_id} to member {id}"));
         self.next_id += u64::from(node_id == new);
-        let change = ConfChange { r#type: Some(kind.into()), node_id: Some(node_id), ..Default::default() };
+        let change = conf_change(kind, node_id);
         self.run(id, |process, around| {
             process.propose_change(change, around);
             Ok(())

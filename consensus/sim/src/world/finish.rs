@@ -2,7 +2,7 @@
 
 use super::{Event, World};
 use crate::counts::Seen;
-use crate::machine::{Check, Context};
+use crate::machine::Check;
 use crate::member::{Around, Member, Process};
 use crate::plan::TICK;
 
@@ -23,16 +23,13 @@ impl World {
             (member.busy_until, member.disk_hangs_until) = (0, 0);
             member.disk.heal();
         }
-        self.members
-            .keys()
-            .copied()
-            .collect::<Vec<_>>()
-            .into_iter()
-            .for_each(|id| self.after(1, Event::Start { id }));
+        for id in Vec::from_iter(self.members.keys().copied()) {
+            self.after(1, Event::Start { id });
+        }
         self.await_write()?;
         let (reads, first_id) = (self.oracle.counts.of(Seen::Read), self.last_id + 1);
         let ids = first_id..first_id + self.current().len() as u64;
-        self.until(client(|context| context.read()), |world| {
+        self.until(Process::begin_read, |world| {
             let settled = |id: &u64| {
                 world.process(*id).is_some_and(|process| {
                     let has_served = process.view.waiting.range(ids.clone()).next().is_none();
@@ -51,7 +48,7 @@ impl World {
     /// Waits until a new write is acknowledged.
     pub(super) fn await_write(&mut self) -> Check {
         let before = self.oracle.last_applied();
-        self.until(client(|context| context.propose("")), |world| world.oracle.known > before)
+        self.until(Process::propose_empty, |world| world.oracle.known > before)
     }
 
     /// Sends `request` to every member, and retries until `done`. An attempt does not count against `TRIES` if members
@@ -96,16 +93,6 @@ impl World {
             Some((members, _)) => [members.voters, members.learners].concat(),
             None => self.up(),
         }
-    }
-}
-
-/// A request of the simulator's own, which bypasses the machine's clients.
-fn client(request: fn(&mut Context<'_>) -> u64) -> impl Fn(&mut Process, &mut Around<'_>) -> Check {
-    move |process, around| {
-        process.call(around, |_, context| {
-            request(context);
-            Ok(())
-        })
     }
 }
 

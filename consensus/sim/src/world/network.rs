@@ -3,8 +3,8 @@
 
 use super::{Event, World};
 use crate::machine::Check;
+use crate::plan::Release;
 use crate::random::mix;
-use crate::release::Release;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use oxetcd_consensus::replica::Input;
 

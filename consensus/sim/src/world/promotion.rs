@@ -6,7 +6,8 @@
 use super::World;
 use super::drill::{BRIEFLY, ELECTION};
 use crate::machine::Check;
-use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, Message};
+use crate::member::conf_change;
+use oxetcd_consensus::raftpb::{ConfChangeType, Message};
 
 /// The entry that promotes a learner.
 #[derive(Clone, Copy)]
@@ -58,14 +59,11 @@ impl World {
         let index = self.oracle.last_applied() + 1;
         self.promotion = Some(Promotion { learner, index });
         let kind = ConfChangeType::ConfChangeAddNode;
-        let change = ConfChange { r#type: Some(kind.into()), node_id: Some(learner), ..Default::default() };
+        let change = conf_change(kind, learner);
         self.run(leader, |process, around| {
             process.propose_change(change, around);
             process.work(around)?;
-            process.call(around, |_, context| {
-                context.propose("");
-                Ok(())
-            })
+            process.propose_empty(around)
         })?;
         self.pass(BRIEFLY)?;
         let status = self.process(learner).ok_or("the learner is down")?.replica.node().status();

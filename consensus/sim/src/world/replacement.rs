@@ -2,7 +2,8 @@
 
 use super::World;
 use crate::machine::Check;
-use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState};
+use crate::member::conf_change;
+use oxetcd_consensus::raftpb::{ConfChangeType, ConfState};
 
 impl World {
     /// Adds a learner, promotes it and removes a voter, in a cluster that has recovered from its faults.
@@ -35,7 +36,7 @@ impl World {
         id: u64,
         done: impl Fn(&World) -> bool,
     ) -> Check {
-        let change = ConfChange { r#type: Some(kind.into()), node_id: Some(id), ..Default::default() };
+        let change = conf_change(kind, id);
         // A script's own steps are its only requests: the shrinker could not remove those made here.
         let is_scripted = self.story.is_some();
         self.until(

@@ -5,9 +5,10 @@
 use super::drill::{BRIEFLY, ELECTION};
 use super::{Event, World};
 use crate::machine::Check;
+use crate::member::conf_change;
 use crate::plan::Gate;
 use oxetcd_consensus::disk::Fault;
-use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState};
+use oxetcd_consensus::raftpb::{ConfChangeType, ConfState};
 use prost::Message;
 
 impl World {
@@ -74,7 +75,7 @@ impl World {
         self.await_leader()?;
         self.pass(BRIEFLY)?;
         if let Some(leader) = self.leader().filter(|_| self.random.chance(700)) {
-            let change = ConfChange { r#type: Some(kind.into()), node_id: Some(id), ..Default::default() };
+            let change = conf_change(kind, id);
             self.run(leader, |process, around| {
                 process.propose_change(change, around);
                 Ok(())
