@@ -69,7 +69,7 @@ fn play(simulation: Simulation, script: &[Step], story: Story) -> Check {
             (Plan::simple(), Random::new(0))
         }
     };
-    let mut world = World::new(plan, random, simulation.build)?;
+    let mut world = World::new(plan, random, simulation.factories)?;
     world.verbose = simulation.verbose;
     world.story = Some(story);
     if let Some(drill) = simulation.drill {

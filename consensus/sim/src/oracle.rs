@@ -76,7 +76,7 @@ pub(crate) struct Oracle {
     /// The proposals that were reported as failed.
     failed: HashSet<u64>,
     /// The index of the newest write that was acknowledged to any client, or read.
-    pub(crate) known: u64,
+    pub(crate) newest_seen_write: u64,
     pub(crate) counts: Counts,
 }
 
@@ -220,7 +220,7 @@ impl Oracle {
             && self.leaders.range(self.term_at(index)..).any(|(_, leader)| *leader == id)
     }
 
-    /// The members at an index and the highest id until then; `None` before the last founding entry.
+    /// The members at an index and the highest id until then; `None` before the last bootstrap entry.
     pub(crate) fn members_at(&self, index: u64) -> Option<(ConfState, u64)> {
         let changes = || self.members.range(..=index).map(|(_, members)| members);
         let highest = changes().flat_map(ids).max()?;
@@ -244,7 +244,7 @@ impl Oracle {
         if index <= floor {
             return Err(SafetyError::WriteOutOfOrder { index, floor });
         }
-        self.known = self.known.max(index);
+        self.newest_seen_write = self.newest_seen_write.max(index);
         self.counts.see(Seen::Write);
         Ok(())
     }
@@ -254,7 +254,7 @@ impl Oracle {
         if index < floor {
             return Err(SafetyError::StaleRead { id, index, floor });
         }
-        self.known = self.known.max(self.last_write(index));
+        self.newest_seen_write = self.newest_seen_write.max(self.last_write(index));
         self.counts.see(Seen::Read);
         Ok(())
     }

@@ -10,11 +10,11 @@ use oxetcd_consensus::Node;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 
 /// The tick length of an accurate clock.
-pub(crate) const TICK: u64 = 100;
+pub(crate) const TICK_MS: u64 = 100;
 
 /// How hosts treat the messages of a member whose removal they have applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Gate {
+pub(crate) enum RemovedPeerFilter {
     /// As the server: no message passes, in either direction.
     Server,
     /// As [`Member`](oxetcd_consensus::Member): its messages are ignored, unless it is the leader.
@@ -57,13 +57,13 @@ impl Release {
 /// The parameters of a run. Times are in milliseconds, probabilities in thousandths.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    pub(crate) founders: u64,
+    pub(crate) initial_members: u64,
     pub(crate) election_ticks: usize,
     pub(crate) heartbeat_ticks: usize,
     pub(crate) pre_vote: bool,
     /// Each start of a member draws one of these, so members are also upgraded and rolled back.
     pub(crate) releases: &'static [Release],
-    pub(crate) gate: Gate,
+    pub(crate) removed_peer_filter: RemovedPeerFilter,
     pub(crate) max_message_bytes: u64,
     pub(crate) max_inflight: usize,
     pub(crate) max_apply_bytes: u64,
@@ -146,7 +146,7 @@ impl Plan {
     #[cfg(feature = "proptest")]
     pub(crate) fn simple() -> Plan {
         Plan {
-            founders: 3,
+            initial_members: 3,
             releases: &[Release::Current],
             loss: 0,
             duplication: 0,
@@ -166,9 +166,9 @@ impl Plan {
         let weights = USUAL_WEIGHTS
             .map(|(kind, usual)| (kind, if random.chance(700) { usual * random.between(1, 5) } else { 0 }));
         let latency = random.pick(&[(1, 5), (1, 60), (20, 40), (1, 300), (50, 500)]).unwrap_or((1, 5));
-        let down_time = random.pick(&[TICK, 10 * TICK, 40 * TICK]).unwrap_or(TICK);
+        let down_time = random.pick(&[TICK_MS, 10 * TICK_MS, 40 * TICK_MS]).unwrap_or(TICK_MS);
         Plan {
-            founders: random.pick(&[3, 3, 3, 3, 5, 5, 5, 1]).unwrap_or(3),
+            initial_members: random.pick(&[3, 3, 3, 3, 5, 5, 5, 1]).unwrap_or(3),
             election_ticks: random.between(3, 8) as usize,
             heartbeat_ticks: random.between(1, 2) as usize,
             pre_vote: random.chance(850),
@@ -193,7 +193,9 @@ impl Plan {
             releases: if random.chance(300) { MIXED } else { &[Release::Current] },
             log_memory_bytes: random.pick(&[0, 300, 2000, 1 << 20, 1 << 20]).unwrap_or(0),
             log_disk_bytes: random.pick(&[4000, 1 << 20]).unwrap_or(0),
-            gate: random.pick(&[Gate::Server, Gate::Library, Gate::Open]).unwrap_or(Gate::Open),
+            removed_peer_filter: random
+                .pick(&[RemovedPeerFilter::Server, RemovedPeerFilter::Library, RemovedPeerFilter::Open])
+                .unwrap_or(RemovedPeerFilter::Open),
         }
     }
 }

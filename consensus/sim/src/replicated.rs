@@ -90,7 +90,7 @@ impl<S: Replicated> Twins<S> {
             }
         }
         self.outputs.insert(index, output);
-        // A state can also be ahead of the snapshot: one that has survived a restart, or a founder's own.
+        // A state can also be ahead of the snapshot: one that has survived a restart, or an initial member's own.
         restore(&mut new, &before, index)
     }
 }

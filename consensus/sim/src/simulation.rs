@@ -2,7 +2,7 @@
 
 use crate::counts::Counts;
 use crate::machine::{Check, Machine};
-use crate::member::Build;
+use crate::member::Factories;
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::replicated::{Adapter, MARK, Twins};
@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 /// A cluster that is ready to run.
 pub struct Simulation {
-    pub(crate) build: Build,
+    pub(crate) factories: Factories,
     pub(crate) steps: u64,
     pub(crate) verbose: bool,
     /// Runs instead of the random faults.
@@ -44,12 +44,12 @@ pub struct Violation {
 impl Simulation {
     /// A cluster whose members each begin with the empty state that `machine` makes.
     pub fn new<M: Machine + 'static>(machine: impl Fn() -> M + 'static) -> Self {
-        let build = Build {
+        let factories = Factories {
             machine: Box::new(move || Box::new(machine())),
             prepare: Box::new(|_| {}),
             command_prefix: b"",
         };
-        Simulation { build, steps: 1000, verbose: false, drill: None, replaces_member: false }
+        Simulation { factories, steps: 1000, verbose: false, drill: None, replaces_member: false }
     }
 
     /// A cluster of the state that a [`Member`](oxetcd_consensus::Member) runs. `propose` makes each command. It sees the
@@ -86,7 +86,7 @@ impl Simulation {
         };
         let mut simulation = Simulation::new(machine);
         simulation.replaces_member = true;
-        simulation.build.command_prefix = MARK;
+        simulation.factories.command_prefix = MARK;
         simulation
     }
 
@@ -107,7 +107,7 @@ impl Simulation {
     #[doc(hidden)]
     #[must_use]
     pub fn failover_drill(self) -> Self {
-        Simulation { drill: Some(World::drill), ..self }
+        Simulation { drill: Some(World::failover_drill), ..self }
     }
 
     /// Replaces the random faults by the loss of a leader that promotes a learner, and checks that the others elect a successor.
@@ -134,7 +134,7 @@ impl Simulation {
     /// Calls `prepare` with every replica that starts, for example to sabotage it.
     #[must_use]
     pub fn with_replicas(mut self, prepare: impl Fn(&mut Replica<u64>) + 'static) -> Self {
-        self.build.prepare = Box::new(prepare);
+        self.factories.prepare = Box::new(prepare);
         self
     }
 
@@ -157,7 +157,7 @@ impl Simulation {
 
     fn play(self, seed: u64) -> Check<Outcome> {
         let mut random = Random::new(seed);
-        let mut world = World::new(Plan::draw(&mut random), random, self.build)?;
+        let mut world = World::new(Plan::draw(&mut random), random, self.factories)?;
         world.verbose = self.verbose;
         let done = match self.drill {
             Some(drill) => drill(&mut world),

@@ -6,7 +6,7 @@ mod start;
 
 use crate::machine::Machine;
 use crate::oracle::Oracle;
-use crate::plan::{Plan, Release, TICK};
+use crate::plan::{Plan, Release, TICK_MS};
 use crate::random::Random;
 use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, Message, Snapshot};
@@ -15,10 +15,10 @@ use oxetcd_consensus::{Replica, SnapStore, Wal};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-pub(crate) use start::Build;
+pub(crate) use start::Factories;
 
 /// The client's request timeout.
-const TIMEOUT: u64 = 70 * TICK;
+const TIMEOUT_MS: u64 = 70 * TICK_MS;
 /// One in this many proposals is withdrawn at any tick that finds it unsent. Few would last until their timeout.
 const EARLY_WITHDRAWALS: u64 = 8;
 
@@ -28,7 +28,7 @@ pub(crate) fn conf_change(kind: ConfChangeType, id: u64) -> ConfChange {
 }
 
 /// The environment of a member.
-pub(crate) struct Around<'a> {
+pub(crate) struct Env<'a> {
     pub(crate) plan: &'a Plan,
     pub(crate) random: &'a mut Random,
     pub(crate) oracle: &'a mut Oracle,
@@ -51,10 +51,10 @@ pub(crate) struct Member {
     survivor: Option<(Box<dyn Machine>, u64)>,
     pub(crate) process: Option<Process>,
     /// The number of starts.
-    pub(crate) life: u64,
+    pub(crate) incarnation: u64,
     pub(crate) clock: Clock,
     /// The end of the current pause.
-    pub(crate) busy_until: u64,
+    pub(crate) paused_until: u64,
     pub(crate) disk_hangs_until: u64,
     /// A disk fault was injected, so a disk error is not a violation.
     pub(crate) disk_may_fail: bool,
@@ -69,10 +69,10 @@ pub(crate) struct Clock {
 
 impl Clock {
     pub(crate) fn at(&self, now: u64) -> u64 {
-        self.since.1 + (now - self.since.0) * TICK / self.tick_time
+        self.since.1 + (now - self.since.0) * TICK_MS / self.tick_time
     }
 
-    pub(crate) fn set_pace(&mut self, now: u64, tick_time: u64) {
+    pub(crate) fn set_rate(&mut self, now: u64, tick_time: u64) {
         *self = Clock { since: (now, self.at(now)), tick_time };
     }
 }
@@ -87,7 +87,7 @@ pub(crate) struct Process {
     /// The times of the scheduled tick, and of the last wake-up that was scheduled before a tick.
     pub(crate) tick_at: u64,
     pub(crate) wake_at: u64,
-    pub(crate) view: View,
+    pub(crate) host: HostState,
     pub(crate) raft: RaftThread,
     pub(crate) queue: VecDeque<Committed>,
     wal: Wal,
@@ -102,8 +102,8 @@ pub(crate) struct Process {
     /// The index of the last entry written.
     logged_index: u64,
     /// Whether a sync event, or an apply event, is scheduled.
-    pub(crate) sync_coming: bool,
-    pub(crate) apply_coming: bool,
+    pub(crate) is_sync_scheduled: bool,
+    pub(crate) is_apply_scheduled: bool,
 }
 
 /// The state of the thread that hosts the replica.
@@ -123,7 +123,7 @@ pub(crate) enum Committed {
 }
 
 /// The member's state as the replica sees it.
-pub(crate) struct View {
+pub(crate) struct HostState {
     pub(crate) applied: u64,
     pub(crate) release: Release,
     /// The peers that declared fast failover when they were last heard.
@@ -131,10 +131,10 @@ pub(crate) struct View {
     /// When this process learned that its member was removed.
     pub(crate) removed_since: Option<u64>,
     /// Open requests by id.
-    pub(crate) waiting: BTreeMap<u64, Waiting>,
+    pub(crate) waiting: BTreeMap<u64, PendingRequest>,
 }
 
-pub(crate) struct Waiting {
+pub(crate) struct PendingRequest {
     /// The newest write that was known when the request began.
     floor: u64,
     began: u64,
@@ -142,7 +142,7 @@ pub(crate) struct Waiting {
     is_unsent: Cell<bool>,
 }
 
-impl Host<u64> for View {
+impl Host<u64> for HostState {
     fn applied(&self) -> u64 {
         self.applied
     }

@@ -1,6 +1,6 @@
 //! The host of the replica: the counterpart of the server's raft loop.
 
-use super::{Around, Committed, Process, RaftThread};
+use super::{Committed, Env, Process, RaftThread};
 use crate::machine::Check;
 use oxetcd_consensus::NodeError;
 use oxetcd_consensus::node::Role;
@@ -11,16 +11,16 @@ use std::{error::Error, time::Duration};
 
 impl Process {
     /// Runs until there is nothing to do, or the disk or the machine has to be waited for.
-    pub(crate) fn work(&mut self, around: &mut Around<'_>) -> Check {
-        let now = Duration::from_millis(around.clock);
+    pub(crate) fn work(&mut self, env: &mut Env<'_>) -> Check {
+        let now = Duration::from_millis(env.clock);
         loop {
-            if around.plan.apply_time == 0 {
-                self.apply(usize::MAX, around)?;
+            if env.plan.apply_time == 0 {
+                self.apply(usize::MAX, env)?;
             }
-            self.serve_reads(around)?;
+            self.serve_reads(env)?;
             match self.raft {
                 RaftThread::Syncing => return Ok(()),
-                RaftThread::AwaitingApplied(index) if self.view.applied < index => return Ok(()),
+                RaftThread::AwaitingApplied(index) if self.host.applied < index => return Ok(()),
                 RaftThread::Idle
                     if self.inbox.is_empty() && self.refusals.is_empty() && now < self.replica.deadline() =>
                 {
@@ -30,8 +30,8 @@ impl Process {
                 RaftThread::Working | RaftThread::AwaitingApplied(_) => {}
             }
             self.raft = RaftThread::Working;
-            match self.replica.work(now, &self.view)? {
-                Some(work) => self.carry_out(work, around)?,
+            match self.replica.work(now, &self.host)? {
+                Some(work) => self.carry_out(work, env)?,
                 None => self.raft = RaftThread::Idle,
             }
         }
@@ -40,14 +40,14 @@ impl Process {
     fn take_input(&mut self, now: Duration) -> Check {
         for input in self.inbox.drain(..) {
             if let Input::Step(message) = &input
-                && !self.view.release.receives(message, self.replica.node())?
+                && !self.host.release.receives(message, self.replica.node())?
             {
                 continue;
             }
-            self.replica.input(input, now, &self.view)?;
+            self.replica.input(input, now, &self.host)?;
         }
         for peer in self.refusals.drain(..) {
-            self.replica.peer_refused(peer, now, &self.view);
+            self.replica.peer_refused(peer, now, &self.host);
         }
         Ok(())
     }
@@ -55,14 +55,14 @@ impl Process {
     /// The disk finishes the sync that the member waits for.
     pub(crate) fn sync(&mut self) -> Check {
         self.wal.append(&[], None, true)?;
-        (self.raft, self.sync_coming) = (RaftThread::Working, false);
+        (self.raft, self.is_sync_scheduled) = (RaftThread::Working, false);
         Ok(())
     }
 
-    fn carry_out(&mut self, mut work: Work<u64>, around: &mut Around<'_>) -> Check {
+    fn carry_out(&mut self, mut work: Work<u64>, env: &mut Env<'_>) -> Check {
         if let Work::Append { sync, .. } = &mut work
             && *sync
-            && !around.fast_disk
+            && !env.fast_disk
         {
             // The sync is an event of its own, so that a crash can come first.
             *sync = false;
@@ -70,9 +70,9 @@ impl Process {
         }
         work.persist::<Box<dyn Error>>(&mut self.wal, &self.snaps)?;
         match work {
-            Work::Send(mut messages) => around.outbox.append(&mut messages),
+            Work::Send(mut messages) => env.outbox.append(&mut messages),
             Work::SaveSnapshot(_) | Work::RecordSnapshot(_) => {}
-            Work::Append { entries, hard_state, .. } => self.note_append(&entries, hard_state, around)?,
+            Work::Append { entries, hard_state, .. } => self.note_append(&entries, hard_state, env)?,
             Work::ReleaseLog(index) => {
                 self.wal.release_to(index);
                 self.wal.purge(1)?;
@@ -83,41 +83,41 @@ impl Process {
             }
             Work::Apply(entries) => self.queue.extend(entries.into_iter().map(Committed::Entry)),
             Work::AwaitApplied(index) => self.raft = RaftThread::AwaitingApplied(index),
-            Work::ChangeMembers(entry) => self.change_members(entry, around)?,
+            Work::ChangeMembers(entry) => self.change_members(entry, env)?,
             Work::OfferSnapshot => self.snapshot_wanted = true,
             Work::ServeReads { index, reads } => {
                 self.reads.extend(reads.into_iter().map(|read| (read, index)))
             }
-            Work::FailReads(reads) => self.view.waiting.retain(|id, _| !reads.contains(id)),
+            Work::FailReads(reads) => self.host.waiting.retain(|id, _| !reads.contains(id)),
             Work::FailProposal(id) => {
-                around.oracle.fails(id)?;
-                self.view.waiting.remove(&id);
+                env.oracle.fails(id)?;
+                self.host.waiting.remove(&id);
             }
-            Work::Report(event) => self.note(event, around)?,
+            Work::Report(event) => self.note(event, env)?,
         }
         Ok(())
     }
 
-    fn note_append(&mut self, entries: &[Entry], state: Option<HardState>, around: &mut Around<'_>) -> Check {
+    fn note_append(&mut self, entries: &[Entry], state: Option<HardState>, env: &mut Env<'_>) -> Check {
         let node = self.replica.node();
         // A sole voter that crashes before its vote is on disk wins the same term again, with other entries.
         if state.is_none() || !node.leads_in(node.term()) {
             let previous = entries.first().and_then(|first| node.term_at(first.index() - 1));
-            around.oracle.appends(node.id(), previous, entries)?;
+            env.oracle.appends(node.id(), previous, entries)?;
         }
         self.logged_index = entries.last().map_or(self.logged_index, Entry::index);
         Ok(())
     }
 
-    fn note(&mut self, event: Event, around: &mut Around<'_>) -> Check {
+    fn note(&mut self, event: Event, env: &mut Env<'_>) -> Check {
         let node = self.replica.node();
         match event {
             Event::Leader(state) => {
                 self.leads_in = (state.role == Role::Leader).then(|| node.term());
                 if self.leads_in.is_some() {
-                    around.oracle.leads(node.id(), node)?;
+                    env.oracle.leads(node.id(), node)?;
                 }
-                self.call(around, |machine, context| machine.tick(context))?;
+                self.call(env, |machine, context| machine.tick(context))?;
             }
             Event::LocalReads(on) => self.local_reads = on,
             // Simulated members send no invalid messages, so this is a bug unless the message is merely
@@ -133,16 +133,17 @@ impl Process {
         Ok(())
     }
 
-    fn change_members(&mut self, entry: Entry, around: &mut Around<'_>) -> Check {
+    fn change_members(&mut self, entry: Entry, env: &mut Env<'_>) -> Check {
         let change = ConfChange::decode(entry.data())?;
         // Validated against the applied state, as in the server.
-        let applied = around.oracle.members_at(self.view.applied);
-        let valid = applied.is_none_or(|(members, highest_id)| possible(&change, &members, highest_id));
+        let applied = env.oracle.members_at(self.host.applied);
+        let valid =
+            applied.is_none_or(|(members, highest_id)| is_valid_change(&change, &members, highest_id));
         let members =
             if valid { self.replica.change_members(&change)? } else { self.replica.node().conf_state() };
-        // Founding members know each other before the log lists them.
-        if entry.index() >= around.plan.founders {
-            around.oracle.changes_members(self.replica.node().id(), entry.index(), &members)?;
+        // Initial members know each other before the log lists them.
+        if entry.index() >= env.plan.initial_members {
+            env.oracle.changes_members(self.replica.node().id(), entry.index(), &members)?;
         }
         self.queue.push_back(Committed::Change(entry, valid.then_some(change), members));
         Ok(())
@@ -150,7 +151,7 @@ impl Process {
 }
 
 /// Whether a membership change is valid. A removed id cannot be added again.
-fn possible(change: &ConfChange, members: &ConfState, highest_id: u64) -> bool {
+fn is_valid_change(change: &ConfChange, members: &ConfState, highest_id: u64) -> bool {
     let id = change.node_id();
     let (votes, learns) = (members.voters.contains(&id), members.learners.contains(&id));
     match change.r#type() {

@@ -1,9 +1,9 @@
 //! Starting and crashing a member.
 
-use super::{Around, Clock, Member, Process, RaftThread, TIMEOUT, View};
+use super::{Clock, Env, HostState, Member, Process, RaftThread, TIMEOUT_MS};
 use crate::counts::Seen;
 use crate::machine::{Check, Machine};
-use crate::plan::{Plan, Release, TICK};
+use crate::plan::{Plan, Release, TICK_MS};
 use crate::random::Random;
 use bytes::Bytes;
 use oxetcd_consensus::disk::MemDisk;
@@ -18,7 +18,7 @@ const WAL_DIR: &str = "/data/wal";
 const SNAP_DIR: &str = "/data/snap";
 
 /// Factories for a member's parts.
-pub(crate) struct Build {
+pub(crate) struct Factories {
     pub(crate) machine: Box<dyn Fn() -> Box<dyn Machine>>,
     pub(crate) prepare: Box<Prepare>,
     /// What the machine puts before each of the user's commands. Reports leave it out.
@@ -31,10 +31,11 @@ fn options(plan: &Plan) -> WalOptions {
     WalOptions { segment_bytes: plan.segment_bytes, fsync: true }
 }
 
-/// The log of a founder, or the empty one of a member that joins.
+/// The log of an initial member, or the empty one of a member that joins.
 fn first_log(id: u64, plan: &Plan) -> RestoredLog {
-    let founders: Vec<_> = (1..=plan.founders).map(|id| (id, Bytes::from_static(b"founder"))).collect();
-    if id <= plan.founders { bootstrap(&founders) } else { RestoredLog::default() }
+    let initial_members: Vec<_> =
+        (1..=plan.initial_members).map(|id| (id, Bytes::from_static(b"founder"))).collect();
+    if id <= plan.initial_members { bootstrap(&initial_members) } else { RestoredLog::default() }
 }
 
 impl Member {
@@ -51,40 +52,38 @@ impl Member {
             disk,
             survivor: None,
             process: None,
-            life: 0,
-            clock: Clock { tick_time: TICK, since: (0, 0) },
-            busy_until: 0,
+            incarnation: 0,
+            clock: Clock { tick_time: TICK_MS, since: (0, 0) },
+            paused_until: 0,
             disk_hangs_until: 0,
             disk_may_fail: false,
         })
     }
 
     /// Starts the member from its disk.
-    pub(crate) fn start(&mut self, build: &Build, around: &mut Around<'_>) -> Check {
+    pub(crate) fn start(&mut self, factories: &Factories, env: &mut Env<'_>) -> Check {
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
-        let (wal, replay, entries) =
-            Wal::open_indexed(disk.clone(), Path::new(WAL_DIR), options(around.plan))?;
+        let (wal, replay, entries) = Wal::open_indexed(disk.clone(), Path::new(WAL_DIR), options(env.plan))?;
         if replay.repaired {
-            around.oracle.counts.see(Seen::TornLog);
+            env.oracle.counts.see(Seen::TornLog);
         }
         let (snaps, start) = (SnapStore::new(disk, Path::new(SNAP_DIR)), replay.start.clone());
-        let (mut machine, mut applied) = self.survivor.take().unwrap_or_else(|| ((build.machine)(), 0));
+        let (mut machine, mut applied) = self.survivor.take().unwrap_or_else(|| ((factories.machine)(), 0));
         if applied < start.index() {
             machine.restore(snaps.load(start.term(), start.index())?.data.unwrap_or_default())?;
             applied = start.index();
         }
-        let conf_state = match around.oracle.members_at(applied) {
+        let conf_state = match env.oracle.members_at(applied) {
             Some((members, _)) => members,
-            None if self.id <= around.plan.founders => first_log(self.id, around.plan).conf_state,
+            None if self.id <= env.plan.initial_members => first_log(self.id, env.plan).conf_state,
             None => ConfState { voters: (1..=applied).collect(), ..Default::default() },
         };
-        let mut replica =
-            self.replica(RestoredLog { conf_state, ..replay.into() }, entries, applied, around)?;
-        around.oracle.starts(replica.node())?;
-        (build.prepare)(&mut replica);
-        self.life += 1;
-        self.clock.since = (around.now, 0);
-        let release = around.random.pick(around.plan.releases).unwrap_or(Release::Current);
+        let mut replica = self.replica(RestoredLog { conf_state, ..replay.into() }, entries, applied, env)?;
+        env.oracle.starts(replica.node())?;
+        (factories.prepare)(&mut replica);
+        self.incarnation += 1;
+        self.clock.since = (env.now, 0);
+        let release = env.random.pick(env.plan.releases).unwrap_or(Release::Current);
         let process = self.process.insert(Process {
             logged_index: replica.node().status().last_index,
             replica,
@@ -93,7 +92,7 @@ impl Member {
             refusals: Vec::new(),
             tick_at: 0,
             wake_at: 0,
-            view: View {
+            host: HostState {
                 applied,
                 release,
                 declaring: Default::default(),
@@ -109,10 +108,10 @@ impl Member {
             leads_in: None,
             snapshot_wanted: false,
             snapshot_index: start.index(),
-            sync_coming: false,
-            apply_coming: false,
+            is_sync_scheduled: false,
+            is_apply_scheduled: false,
         });
-        process.reach((applied, around.oracle.term_at(applied)), None, around)
+        process.reach((applied, env.oracle.term_at(applied)), None, env)
     }
 
     fn replica(
@@ -120,9 +119,9 @@ impl Member {
         log: RestoredLog,
         entries: WalEntries,
         applied: u64,
-        around: &mut Around<'_>,
+        env: &mut Env<'_>,
     ) -> Check<Replica<u64>> {
-        let plan = around.plan;
+        let plan = env.plan;
         let node = NodeConfig {
             election_ticks: plan.election_ticks,
             heartbeat_ticks: plan.heartbeat_ticks,
@@ -131,15 +130,19 @@ impl Member {
             max_inflight: plan.max_inflight,
             max_apply_bytes: plan.max_apply_bytes,
             applied,
-            election_seed: Some(around.random.number()),
+            election_seed: Some(env.random.number()),
             ..NodeConfig::new(self.id)
         };
         let config = ReplicaConfig {
-            tick: Duration::from_millis(TICK),
-            start: if self.life == 0 && self.id <= plan.founders { Start::Founding } else { Start::Joining },
-            early_election: around.random.chance(700).then_some(plan.election_ticks),
-            read_timeout: Duration::from_millis(TIMEOUT),
-            first_read_id: self.id << 48 | self.life << 32,
+            tick: Duration::from_millis(TICK_MS),
+            start: if self.incarnation == 0 && self.id <= plan.initial_members {
+                Start::Founding
+            } else {
+                Start::Joining
+            },
+            early_election: env.random.chance(700).then_some(plan.election_ticks),
+            read_timeout: Duration::from_millis(TIMEOUT_MS),
+            first_read_id: self.id << 48 | self.incarnation << 32,
             catchup_entries: plan.kept_entries,
         };
         let mut replica = Replica::new(Node::on_wal(&node, log, entries)?, config);

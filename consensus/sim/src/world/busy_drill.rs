@@ -4,7 +4,7 @@
 //! long after the last write, whatever has made the leader probe, or if the follower is slow to resume.
 
 use super::World;
-use super::drill::{BRIEFLY, ELECTION};
+use super::drill::{BRIEF_WAIT_MS, ELECTION_MS};
 use crate::machine::Check;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use oxetcd_consensus::replica::Input;
@@ -29,7 +29,7 @@ impl BusyFollower {
 impl World {
     /// Runs the drill on a new world.
     pub(crate) fn busy_drill(&mut self) -> Check {
-        if self.plan.founders == 1 {
+        if self.plan.initial_members == 1 {
             return Ok(());
         }
         let leader = self.start_healthy()?;
@@ -38,9 +38,9 @@ impl World {
         self.busy_follower = Some(BusyFollower { id: busy, shed_entries: 0 });
         self.write_burst(leader)?;
         self.expect_quiet("a burst of writes")?;
-        self.tell(leader, Input::Unreachable(busy))?;
+        self.send_input(leader, Input::Unreachable(busy))?;
         self.expect_quiet("a lost message")?;
-        self.tell(leader, Input::TransferLeader(successor))?;
+        self.send_input(leader, Input::TransferLeader(successor))?;
         self.expect_quiet("a change of the leader")?;
         self.write_burst(successor)?;
         self.expect_quiet("writes at the new leader")?;
@@ -48,7 +48,7 @@ impl World {
         self.busy_follower = None;
         let last_index = |world: &World| world.process(busy).map(|it| it.replica.node().status().last_index);
         let before = last_index(self);
-        self.pass(BRIEFLY)?;
+        self.pass(BRIEF_WAIT_MS)?;
         if last_index(self) == before {
             return Err(format!("follower {busy} has room again, but gets no entries").into());
         }
@@ -57,8 +57,8 @@ impl World {
 
     fn write_burst(&mut self, leader: u64) -> Check {
         for _ in 0..self.random.between(1, 20) {
-            self.run(leader, |process, around| {
-                process.call(around, |_, context| {
+            self.run(leader, |process, env| {
+                process.call(env, |_, context| {
                     let length = context.random.pick(&[1, 30, 700, 2500]).unwrap_or(1);
                     context.propose(vec![1; length]);
                     Ok(())
@@ -73,9 +73,9 @@ impl World {
     /// Gives the leader time to send each entry, at one for each heartbeat, and fails if it sends more afterwards.
     fn expect_quiet(&mut self, cause: &str) -> Check {
         let shed_entries = |world: &World| world.busy_follower.map_or(0, |busy| busy.shed_entries);
-        self.pass(5 * ELECTION)?;
+        self.pass(5 * ELECTION_MS)?;
         let before = shed_entries(self);
-        self.pass(ELECTION)?;
+        self.pass(ELECTION_MS)?;
         match shed_entries(self) - before {
             0 => Ok(()),
             count => Err(format!("a busy follower is sent {count} entries again, long after {cause}").into()),

@@ -6,17 +6,17 @@
 use super::World;
 use crate::machine::Check;
 use crate::member::Process;
-use crate::plan::{Release, TICK};
+use crate::plan::{Release, TICK_MS};
 
 const ELECTION_TICKS: u64 = 10;
-pub(super) const ELECTION: u64 = ELECTION_TICKS * TICK;
+pub(super) const ELECTION_MS: u64 = ELECTION_TICKS * TICK_MS;
 /// A time in which no election timer runs out.
-pub(super) const BRIEFLY: u64 = 3 * TICK;
+pub(super) const BRIEF_WAIT_MS: u64 = 3 * TICK_MS;
 
 impl World {
     /// Runs the drill on a new world.
-    pub(crate) fn drill(&mut self) -> Check {
-        if self.plan.founders == 1 {
+    pub(crate) fn failover_drill(&mut self) -> Check {
+        if self.plan.initial_members == 1 {
             return Ok(());
         }
         let leader = self.start_healthy()?;
@@ -36,7 +36,7 @@ impl World {
         // A snapshot would leave the fate of a write in doubt.
         self.plan.snapshot_entries = 1000;
         self.await_leader()?;
-        self.pass(ELECTION)?;
+        self.pass(ELECTION_MS)?;
         Ok(self.leader().ok_or("the first leader has not lasted")?)
     }
 
@@ -45,11 +45,11 @@ impl World {
         let term = |world: &World| world.process(leader).map(|process| process.replica.node().term());
         let before = term(self);
         let (refused, time) = match self.plan.pre_vote && self.is_current(leader) {
-            true => (&followers[..followers.len() / 2], 3 * ELECTION),
-            false => (followers, BRIEFLY),
+            true => (&followers[..followers.len() / 2], 3 * ELECTION_MS),
+            false => (followers, BRIEF_WAIT_MS),
         };
         self.firewall(leader, refused, time);
-        self.pass(time + BRIEFLY)?;
+        self.pass(time + BRIEF_WAIT_MS)?;
         if term(self) != before {
             return Err(format!("a needless election: leader {leader} has refused {refused:?}").into());
         }
@@ -73,8 +73,8 @@ impl World {
         if !(is_refusing && self.plan.pre_vote && stamping == followers) {
             self.await_leader()?;
         }
-        self.pass(BRIEFLY)?;
-        let waits = |id: &u64| self.process(*id).is_some_and(|process| !process.view.waiting.is_empty());
+        self.pass(BRIEF_WAIT_MS)?;
+        let waits = |id: &u64| self.process(*id).is_some_and(|process| !process.host.waiting.is_empty());
         if self.leader().is_none() || stamping.iter().any(waits) {
             return Err(format!("a slow failover: clients still wait for a successor of {leader}").into());
         }
@@ -82,16 +82,16 @@ impl World {
     }
 
     pub(super) fn is_current(&self, id: u64) -> bool {
-        self.process(id).is_some_and(|process| process.view.release == Release::Current)
+        self.process(id).is_some_and(|process| process.host.release == Release::Current)
     }
 
     pub(crate) fn await_leader(&mut self) -> Check {
-        let end = self.now + 30 * ELECTION;
+        let end = self.now + 30 * ELECTION_MS;
         while self.leader().is_none() {
             if self.now > end {
                 return Err("no leader is elected".into());
             }
-            self.pass(TICK)?;
+            self.pass(TICK_MS)?;
         }
         Ok(())
     }

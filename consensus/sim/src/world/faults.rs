@@ -7,7 +7,7 @@ use oxetcd_consensus::raftpb::{ConfChangeType, ConfState};
 use crate::counts::Seen;
 use crate::machine::Check;
 use crate::member::{Member, conf_change};
-use crate::plan::{FaultKind, TICK};
+use crate::plan::{FaultKind, TICK_MS};
 use crate::world::{Event, World};
 use oxetcd_consensus::replica::Input;
 
@@ -63,7 +63,7 @@ impl World {
             FaultKind::ClockSkew => self.skew(any),
             FaultKind::LeadershipTransfer => {
                 self.note(format_args!("member {id} is asked to transfer leadership to member {any}"));
-                self.tell(id, Input::TransferLeader(any))?;
+                self.send_input(id, Input::TransferLeader(any))?;
             }
             FaultKind::DiskHang => {
                 let leader = self.leader().filter(|_| self.random.chance(500));
@@ -77,7 +77,7 @@ impl World {
             }
             FaultKind::Firewall => {
                 let dialers = if self.random.chance(700) { up } else { vec![any] };
-                let time = self.random.between(1, 15 * TICK);
+                let time = self.random.between(1, 15 * TICK_MS);
                 let leader = self.leader().unwrap_or(id);
                 self.note(format_args!(
                     "a firewall separates member {leader} from {dialers:?} for {time} ms"
@@ -136,23 +136,23 @@ impl World {
             }
         }
         self.oracle.counts.see(Seen::Partition);
-        let time = self.random.between(TICK, 25 * TICK);
+        let time = self.random.between(TICK_MS, 25 * TICK_MS);
         self.note(format_args!("the links {:?} are cut for up to {time} ms", self.cut));
         self.after(time, Event::Heal);
     }
 
     /// Pauses a member's process for a while.
     fn pause(&mut self, id: u64) {
-        let until = self.now + self.random.between(TICK, 20 * TICK);
+        let until = self.now + self.random.between(TICK_MS, 20 * TICK_MS);
         self.note(format_args!("member {id} is paused until {until} ms"));
         if let Some(member) = self.members.get_mut(&id) {
-            member.busy_until = until;
+            member.paused_until = until;
         }
     }
 
     /// Syncs do not return for a while.
     fn hang_disk(&mut self, id: u64) {
-        let until = self.now + self.random.between(TICK, 60 * TICK);
+        let until = self.now + self.random.between(TICK_MS, 60 * TICK_MS);
         self.note(format_args!("the disk of member {id} hangs until {until} ms"));
         if let Some(member) = self.members.get_mut(&id) {
             member.disk_hangs_until = until;
@@ -162,10 +162,10 @@ impl World {
     /// Changes the rate of a member's clock.
     fn skew(&mut self, id: u64) {
         let drift = self.plan.drift;
-        let time = self.random.between(TICK - drift, TICK + drift);
-        self.note(format_args!("the clock of member {id} now takes {time} ms to count {TICK} ms"));
+        let time = self.random.between(TICK_MS - drift, TICK_MS + drift);
+        self.note(format_args!("the clock of member {id} now takes {time} ms to count {TICK_MS} ms"));
         if let Some(member) = self.members.get_mut(&id) {
-            member.clock.set_pace(self.now, time);
+            member.clock.set_rate(self.now, time);
         }
     }
 
@@ -189,23 +189,23 @@ impl World {
         self.note(format_args!("an operator sends {kind:?} for member {node_id} to member {id}"));
         self.next_id += u64::from(node_id == new);
         let change = conf_change(kind, node_id);
-        self.run(id, |process, around| {
-            process.propose_change(change, around);
+        self.run(id, |process, env| {
+            process.propose_change(change, env);
             Ok(())
         })
     }
 
-    /// Starts the members whose addition any member has confirmed, and tends the removed ones.
+    /// Starts the members whose addition any member has confirmed, and handles the removed members.
     pub(crate) fn operate(&mut self) -> Check {
         let members = self.membership();
         for &id in members.voters.iter().chain(&members.learners) {
             if !self.members.contains_key(&id) {
                 self.members.insert(id, Member::new(id, &self.plan)?);
-                let delay = self.random.between(1, 5 * TICK);
+                let delay = self.random.between(1, 5 * TICK_MS);
                 self.after(delay, Event::Start { id });
             }
         }
-        self.tend_removed()
+        self.handle_removed_members()
     }
 
     /// The member that leads in the highest term.

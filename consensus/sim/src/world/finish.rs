@@ -3,11 +3,11 @@
 use super::{Event, World};
 use crate::counts::Seen;
 use crate::machine::Check;
-use crate::member::{Around, Member, Process};
-use crate::plan::TICK;
+use crate::member::{Env, Member, Process};
+use crate::plan::TICK_MS;
 
 /// The retry interval in simulated time, and the number of attempts.
-const RETRY_AFTER: u64 = 10 * TICK;
+const RETRY_MS: u64 = 10 * TICK_MS;
 const TRIES: u64 = 30;
 /// Bounds a message loop in which no time passes.
 const MAX_STEPS: u64 = 100_000;
@@ -19,8 +19,8 @@ impl World {
         self.healed = true;
         self.cut.clear();
         for member in self.members.values_mut() {
-            member.clock.set_pace(self.now, TICK);
-            (member.busy_until, member.disk_hangs_until) = (0, 0);
+            member.clock.set_rate(self.now, TICK_MS);
+            (member.paused_until, member.disk_hangs_until) = (0, 0);
             member.disk.heal();
         }
         for id in Vec::from_iter(self.members.keys().copied()) {
@@ -32,8 +32,8 @@ impl World {
         self.until(Process::begin_read, |world| {
             let settled = |id: &u64| {
                 world.process(*id).is_some_and(|process| {
-                    let has_served = process.view.waiting.range(ids.clone()).next().is_none();
-                    has_served && process.view.applied == world.oracle.last_applied()
+                    let has_served = process.host.waiting.range(ids.clone()).next().is_none();
+                    has_served && process.host.applied == world.oracle.last_applied()
                 })
             };
             world.oracle.counts.of(Seen::Read) > reads && world.current().iter().all(settled)
@@ -48,7 +48,7 @@ impl World {
     /// Waits until a new write is acknowledged.
     pub(super) fn await_write(&mut self) -> Check {
         let before = self.oracle.last_applied();
-        self.until(Process::propose_empty, |world| world.oracle.known > before)
+        self.until(Process::propose_empty, |world| world.oracle.newest_seen_write > before)
     }
 
     /// Sends `request` to every member, and retries until `done`. An attempt does not count against `TRIES` if members
@@ -56,7 +56,7 @@ impl World {
     /// can take very long.
     pub(super) fn until(
         &mut self,
-        request: impl Fn(&mut Process, &mut Around<'_>) -> Check,
+        request: impl Fn(&mut Process, &mut Env<'_>) -> Check,
         done: impl Fn(&World) -> bool,
     ) -> Check {
         let backlog_end = self.last_indexes().max().unwrap_or(0);
@@ -67,7 +67,7 @@ impl World {
             for id in self.current() {
                 self.run(id, &request)?;
             }
-            let (end, last_step) = (self.now + RETRY_AFTER, self.steps + MAX_STEPS);
+            let (end, last_step) = (self.now + RETRY_MS, self.steps + MAX_STEPS);
             while self.now < end && self.steps < last_step {
                 self.step()?;
                 if done(self) {
@@ -78,7 +78,7 @@ impl World {
             least_backlog = least_backlog.min(backlog(self));
         }
         let members: Vec<_> = self.members.values().map(describe).collect();
-        Err(format!("no progress after everything was mended: {}", members.join("; ")).into())
+        Err(format!("no progress after all faults have ended: {}", members.join("; ")).into())
     }
 
     /// The last log index of each running member.
@@ -107,7 +107,7 @@ fn describe(member: &Member) -> String {
         status.leader,
         status.last_index,
         status.commit,
-        process.view.applied,
+        process.host.applied,
         members.voters,
         members.learners,
     )

@@ -15,9 +15,9 @@ mod replacement_drill;
 
 use crate::counts::Seen;
 use crate::machine::Check;
-use crate::member::{Around, Build, Member, Process, RaftThread};
+use crate::member::{Env, Factories, Member, Process, RaftThread};
 use crate::oracle::Oracle;
-use crate::plan::{Plan, TICK};
+use crate::plan::{Plan, TICK_MS};
 use crate::random::{Random, mix};
 use oxetcd_consensus::{SnapError, WalError, raftpb::Message, replica::Input};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,12 +26,12 @@ use std::{cell::RefCell, fmt, rc::Rc};
 /// The most by which two conversions of one deadline to the true time differ.
 const ROUNDING_MS: u64 = 2;
 
-/// A scheduled event. One with a `life` is ignored if that process of the member has ended.
+/// A scheduled event. One with a `incarnation` is ignored if that process of the member has ended.
 #[derive(Debug)]
 pub(crate) enum Event {
     Tick {
         id: u64,
-        life: u64,
+        incarnation: u64,
     },
     /// The replica has asked for a round before its next tick.
     Wake {
@@ -40,23 +40,23 @@ pub(crate) enum Event {
     /// Member `id` has lost the streams of `peer`, which refuses a new connection.
     Refused {
         id: u64,
-        life: u64,
+        incarnation: u64,
         peer: u64,
     },
     Deliver(Box<Message>),
     /// Reports the result of a send to the sender.
     Notice {
         id: u64,
-        life: u64,
+        incarnation: u64,
         input: Input<u64>,
     },
     Synced {
         id: u64,
-        life: u64,
+        incarnation: u64,
     },
     Apply {
         id: u64,
-        life: u64,
+        incarnation: u64,
     },
     Start {
         id: u64,
@@ -107,7 +107,7 @@ pub(crate) struct World {
     pub(crate) story: Option<Story>,
     pub(crate) next_id: u64,
     last_id: u64,
-    build: Build,
+    factories: Factories,
     /// By time, then in order of scheduling.
     events: BTreeMap<(u64, u64), Event>,
     sequence: u64,
@@ -115,8 +115,8 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(plan: Plan, random: Random, build: Build) -> Check<World> {
-        let founders = plan.founders;
+    pub(crate) fn new(plan: Plan, random: Random, factories: Factories) -> Check<World> {
+        let initial_members = plan.initial_members;
         let mut world = World {
             plan,
             random,
@@ -136,21 +136,21 @@ impl World {
             trace: 0,
             verbose: false,
             story: None,
-            next_id: founders + 1,
+            next_id: initial_members + 1,
             last_id: 0,
-            build,
+            factories,
             events: BTreeMap::new(),
             sequence: 0,
             outbox: Vec::new(),
         };
-        for id in 1..=founders {
+        for id in 1..=initial_members {
             world.members.insert(id, Member::new(id, &world.plan)?);
-            let delay = world.random.below(TICK);
+            let delay = world.random.below(TICK_MS);
             world.after(delay, Event::Start { id });
         }
         world.after(1, Event::Client);
         world.after(world.plan.fault_every, Event::Fault);
-        world.after(TICK, Event::Operate);
+        world.after(TICK_MS, Event::Operate);
         Ok(world)
     }
 
@@ -179,16 +179,16 @@ impl World {
         if self.verbose {
             eprintln!("{} at {time}: {}", self.steps, describe(&event));
         }
-        if let Some(id) = self.busy(&event) {
-            let wait = self.members.get(&id).map_or(0, |member| member.busy_until - time);
+        if let Some(id) = self.paused_member(&event) {
+            let wait = self.members.get(&id).map_or(0, |member| member.paused_until - time);
             self.after(wait, event);
             return Ok(());
         }
-        self.happen(event)
+        self.dispatch(event)
     }
 
     /// The id of the member that `event` is for, if that member is paused and the event must therefore wait.
-    fn busy(&self, event: &Event) -> Option<u64> {
+    fn paused_member(&self, event: &Event) -> Option<u64> {
         let id = match event {
             Event::Tick { id, .. }
             | Event::Wake { id }
@@ -204,22 +204,30 @@ impl World {
             | Event::Heal
             | Event::Operate => return None,
         };
-        self.members.get(&id).filter(|member| member.busy_until > self.now).map(|_| id)
+        self.members.get(&id).filter(|member| member.paused_until > self.now).map(|_| id)
     }
 
-    fn happen(&mut self, event: Event) -> Check {
+    fn dispatch(&mut self, event: Event) -> Check {
         match event {
-            Event::Tick { id, life } if self.lives(id, life) => self.tick(id, life),
-            Event::Synced { id, life } if self.lives(id, life) => self.run(id, |process, _| process.sync()),
-            Event::Apply { id, life } if self.lives(id, life) => self.run(id, |process, around| {
-                process.apply_coming = false;
-                process.apply(around.random.between(1, 20) as usize, around)
-            }),
-            Event::Notice { id, life, input } if self.lives(id, life) => self.tell(id, input),
-            Event::Refused { id, life, peer } if self.lives(id, life) => self.run(id, |process, _| {
-                process.refusals.push(peer);
-                Ok(())
-            }),
+            Event::Tick { id, incarnation } if self.is_running(id, incarnation) => self.tick(id, incarnation),
+            Event::Synced { id, incarnation } if self.is_running(id, incarnation) => {
+                self.run(id, |process, _| process.sync())
+            }
+            Event::Apply { id, incarnation } if self.is_running(id, incarnation) => {
+                self.run(id, |process, env| {
+                    process.is_apply_scheduled = false;
+                    process.apply(env.random.between(1, 20) as usize, env)
+                })
+            }
+            Event::Notice { id, incarnation, input } if self.is_running(id, incarnation) => {
+                self.send_input(id, input)
+            }
+            Event::Refused { id, incarnation, peer } if self.is_running(id, incarnation) => {
+                self.run(id, |process, _| {
+                    process.refusals.push(peer);
+                    Ok(())
+                })
+            }
             Event::Wake { id } => self.run(id, |_, _| Ok(())),
             Event::Tick { .. }
             | Event::Refused { .. }
@@ -245,14 +253,16 @@ impl World {
                 Ok(())
             }
             Event::Operate => {
-                self.after(TICK, Event::Operate);
+                self.after(TICK_MS, Event::Operate);
                 self.operate()
             }
         }
     }
 
-    pub(crate) fn lives(&self, id: u64, life: u64) -> bool {
-        self.members.get(&id).is_some_and(|member| member.life == life && member.process.is_some())
+    pub(crate) fn is_running(&self, id: u64, incarnation: u64) -> bool {
+        self.members
+            .get(&id)
+            .is_some_and(|member| member.incarnation == incarnation && member.process.is_some())
     }
 
     fn process(&self, id: u64) -> Option<&Process> {
@@ -266,10 +276,10 @@ impl World {
     fn with_member(
         &mut self,
         id: u64,
-        what: impl FnOnce(&mut Member, &Build, &mut Around<'_>) -> Check,
+        what: impl FnOnce(&mut Member, &Factories, &mut Env<'_>) -> Check,
     ) -> Check {
         let Some(member) = self.members.get_mut(&id) else { return Ok(()) };
-        let mut around = Around {
+        let mut env = Env {
             plan: &self.plan,
             random: &mut self.random,
             oracle: &mut self.oracle,
@@ -280,13 +290,13 @@ impl World {
             healed: self.healed,
             fast_disk: self.plan.sync_time == 0 && member.disk_hangs_until <= self.now,
         };
-        what(member, &self.build, &mut around)
+        what(member, &self.factories, &mut env)
     }
 
     /// Runs an action on a running member, and then the resulting work.
-    fn run(&mut self, id: u64, what: impl FnOnce(&mut Process, &mut Around<'_>) -> Check) -> Check {
-        let done = self.with_member(id, |member, _, around| match &mut member.process {
-            Some(process) => what(process, around).and_then(|()| process.work(around)),
+    fn run(&mut self, id: u64, what: impl FnOnce(&mut Process, &mut Env<'_>) -> Check) -> Check {
+        let done = self.with_member(id, |member, _, env| match &mut member.process {
+            Some(process) => what(process, env).and_then(|()| process.work(env)),
             None => Ok(()),
         });
         self.route(id);
@@ -305,17 +315,18 @@ impl World {
     /// Schedules one sync event and one apply event, if there is such work.
     fn schedule(&mut self, id: u64) {
         let Some(member) = self.members.get_mut(&id) else { return };
-        let (life, hang) = (member.life, member.disk_hangs_until.saturating_sub(self.now));
+        let (incarnation, hang) = (member.incarnation, member.disk_hangs_until.saturating_sub(self.now));
         let Some(process) = &mut member.process else { return };
-        let sync = process.raft == RaftThread::Syncing && !std::mem::replace(&mut process.sync_coming, true);
-        let apply = !process.queue.is_empty() && !std::mem::replace(&mut process.apply_coming, true);
+        let sync =
+            process.raft == RaftThread::Syncing && !std::mem::replace(&mut process.is_sync_scheduled, true);
+        let apply = !process.queue.is_empty() && !std::mem::replace(&mut process.is_apply_scheduled, true);
         if sync {
             let delay = self.random.between(1, self.slowest(self.plan.sync_time));
-            self.after(hang + delay, Event::Synced { id, life });
+            self.after(hang + delay, Event::Synced { id, incarnation });
         }
         if apply {
             let delay = self.random.between(1, self.slowest(self.plan.apply_time));
-            self.after(delay, Event::Apply { id, life });
+            self.after(delay, Event::Apply { id, incarnation });
         }
     }
 
@@ -337,7 +348,7 @@ impl World {
     fn time_to_deadline(&self, id: u64) -> Option<u64> {
         let deadline_ms = self.process(id)?.replica.deadline().as_nanos().div_ceil(1_000_000) as u64;
         let clock = &self.members[&id].clock;
-        Some((deadline_ms.saturating_sub(clock.at(self.now)) * clock.tick_time).div_ceil(TICK))
+        Some((deadline_ms.saturating_sub(clock.at(self.now)) * clock.tick_time).div_ceil(TICK_MS))
     }
 
     /// Caps delays once the faults have ended.
@@ -346,7 +357,7 @@ impl World {
     }
 
     /// Gives a replica an input, which is processed at once or batched with the next.
-    fn tell(&mut self, id: u64, input: Input<u64>) -> Check {
+    fn send_input(&mut self, id: u64, input: Input<u64>) -> Check {
         let Some(process) = self.process_mut(id) else {
             return Ok(());
         };
@@ -354,7 +365,7 @@ impl World {
         if self.random.chance(self.plan.batching) { Ok(()) } else { self.run(id, |_, _| Ok(())) }
     }
 
-    fn tick(&mut self, id: u64, life: u64) -> Check {
+    fn tick(&mut self, id: u64, incarnation: u64) -> Check {
         self.run(id, Process::tick)?;
         let Some(left) = self.time_to_deadline(id) else { return Ok(()) };
         // A replica past its deadline is blocked on its disk or state machine. It ticks when it resumes.
@@ -363,7 +374,7 @@ impl World {
         if let Some(process) = self.process_mut(id) {
             process.tick_at = tick_at;
         }
-        self.after(delay, Event::Tick { id, life });
+        self.after(delay, Event::Tick { id, incarnation });
         Ok(())
     }
 
@@ -372,12 +383,12 @@ impl World {
             return Ok(());
         }
         self.with_member(id, Member::start).map_err(|error| format!("member {id} cannot start: {error}"))?;
-        self.tick(id, self.members[&id].life)
+        self.tick(id, self.members[&id].incarnation)
     }
 
     /// Crashes a member, which stays down.
     fn stop(&mut self, id: u64) -> Check {
-        self.with_member(id, |member, _, around| member.crash(around.random))
+        self.with_member(id, |member, _, env| member.crash(env.random))
     }
 
     /// Crashes a member, and schedules its restart.
@@ -396,13 +407,13 @@ impl World {
     /// Lets a client of a random running member make a request.
     pub(crate) fn client(&mut self) -> Check {
         let mut up = self.up();
-        up.retain(|id| self.members[id].busy_until <= self.now);
+        up.retain(|id| self.members[id].paused_until <= self.now);
         let Some(id) = self.random.pick(&up).filter(|_| !self.healed) else { return Ok(()) };
         self.note(format_args!("a client of member {id} makes a request"));
         let story = self.story.clone();
-        let command_prefix = self.build.command_prefix;
-        self.run(id, |process, around| {
-            process.call(around, |machine, context| {
+        let command_prefix = self.factories.command_prefix;
+        self.run(id, |process, env| {
+            process.call(env, |machine, context| {
                 machine.request(context)?;
                 if let Some(story) = story {
                     let calls: Vec<_> =

@@ -67,7 +67,7 @@ impl World {
             return Ok(());
         }
         let round = self.read_rounds.get(&id).cloned().unwrap_or_default();
-        round.into_iter().try_for_each(|message| self.tell(id, Input::Step(Box::new(message))))
+        round.into_iter().try_for_each(|message| self.send_input(id, Input::Step(Box::new(message))))
     }
 
     fn remember_read_round(&mut self, message: &Message) {
@@ -104,7 +104,7 @@ impl World {
         }
         self.exchange_headers(from, to);
         self.remember_read_round(&message);
-        self.tell(to, Input::Step(Box::new(message)))
+        self.send_input(to, Input::Step(Box::new(message)))
     }
 
     /// Only the current release writes and reads the commit index's term in a vote request.
@@ -117,11 +117,11 @@ impl World {
 
     /// Tells member `to` what `from` declares now. A delayed message may stem from another release than these headers.
     fn exchange_headers(&mut self, from: u64, to: u64) {
-        let Some(release) = self.process(from).map(|process| process.view.release) else { return };
+        let Some(release) = self.process(from).map(|process| process.host.release) else { return };
         let Some(process) = self.process_mut(to) else { return };
         match release {
-            Release::Current => process.view.declaring.insert(from),
-            Release::Earlier | Release::Etcd => process.view.declaring.remove(&from),
+            Release::Current => process.host.declaring.insert(from),
+            Release::Earlier | Release::Etcd => process.host.declaring.remove(&from),
         };
     }
 
@@ -130,7 +130,7 @@ impl World {
         for &id in dialers.iter().filter(|id| **id != peer) {
             let drained = self.arrivals.get(&(peer, id)).map_or(0, |last| last.saturating_sub(self.now));
             let delay = drained + self.latency();
-            self.after(delay, Event::Refused { id, life: self.members[&id].life, peer });
+            self.after(delay, Event::Refused { id, incarnation: self.members[&id].incarnation, peer });
         }
     }
 
@@ -151,9 +151,9 @@ impl World {
     }
 
     fn notify(&mut self, id: u64, input: Input<u64>) {
-        if let Some(life) = self.members.get(&id).map(|member| member.life) {
+        if let Some(incarnation) = self.members.get(&id).map(|member| member.incarnation) {
             let delay = self.latency();
-            self.after(delay, Event::Notice { id, life, input });
+            self.after(delay, Event::Notice { id, incarnation, input });
         }
     }
 

@@ -4,7 +4,7 @@
 //! it learns that its promotion is committed. Random faults hide this deadlock, because they end with the leader's return.
 
 use super::World;
-use super::drill::{BRIEFLY, ELECTION};
+use super::drill::{BRIEF_WAIT_MS, ELECTION_MS};
 use crate::machine::Check;
 use crate::member::conf_change;
 use oxetcd_consensus::raftpb::{ConfChangeType, Message};
@@ -29,7 +29,7 @@ impl Promotion {
 impl World {
     /// Runs the drill on a new world.
     pub(crate) fn promotion_drill(&mut self) -> Check {
-        if self.plan.founders != 3 {
+        if self.plan.initial_members != 3 {
             return Ok(());
         }
         // The next entry must leave before the promotion commits.
@@ -40,16 +40,16 @@ impl World {
         self.change_until(ConfChangeType::ConfChangeAddLearnerNode, learner, |world| {
             world.process(learner).is_some()
         })?;
-        self.pass(ELECTION)?;
+        self.pass(ELECTION_MS)?;
         self.promote_unnoticed(leader, learner)?;
         self.stop(leader)?;
-        self.pass(BRIEFLY)?;
+        self.pass(BRIEF_WAIT_MS)?;
         self.promotion = None;
         if self.is_current(learner) && self.up().into_iter().any(|id| id != learner && self.is_current(id)) {
             self.await_leader()?;
         } else {
             // Other releases wait for the leader's return, and must come to no harm meanwhile.
-            self.pass(5 * ELECTION)?;
+            self.pass(5 * ELECTION_MS)?;
         }
         self.finish()
     }
@@ -60,12 +60,12 @@ impl World {
         self.promotion = Some(Promotion { learner, index });
         let kind = ConfChangeType::ConfChangeAddNode;
         let change = conf_change(kind, learner);
-        self.run(leader, |process, around| {
-            process.propose_change(change, around);
-            process.work(around)?;
-            process.propose_empty(around)
+        self.run(leader, |process, env| {
+            process.propose_change(change, env);
+            process.work(env)?;
+            process.propose_empty(env)
         })?;
-        self.pass(BRIEFLY)?;
+        self.pass(BRIEF_WAIT_MS)?;
         let status = self.process(learner).ok_or("the learner is down")?.replica.node().status();
         if status.commit >= index || status.last_index <= index || self.oracle.last_applied() < index {
             return Err(format!("the drill has missed its state at entry {index}: {status:?}").into());

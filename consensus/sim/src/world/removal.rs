@@ -3,15 +3,15 @@
 
 use super::{Event, World};
 use crate::machine::Check;
-use crate::plan::{Gate, TICK};
+use crate::plan::{RemovedPeerFilter, TICK_MS};
 
 /// How long the server runs on once it knows of its removal.
-const LINGER: u64 = 10 * TICK;
+const LINGER_MS: u64 = 10 * TICK_MS;
 
 /// What happens to one removed member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It exits [`LINGER`] after it has learned of its removal.
+    /// It exits [`LINGER_MS`] after it has learned of its removal.
     Exits,
     /// The operator switches it off at once.
     SwitchedOff,
@@ -25,16 +25,17 @@ const FATES: [Fate; 5] = [Fate::Exits, Fate::SwitchedOff, Fate::Returns, Fate::R
 
 impl World {
     /// Draws the fates of newly removed members, and carries out those that are due.
-    pub(super) fn tend_removed(&mut self) -> Check {
+    pub(super) fn handle_removed_members(&mut self) -> Check {
         for id in self.oracle.removed_at(self.oracle.last_applied()) {
             let fate = match self.fates.get(&id) {
                 Some(fate) => *fate,
                 None => self.draw_fate(id)?,
             };
-            let removed_since = self.process(id).and_then(|process| process.view.removed_since);
+            let removed_since = self.process(id).and_then(|process| process.host.removed_since);
             if self.healed && self.oracle.is_needed_by_survivor(id) {
                 self.bring_back(id);
-            } else if fate == Fate::Exits && removed_since.is_some_and(|since| self.now >= since + LINGER) {
+            } else if fate == Fate::Exits && removed_since.is_some_and(|since| self.now >= since + LINGER_MS)
+            {
                 self.switch_off(id)?;
             }
         }
@@ -48,7 +49,7 @@ impl World {
             self.switch_off(id)?;
         }
         if fate == Fate::Returns {
-            let delay = self.random.between(10 * TICK, 150 * TICK);
+            let delay = self.random.between(10 * TICK_MS, 150 * TICK_MS);
             self.after(delay, Event::Return { id });
         }
         Ok(fate)
@@ -67,21 +68,21 @@ impl World {
         self.after(1, Event::Start { id });
     }
 
-    /// Whether the hosts' [`Gate`] keeps a message of `from` away from the replica of `to`. A removed sender is told why.
+    /// Whether the hosts' [`RemovedPeerFilter`] keeps a message of `from` away from the replica of `to`. A removed sender is told why.
     pub(super) fn is_shut_out(&mut self, from: u64, to: u64) -> bool {
         let has_removed = |member: u64, other: u64| {
-            self.process(member).is_some_and(|process| self.oracle.is_removed_at(other, process.view.applied))
+            self.process(member).is_some_and(|process| self.oracle.is_removed_at(other, process.host.applied))
         };
         let is_leader = || self.process(to).is_some_and(|it| it.replica.node().status().leader == from);
-        let is_refused = match self.plan.gate {
-            Gate::Server if has_removed(from, to) => return true,
-            Gate::Server => has_removed(to, from),
-            Gate::Library => has_removed(to, from) && !is_leader(),
-            Gate::Open => false,
+        let is_refused = match self.plan.removed_peer_filter {
+            RemovedPeerFilter::Server if has_removed(from, to) => return true,
+            RemovedPeerFilter::Server => has_removed(to, from),
+            RemovedPeerFilter::Library => has_removed(to, from) && !is_leader(),
+            RemovedPeerFilter::Open => false,
         };
         let now = self.now;
         if is_refused && let Some(sender) = self.process_mut(from) {
-            sender.view.removed_since.get_or_insert(now);
+            sender.host.removed_since.get_or_insert(now);
         }
         is_refused
     }

@@ -19,7 +19,7 @@ impl World {
         })?;
         self.until(
             |_, _| Ok(()),
-            |world| world.process(new).is_some_and(|process| process.view.applied > applied),
+            |world| world.process(new).is_some_and(|process| process.host.applied > applied),
         )?;
         self.change_until(ConfChangeType::ConfChangeAddNode, new, |world| {
             world.membership().voters.contains(&new)
@@ -40,15 +40,15 @@ impl World {
         // A script's own steps are its only requests: the shrinker could not remove those made here.
         let is_scripted = self.story.is_some();
         self.until(
-            |process, around| {
+            |process, env| {
                 let node = process.replica.node();
                 if node.leads_in(node.term()) {
-                    process.propose_change(change.clone(), around);
+                    process.propose_change(change.clone(), env);
                 }
                 if is_scripted {
                     return Ok(());
                 }
-                process.call(around, |machine, context| machine.request(context))
+                process.call(env, |machine, context| machine.request(context))
             },
             done,
         )

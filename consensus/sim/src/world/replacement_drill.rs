@@ -2,11 +2,11 @@
 //!
 //! Random faults seldom let three changes succeed within one absence.
 
-use super::drill::{BRIEFLY, ELECTION};
+use super::drill::{BRIEF_WAIT_MS, ELECTION_MS};
 use super::{Event, World};
 use crate::machine::Check;
 use crate::member::conf_change;
-use crate::plan::Gate;
+use crate::plan::RemovedPeerFilter;
 use oxetcd_consensus::disk::Fault;
 use oxetcd_consensus::raftpb::{ConfChangeType, ConfState};
 use prost::Message;
@@ -14,15 +14,15 @@ use prost::Message;
 impl World {
     /// Runs the drill on a new world.
     pub(crate) fn replacement_drill(&mut self) -> Check {
-        self.plan.down_time = 5 * ELECTION;
+        self.plan.down_time = 5 * ELECTION_MS;
         if self.random.chance(800) {
             // The absent member gets all that it has missed in one message.
             self.plan.max_message_bytes = 1 << 20;
             self.plan.log_memory_bytes = 1 << 20;
         }
         if self.random.chance(500) {
-            // Only under this gate can one voter follow a removed leader while another ignores it.
-            self.plan.gate = Gate::Library;
+            // Only under this filter can one voter follow a removed leader while another ignores it.
+            self.plan.removed_peer_filter = RemovedPeerFilter::Library;
         }
         self.start_healthy()?;
         let voters = self.up();
@@ -73,11 +73,11 @@ impl World {
         done: impl Fn(&ConfState) -> bool,
     ) -> Check {
         self.await_leader()?;
-        self.pass(BRIEFLY)?;
+        self.pass(BRIEF_WAIT_MS)?;
         if let Some(leader) = self.leader().filter(|_| self.random.chance(700)) {
             let change = conf_change(kind, id);
-            self.run(leader, |process, around| {
-                process.propose_change(change, around);
+            self.run(leader, |process, env| {
+                process.propose_change(change, env);
                 Ok(())
             })?;
             let time = if self.random.chance(500) { 0 } else { self.random.below(20) };
@@ -90,17 +90,17 @@ impl World {
     /// Lets clients send requests. They may fail: a voter that has missed the commit of the removal may need the absent member.
     fn write_a_lot(&mut self) -> Check {
         for id in self.up() {
-            self.run(id, |process, around| {
-                process.call(around, |machine, context| (0..10).try_for_each(|_| machine.request(context)))
+            self.run(id, |process, env| {
+                process.call(env, |machine, context| (0..10).try_for_each(|_| machine.request(context)))
             })?;
         }
-        self.pass(BRIEFLY)
+        self.pass(BRIEF_WAIT_MS)
     }
 
     /// Starts the absent member, and cuts the write of its first entries short.
     fn tear_catch_up(&mut self, id: u64) -> Check {
         self.start(id)?;
-        let end = self.now + BRIEFLY;
+        let end = self.now + BRIEF_WAIT_MS;
         while self.process(id).is_some() && self.now < end {
             if let Some((_, Event::Deliver(message))) = self.events.first_key_value()
                 && let Some(member) = self.members.get_mut(&id).filter(|_| message.to() == id)
