@@ -202,6 +202,7 @@ impl Oracle {
         }
     }
 
+    /// Whether the removal of the member `id` is at or before `index` in the log.
     pub(crate) fn is_removed_at(&self, id: u64, index: u64) -> bool {
         self.removals.get(&id).is_some_and(|removal| *removal <= index)
     }
@@ -227,10 +228,12 @@ impl Oracle {
         Some((changes().next_back()?.clone(), highest))
     }
 
+    /// The term of the entry that was applied at `index`; 0 if no member has applied it.
     pub(crate) fn term_at(&self, index: u64) -> u64 {
         self.at(index).map_or(0, |applied| applied.term)
     }
 
+    /// The last index up to `index` that holds a proposal; 0 if there is none.
     fn last_write(&self, index: u64) -> u64 {
         self.at(index).map_or(0, |applied| applied.last_write)
     }

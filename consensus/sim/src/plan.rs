@@ -69,8 +69,10 @@ pub(crate) struct Plan {
     pub(crate) max_apply_bytes: u64,
     /// Size at which a segment of the log is cut.
     pub(crate) segment_bytes: u64,
+    /// The probability that a message is lost.
     pub(crate) loss: u64,
     pub(crate) duplication: u64,
+    /// The least and the greatest delay of a message.
     pub(crate) latency: (u64, u64),
     /// Links keep messages in order, as streams do.
     pub(crate) ordered: bool,
@@ -90,7 +92,9 @@ pub(crate) struct Plan {
     /// The limits of the log in memory, and of the applied entries that the WAL keeps.
     pub(crate) log_memory_bytes: usize,
     pub(crate) log_disk_bytes: u64,
+    /// The time between two client requests.
     pub(crate) client_every: u64,
+    /// The mean time between two faults.
     pub(crate) fault_every: u64,
     /// How often each kind of fault is drawn.
     pub(crate) weights: [(FaultKind, u64); USUAL_WEIGHTS.len()],

@@ -55,7 +55,8 @@ pub(crate) struct Twins<S: Replicated> {
     same_output: SameOutput<S>,
     /// The output of the first member that has applied each index.
     outputs: BTreeMap<u64, S::Output>,
-    /// They take turns, so each has missed a command when it restores.
+    /// Two twins that live for the whole run. They take turns, so each has missed a command when it
+    /// restores.
     used: [Option<S>; 2],
 }
 

@@ -33,6 +33,7 @@ fn numbered(n: u64) -> Batch {
     batch
 }
 
+/// The number of the last batch in `model`. Each batch writes its number to all tables, so they have to agree.
 fn last(model: &Model) -> u64 {
     let number = |table| model.table(table).get(&b"last"[..]).map(|n| n[..].try_into().expect("8 bytes"));
     let n = number(Table::Meta);
@@ -54,7 +55,7 @@ fn check(engine: &dyn Engine) -> u64 {
     last
 }
 
-/// The child's part: continues the directory's history, and reports each committed batch.
+/// The child process: continues the directory's history, and reports each committed batch.
 pub(super) fn commit_for_ever<S: Subject>(subject: &S, dir: &Path) {
     let engine = subject.open(dir).expect("open");
     let first = last(&Model::read(&engine)) + 1;

@@ -56,6 +56,7 @@ fn open_on_small_disk<S: Subject>(subject: &S, dir: &Path) -> S::Engine {
     subject.open(dir).unwrap_or_else(|error| panic!("cannot create the engine: {error}; {SIZE_ADVICE}"))
 }
 
+/// Batch `n`: new records with values of 512 bytes that do not compress, and `n` under the key `committed`.
 fn batch(n: u64, records: u64) -> Batch {
     let mut batch = Batch::new();
     for at in 0..records {

@@ -148,23 +148,25 @@ pub(super) fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S)
                 edges.fetch_add(1, Ordering::AcqRel);
             }
         });
-        let (mut run, mut number) = ((0, 0), 0_u64);
-        while run.1 < INSIDE && began.elapsed() < TIMEOUT {
+        // The defragmentation in which the latest commits ran, by its value of `edges`, and their number.
+        let mut current_edge = 0;
+        let mut commits_inside = 0;
+        let mut number = 0_u64;
+        while commits_inside < INSIDE && began.elapsed() < TIMEOUT {
             let before = edges.load(Ordering::Acquire);
             let mut batch = Batch::new();
             batch.put(Table::Meta, "number", number.to_be_bytes().to_vec());
             engine.commit(&batch, Durability::Buffered).expect("commit");
             number += 1;
             let is_inside = before % 2 == 1 && edges.load(Ordering::Acquire) == before;
-            run = match (is_inside, run.0 == before) {
-                (true, true) => (before, run.1 + 1),
-                (true, false) => (before, 1),
-                (false, _) => run,
-            };
+            if is_inside {
+                commits_inside = if current_edge == before { commits_inside + 1 } else { 1 };
+                current_edge = before;
+            }
         }
         is_enough.store(true, Ordering::Release);
         assert!(
-            run.1 >= INSIDE,
+            commits_inside >= INSIDE,
             "commits wait until a defragmentation has ended; if that is intended, return false from \
              Subject::defragments_beside_commits"
         );

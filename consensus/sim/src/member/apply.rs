@@ -68,6 +68,7 @@ impl Process {
         self.inbox.push_back(Input::ConfChange(ConfChange { id: Some(*env.last_id), ..change }));
     }
 
+    /// Registers a request, with the newest write that its result has to reflect.
     fn wait_for(&mut self, id: u64, env: &Env<'_>) {
         self.host.waiting.insert(
             id,
@@ -90,7 +91,7 @@ impl Process {
         Ok(withdrawn.into_iter().try_for_each(|id| env.oracle.fails(id))?)
     }
 
-    /// The counterpart of the server's background threads.
+    /// Does the work of the server's background threads: timeouts, the machine's timers and snapshots.
     pub(crate) fn tick(&mut self, env: &mut Env<'_>) -> Check {
         self.expire(env)?;
         if !env.healed {
@@ -169,6 +170,8 @@ impl Process {
         Ok(())
     }
 
+    /// Records that the machine has reached an index and term, and lets the oracle compare its state with
+    /// that of the other members.
     pub(super) fn reach(&mut self, at: (u64, u64), proposal: Option<u64>, env: &mut Env<'_>) -> Check {
         self.host.applied = at.0;
         if env.oracle.is_removed_at(self.replica.node().id(), at.0) {
@@ -177,6 +180,7 @@ impl Process {
         Ok(env.oracle.applies(self.replica.node(), at, self.machine.digest()?, proposal)?)
     }
 
+    /// Answers the reads whose index is applied, and lets the oracle check that none is stale.
     pub(super) fn serve_reads(&mut self, env: &mut Env<'_>) -> Check {
         while let Some(at) = self.reads.iter().position(|(_, index)| *index <= self.host.applied) {
             let (id, _) = self.reads.remove(at);

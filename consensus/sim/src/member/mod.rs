@@ -62,12 +62,14 @@ pub(crate) struct Member {
 
 /// A clock for which a tick lasts `tick_time`.
 pub(crate) struct Clock {
+    /// The true milliseconds in which this clock advances by `TICK_MS`.
     pub(crate) tick_time: u64,
     /// The true time of the last change of rate, and the clock's reading then.
     since: (u64, u64),
 }
 
 impl Clock {
+    /// The clock's reading at the true time `now`.
     pub(crate) fn at(&self, now: u64) -> u64 {
         self.since.1 + (now - self.since.0) * TICK_MS / self.tick_time
     }

@@ -37,6 +37,7 @@ impl Process {
         }
     }
 
+    /// Gives the replica all waiting inputs, except the messages that this member's release would drop.
     fn take_input(&mut self, now: Duration) -> Check {
         for input in self.inbox.drain(..) {
             if let Input::Step(message) = &input
@@ -59,6 +60,7 @@ impl Process {
         Ok(())
     }
 
+    /// Performs one item of the replica's work.
     fn carry_out(&mut self, mut work: Work<u64>, env: &mut Env<'_>) -> Check {
         if let Work::Append { sync, .. } = &mut work
             && *sync
@@ -98,6 +100,7 @@ impl Process {
         Ok(())
     }
 
+    /// Lets the oracle check appended entries for log matching.
     fn note_append(&mut self, entries: &[Entry], state: Option<HardState>, env: &mut Env<'_>) -> Check {
         let node = self.replica.node();
         // A sole voter that crashes before its vote is on disk wins the same term again, with other entries.
@@ -133,6 +136,7 @@ impl Process {
         Ok(())
     }
 
+    /// Gives a committed membership change to the replica if it is valid, and queues it for the machine.
     fn change_members(&mut self, entry: Entry, env: &mut Env<'_>) -> Check {
         let change = ConfChange::decode(entry.data())?;
         // Validated against the applied state, as in the server.

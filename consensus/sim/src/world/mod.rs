@@ -1,7 +1,10 @@
-//! The events and the clocks.
+//! The simulated cluster and its event loop.
 //!
 //! Events wait in a queue ordered by simulated time. A step takes the next event, runs the member
-//! concerned, and queues the resulting events.
+//! concerned, and queues the resulting events. All times are in milliseconds of true time; only a member's own
+//! clock drifts. Each start of a member begins a new *incarnation*, and a crash drops the events of the old one.
+//!
+//! A *drill* is a fixed scenario that replaces the random faults, to reach a state that they seldom reach.
 
 mod busy_drill;
 mod drill;
@@ -26,7 +29,7 @@ use std::{cell::RefCell, fmt, rc::Rc};
 /// The most by which two conversions of one deadline to the true time differ.
 const ROUNDING_MS: u64 = 2;
 
-/// A scheduled event. One with a `incarnation` is ignored if that process of the member has ended.
+/// A scheduled event. An event with an `incarnation` is ignored if that process of the member has ended.
 #[derive(Debug)]
 pub(crate) enum Event {
     Tick {
@@ -101,11 +104,14 @@ pub(crate) struct World {
     pub(crate) steps: u64,
     /// The faults have ended.
     pub(crate) healed: bool,
+    /// A digest of all events so far, which shows whether two runs were the same.
     pub(crate) trace: u64,
     pub(crate) verbose: bool,
     /// `Some` if a script makes the requests and faults, instead of the world's own random events.
     pub(crate) story: Option<Story>,
+    /// The id of the next member that is added.
     pub(crate) next_id: u64,
+    /// The id of the latest request. Ids are unique in the whole cluster.
     last_id: u64,
     factories: Factories,
     /// By time, then in order of scheduling.
@@ -259,6 +265,7 @@ impl World {
         }
     }
 
+    /// Whether this incarnation of the member `id` is still running.
     pub(crate) fn is_running(&self, id: u64, incarnation: u64) -> bool {
         self.members
             .get(&id)
@@ -273,6 +280,7 @@ impl World {
         self.members.get_mut(&id)?.process.as_mut()
     }
 
+    /// Calls `what` with the member `id` and its environment. Does nothing if there is no such member.
     fn with_member(
         &mut self,
         id: u64,
@@ -351,7 +359,7 @@ impl World {
         Some((deadline_ms.saturating_sub(clock.at(self.now)) * clock.tick_time).div_ceil(TICK_MS))
     }
 
-    /// Caps delays once the faults have ended.
+    /// The upper bound of a random delay: `time`, but at most 10 ms once the faults have ended.
     fn slowest(&self, time: u64) -> u64 {
         if self.healed { time.clamp(1, 10) } else { time.max(1) }
     }
@@ -365,6 +373,7 @@ impl World {
         if self.random.chance(self.plan.batching) { Ok(()) } else { self.run(id, |_, _| Ok(())) }
     }
 
+    /// Ticks a member, and schedules its next tick for the deadline of its replica.
     fn tick(&mut self, id: u64, incarnation: u64) -> Check {
         self.run(id, Process::tick)?;
         let Some(left) = self.time_to_deadline(id) else { return Ok(()) };
@@ -378,6 +387,7 @@ impl World {
         Ok(())
     }
 
+    /// Starts a member from its disk, unless it is running or was switched off.
     fn start(&mut self, id: u64) -> Check {
         if self.members.get(&id).is_none_or(|member| member.process.is_some()) {
             return Ok(());
@@ -400,6 +410,7 @@ impl World {
         Ok(())
     }
 
+    /// The ids of the running members.
     fn up(&self) -> Vec<u64> {
         self.members.values().filter(|member| member.process.is_some()).map(|member| member.id).collect()
     }

@@ -12,7 +12,8 @@ use oxetcd_consensus::replica::Input;
 const ROUND_MESSAGES: usize = 6;
 
 impl World {
-    /// Sends the outgoing messages of member `id`. A forwarded proposal names another sender.
+    /// Sends the outgoing messages of member `id`. The sender is an argument, because a forwarded proposal
+    /// names the member that made it.
     pub(super) fn route(&mut self, id: u64) {
         for mut message in std::mem::take(&mut self.outbox) {
             self.drop_unknown_fields(id, &mut message);
@@ -150,6 +151,7 @@ impl World {
         }
     }
 
+    /// Gives the sender `id` its transport's report on a message, after a delay.
     fn notify(&mut self, id: u64, input: Input<u64>) {
         if let Some(incarnation) = self.members.get(&id).map(|member| member.incarnation) {
             let delay = self.latency();

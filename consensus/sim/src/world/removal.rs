@@ -1,5 +1,5 @@
-//! What becomes of a removed member. Nobody here reads another member's disk: it stops by what it has heard itself, or by an
-//! operator who has seen one member confirm the removal.
+//! What happens to a removed member. It stops when it learns of its removal from its own log or from a peer, or
+//! when an operator switches it off, after any one member has applied the removal.
 
 use super::{Event, World};
 use crate::machine::Check;
