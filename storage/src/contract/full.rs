@@ -59,13 +59,11 @@ fn open_on_small_disk<S: Subject>(subject: &S, dir: &Path) -> S::Engine {
 /// Batch `n`: new records with values of 512 bytes that do not compress, and `n` under the key `committed`.
 fn batch(n: u64, records: u64) -> Batch {
     let mut batch = Batch::new();
+    let mut rng = fastrand::Rng::with_seed(n);
     for at in 0..records {
         let key = [n.to_be_bytes(), at.to_be_bytes()].concat();
-        let value: Vec<u8> = (0..64)
-            .flat_map(|word: u64| {
-                (n ^ at << 20 ^ word << 40).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes()
-            })
-            .collect();
+        let mut value = vec![0; 512];
+        rng.fill(&mut value);
         batch.put(Table::Key, key, value);
     }
     batch.put(Table::Meta, "committed", n.to_be_bytes().to_vec());
@@ -146,9 +144,9 @@ pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path, limit: Limit) {
     if let Some(refused) = commit_until_full(subject, &engine, &mut model, 0) {
         assert!(refused > 4, "the engine is full after {refused} batches of 256 KiB; {SIZE_ADVICE}");
         Model::read(&engine).assert_is(&model, "after a refused batch");
-        // The engine is still full, and still intact.
-        let error = engine.commit(&batch(refused, 500), Durability::Synced).expect_err("no space");
-        assert!(matches!(error, Error::Full(_)), "a full disk must be reported as Error::Full: {error}");
+        // The engine has to refuse a second batch just as cleanly. Its background work may have freed some space
+        // since the first refusal, so it may take a few more batches first.
+        commit_until_full(subject, &engine, &mut model, refused).expect(NEVER_FULL);
         let found = engine.get(Table::Key, &[0; 16]).expect("get");
         assert!(
             found.as_ref() == model.table(Table::Key).get(&[0; 16][..]),
