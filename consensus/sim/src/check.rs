@@ -1,8 +1,8 @@
 //! Searches for a failure with proptest, and shrinks it (feature `proptest`).
 //!
 //! In [`Simulation::run`], one stream of random numbers decides everything, so leaving out one request would change
-//! all that follows. Here proptest generates a *script* of requests and faults instead, and each step has a seed of
-//! its own. When the shrinker removes a step, the other steps keep their commands.
+//! all that follows. Here proptest generates a *script* of requests and faults instead, and each step has a time and a
+//! seed of its own. When the shrinker removes a step, the other steps keep their times and their commands.
 
 use crate::machine::Check;
 use crate::plan::Plan;
@@ -15,15 +15,25 @@ use oxetcd_api::testing::{Failure, Mismatch, check_steps};
 /// A request causes about ten events, so scripts of up to a fifth of [`Simulation::steps`] are as long as a seeded
 /// run on average.
 const EVENTS_PER_STEP: u64 = 5;
+/// A script lasts for this long per step that it may have, after a start in which the first leader is elected.
+const STEP_MS: u64 = 25;
+const START_MS: u64 = 1000;
 
 /// One step of a script, with the seed of its random choices.
 #[derive(Clone, Copy, Debug)]
-enum Step {
+struct Step {
+    at_ms: u64,
+    action: Action,
+    seed: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Action {
     /// Draws the cluster's size, network and disks. It is only ever the first step. If the shrinker removes it, the
     /// script runs on [`Plan::simple`].
-    Configure(u64),
-    Request(u64),
-    Fault(u64),
+    Configure,
+    Request,
+    Fault,
 }
 
 /// Runs random scripts of client requests and faults, each on a new cluster from `simulation`. State that the
@@ -35,12 +45,16 @@ enum Step {
 /// # Errors
 /// The first violation, with the requests and faults that remain after shrinking, and how to replay it.
 pub fn check(config: ProptestConfig, simulation: impl Fn() -> Simulation) -> Result<(), Failure> {
-    let seed = || any::<u64>().no_shrink();
-    let step = (0..10, seed())
-        .prop_map(|(kind, seed)| if kind < 9 { Step::Request(seed) } else { Step::Fault(seed) });
-    let max_steps = (simulation().steps / EVENTS_PER_STEP) as usize;
-    let scripts = (seed(), vec(step.no_shrink(), 0..=max_steps))
-        .prop_map(|(seed, steps)| [vec![Step::Configure(seed)], steps].concat());
+    let max_steps = simulation().steps / EVENTS_PER_STEP;
+    let action = prop_oneof![9 => Just(Action::Request), 1 => Just(Action::Fault)];
+    let step = (0..START_MS + max_steps * STEP_MS, action, any::<u64>())
+        .prop_map(|(at_ms, action, seed)| Step { at_ms, action, seed });
+    let steps = vec(step.no_shrink(), 0..=max_steps as usize);
+    let scripts = (any::<u64>().no_shrink(), steps).prop_map(|(seed, mut steps)| {
+        steps.sort_by_key(|step| step.at_ms);
+        steps.insert(0, Step { at_ms: 0, action: Action::Configure, seed });
+        steps
+    });
 
     // A step's command is known only once it has run, so the report shows the story of the last run that failed.
     let story = Story::default();
@@ -58,7 +72,7 @@ pub fn check(config: ProptestConfig, simulation: impl Fn() -> Simulation) -> Res
 
 fn play(simulation: Simulation, script: &[Step], story: Story) -> Check {
     let (plan, random) = match script.first() {
-        Some(&Step::Configure(seed)) => {
+        Some(&Step { action: Action::Configure, seed, .. }) => {
             let mut random = Random::new(seed);
             let plan = Plan::draw(&mut random);
             story.borrow_mut().push(format!("start a cluster with {plan:?}"));
@@ -75,21 +89,13 @@ fn play(simulation: Simulation, script: &[Step], story: Story) -> Check {
     if let Some(drill) = simulation.drill {
         return drill(&mut world);
     }
-    if !matches!(script.first(), Some(Step::Configure(_))) {
-        // Otherwise the shrinker would have to keep steps whose only use is to let time pass.
-        world.await_leader()?;
-    }
     for step in script {
-        match *step {
-            Step::Configure(_) => {}
-            Step::Request(seed) => {
-                begin_step(&mut world, seed)?;
-                world.client()?;
-            }
-            Step::Fault(seed) => {
-                begin_step(&mut world, seed)?;
-                world.inject_fault()?;
-            }
+        world.pass(step.at_ms - world.now)?;
+        world.random = Random::new(step.seed);
+        match step.action {
+            Action::Configure => {}
+            Action::Request => world.client()?,
+            Action::Fault => world.inject_fault()?,
         }
     }
     world.note(format_args!("the faults end, and the cluster has to recover"));
@@ -97,13 +103,5 @@ fn play(simulation: Simulation, script: &[Step], story: Story) -> Check {
     if simulation.replaces_member {
         world.replace_member()?;
     }
-    Ok(())
-}
-
-/// Lets the time before a step pass, and then makes the step's choices depend on its own seed alone.
-fn begin_step(world: &mut World, seed: u64) -> Check {
-    let mut random = Random::new(seed);
-    world.pass(random.between(1, 2 * world.plan.client_every))?;
-    world.random = random;
     Ok(())
 }

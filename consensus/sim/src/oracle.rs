@@ -34,7 +34,9 @@ pub(crate) enum SafetyError {
     FailedButApplied { proposal: u64, index: u64 },
     #[error("{id} is at {index}, and no member has applied what comes before")]
     HistoryGap { id: u64, index: u64 },
-    #[error("states differ at {index}: {id} applied an entry of term {term}, others one of term {expected}")]
+    #[error(
+        "states differ at {index}: member {id} has another state than the first member that applied this index (the terms of their entries are {term} and {expected})"
+    )]
     StateMismatch { id: u64, index: u64, term: u64, expected: u64 },
     #[error("{id} has other members at {index}: {found:?}, not {expected:?}")]
     MembershipMismatch { id: u64, index: u64, found: Box<ConfState>, expected: Box<ConfState> },

@@ -159,7 +159,6 @@ impl Plan {
             sync_time: 0,
             apply_time: 0,
             batching: 0,
-            client_every: 50,
             weights: USUAL_WEIGHTS,
             ..Plan::draw(&mut Random::new(0))
         }

@@ -85,7 +85,7 @@ impl World {
         self.process(id).is_some_and(|process| process.host.release == Release::Current)
     }
 
-    pub(crate) fn await_leader(&mut self) -> Check {
+    pub(super) fn await_leader(&mut self) -> Check {
         let end = self.now + 30 * ELECTION_MS;
         while self.leader().is_none() {
             if self.now > end {
