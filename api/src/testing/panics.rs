@@ -11,18 +11,24 @@ thread_local! {
     static IS_SILENT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work`, and returns the message of its panic as an error. The panic is printed as usual.
-pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+/// A caught panic.
+pub(super) struct Panic {
+    pub(super) message: String,
+}
+
+/// Runs `work`, and returns its panic as an error. The panic is printed as usual.
+pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     panic::catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
         let text = payload.downcast_ref::<String>().map(String::as_str);
-        text.or(payload.downcast_ref::<&str>().copied()).unwrap_or("no message").to_owned()
+        let message = text.or(payload.downcast_ref::<&str>().copied()).unwrap_or("no message");
+        Panic { message: message.to_owned() }
     })
 }
 
 /// As [`catch`], but does not print the panic. Shrinking would otherwise bury its report under thousands of them.
 ///
 /// The first call wraps the process's panic hook. Panics of other threads still reach the previous hook.
-pub(super) fn catch_silently<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+pub(super) fn catch_silently<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     static WRAP_HOOK: Once = Once::new();
     WRAP_HOOK.call_once(|| {
         let previous_hook = panic::take_hook();
@@ -45,7 +51,7 @@ pub(super) fn catch_silently<T>(work: impl FnOnce() -> T) -> Result<T, String> {
 /// If `check` does. The payload is a `String` with the whole report.
 #[doc(hidden)]
 pub fn check_rule(rule: &str, advice: &str, check: impl FnOnce()) {
-    if let Err(cause) = catch(check) {
+    if let Err(Panic { message: cause }) = catch(check) {
         let report = format!("violated: {rule}\n{advice}");
         eprintln!("{report}");
         // Unlike `panic!`, this does not print the cause a second time.

@@ -129,7 +129,7 @@ pub fn check_steps<S: Clone + Debug>(
         };
         let reason = match outcome {
             Ok(result) => result.err()?.0,
-            Err(message) => format!("panic: {message}"),
+            Err(panic) => format!("panic: {}", panic.message),
         };
         if !is_shrinking {
             first_failure_at.set(Some(Instant::now()));
