@@ -4,18 +4,16 @@
 //! alphabetical order. Each item re-exports, or converts arguments and errors. Types that moved to `oxetcd-transport`
 //! (`net`) are defined again, because cargo-semver-checks cannot follow a re-export from another crate.
 
+use self::state::Shared;
 use crate::{
-    Error, FatalError, Node,
-    authn::Logins,
-    authn::passwords::Passwords,
+    Error, FatalError,
+    authn::{Logins, passwords::Passwords},
     authz::Credentials,
     coordination::data_loss::Returning,
     peer::PeerClient,
-    shared::{ReadBarrier, Shared, Shutdown},
+    tasks::Shutdown,
     tls::Secure,
 };
-use futures::{TryFutureExt, future::BoxFuture};
-use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request};
 use oxetcd_config::Config;
 use oxetcd_consensus::{NodeError, SnapError, WalError, replica::ReplicaError};
 use std::sync::Arc;
@@ -29,13 +27,6 @@ impl std::panic::UnwindSafe for Shutdown {}
 fn to_status(error: impl Into<Error>) -> Status {
     let error = error.into();
     Status::new(Code::from(error.kind() as i32), error.to_string())
-}
-
-#[doc(hidden)]
-impl From<Arc<Shared>> for Node {
-    fn from(shared: Arc<Shared>) -> Self {
-        Node(shared)
-    }
 }
 
 // Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails cargo-semver-checks.
@@ -161,64 +152,6 @@ impl Returning {
     }
 }
 
-impl Shared {
-    #[deprecated(note = "use `Cluster::replication`")]
-    #[doc(hidden)]
-    pub fn raft_status(&self) -> BoxFuture<'static, Option<oxetcd_consensus::node::Status>> {
-        let raft = (&*self.log as &dyn std::any::Any).downcast_ref::<crate::log::raft::RaftLog>();
-        let status = raft.map(|raft| raft.status(|status| status));
-        Box::pin(async move { status?.await.ok() })
-    }
-
-    #[deprecated(note = "use the handles of `Node`")]
-    #[doc(hidden)]
-    pub fn propose(&self, request: InternalRaftRequest) -> Result<state::Proposal, Status> {
-        Ok(state::Proposal(self.submit(request).map_err(to_status)?.answer))
-    }
-
-    #[deprecated(note = "use the handles of `Node`")]
-    #[doc(hidden)]
-    pub fn propose_in_term(
-        &self,
-        request: InternalRaftRequest,
-        term: u64,
-    ) -> Result<state::Proposal, Status> {
-        Ok(state::Proposal(self.submit_in_term(request, term).map_err(to_status)?.answer))
-    }
-
-    #[deprecated(note = "use `V2::write`")]
-    #[doc(hidden)]
-    pub fn propose_v2(&self, request: Request, term: Option<u64>) -> Result<state::Proposal, Status> {
-        Ok(state::Proposal(self.submit_v2(request, term).map_err(to_status)?.answer))
-    }
-
-    #[deprecated(note = "use the handles of `Node`")]
-    #[doc(hidden)]
-    pub fn barrier(&self) -> state::Barrier {
-        to_barrier(self.read_barrier())
-    }
-
-    #[deprecated(note = "use `Maintenance::check_health`")]
-    #[doc(hidden)]
-    pub fn raft_barrier(&self) -> state::Barrier {
-        to_barrier(self.log_barrier())
-    }
-
-    #[deprecated(note = "use `Keys::compact`")]
-    #[doc(hidden)]
-    pub fn when_compacted(&self, revision: i64) -> BoxFuture<'static, Result<(), Status>> {
-        Box::pin(self.compaction_finished(revision).map_err(to_status))
-    }
-}
-
-fn to_barrier(barrier: ReadBarrier) -> state::Barrier {
-    match barrier {
-        ReadBarrier::Ready => state::Barrier::Ready,
-        ReadBarrier::Unavailable => state::Barrier::Waiting(tokio::sync::oneshot::channel().1),
-        ReadBarrier::Waiting(receiver) => state::Barrier::Waiting(receiver),
-    }
-}
-
 impl Credentials {
     #[deprecated(note = "use `Credentials::from_request`")]
     #[doc(hidden)]
@@ -259,10 +192,23 @@ pub(crate) use admission::Wrappers;
 #[deprecated(note = "use `oxetcd_server::Member`")]
 #[doc(hidden)]
 pub mod assemble {
-    use crate::deprecated::{Arc, Config, MemberError, to_member_error};
-    pub use crate::startup::{Running, boot_options};
-    use crate::{bootstrap::Booted, peer::Dialer};
+    use crate::deprecated::{Arc, Config, MemberError, Shared, to_member_error};
+    pub use crate::startup::boot_options;
+    use crate::{
+        bootstrap::{Booted, StopExport},
+        peer::Dialer,
+        startup::Started,
+        workers::Watching,
+    };
     use oxetcd_metrics::Metrics;
+    use std::thread::JoinHandle;
+
+    pub struct Running {
+        pub shared: Arc<Shared>,
+        pub threads: Vec<JoinHandle<()>>,
+        pub watching: Watching,
+        pub stop_export: StopExport,
+    }
 
     pub fn run(
         config: &Config,
@@ -270,7 +216,9 @@ pub mod assemble {
         metrics: Arc<Metrics>,
         dialer: Dialer,
     ) -> Result<Running, MemberError> {
-        crate::startup::run(config, booted, metrics, dialer).map_err(to_member_error)
+        let (Started { member, threads, watching, .. }, stop_export) =
+            crate::startup::run(config, booted, metrics, dialer).map_err(to_member_error)?;
+        Ok(Running { shared: Arc::new(Shared::over(member)), threads, watching, stop_export })
     }
 }
 
@@ -333,7 +281,21 @@ pub mod logins {
 #[deprecated(note = "use `oxetcd_server::Member`")]
 #[doc(hidden)]
 pub mod loops {
-    pub use crate::workers::{StoreHistory, Watching, finish_downgrade_snapshot, write_leases_down};
+    use super::Shared;
+    pub use crate::workers::{StoreHistory, Watching};
+
+    pub async fn finish_downgrade_snapshot(shared: &Shared) {
+        crate::workers::finish_downgrade_snapshot(
+            &shared.inner.database,
+            &shared.inner.log,
+            &shared.shutdown,
+        )
+        .await;
+    }
+
+    pub async fn write_leases_down(shared: &Shared, timeout: std::time::Duration) {
+        crate::workers::write_leases_down(&shared.inner.leases, &shared.inner.log, timeout).await;
+    }
 }
 
 #[deprecated(note = "use `oxetcd_transport::server`")]
@@ -343,7 +305,7 @@ pub mod net;
 #[deprecated(note = "use `Maintenance::snapshot`")]
 #[doc(hidden)]
 pub mod open_view {
-    pub use crate::shared::OpenView;
+    pub use crate::database::OpenView;
 }
 
 #[deprecated(note = "an internal of the member")]
@@ -359,7 +321,9 @@ pub mod quota {
     pub use crate::space::quota::{LEASE_BYTES, of_put, of_txn};
 
     pub async fn check(member: &Shared, cost_bytes: u64) -> Result<(), Status> {
-        crate::space::quota::check(member, cost_bytes).await.map_err(to_status)
+        crate::space::quota::check(&member.inner.database, &member.inner.log, &member.metrics, cost_bytes)
+            .await
+            .map_err(to_status)
     }
 }
 
@@ -372,4 +336,4 @@ pub mod state;
 pub mod status;
 
 #[cfg(test)]
-mod net_tests;
+mod tests;

@@ -5,23 +5,30 @@ mod authn;
 mod authz;
 mod autopilot;
 mod bootstrap;
+mod clock;
+mod cluster_view;
 mod coordination;
+mod database;
 #[allow(deprecated)]
 #[doc(hidden)]
 mod deprecated;
 mod error;
 mod fatal;
 mod handles;
+mod health;
+mod integrity;
 mod leader;
 mod lessor;
 mod lifecycle;
 mod log;
+mod log_client;
+mod log_sink;
+mod node;
 mod observe;
 mod overload;
 mod peer;
 #[doc(hidden)]
 pub mod protocol;
-mod shared;
 mod space;
 mod startup;
 mod tasks;
@@ -31,6 +38,7 @@ mod workers;
 pub use authz::{Context, Credentials, UserSlot};
 #[doc(hidden)]
 pub use autopilot::{Unreached, WaitingRoom, note_failure};
+pub use clock::unix_nanos;
 #[allow(deprecated)]
 #[doc(hidden)]
 pub use deprecated::{
@@ -43,7 +51,7 @@ pub use fatal::{
     MembershipError, SettingError,
 };
 pub use handles::{
-    Cluster, Encoded, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, Node, RangePages, RangeRemainder,
+    Cluster, Encoded, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, RangePages, RangeRemainder,
     Reread, SnapshotStream, Users, V2, WatchStream, Watches,
 };
 #[doc(hidden)]
@@ -55,6 +63,8 @@ pub use lifecycle::{
 #[doc(hidden)]
 pub use lifecycle::{DataCheck, Served, check_data, open_copy, scan_limit_bytes};
 pub use log::{MemberProgress, Replication};
+pub use log_client::{Progress, RequestLimits};
+pub use node::Node;
 pub use observe::describe::request as describe_request;
 pub use observe::names::RequestNames;
 #[cfg(feature = "failpoints")]
@@ -63,5 +73,4 @@ pub use overload::background::{offload, offload_unless_small};
 #[doc(hidden)]
 pub use overload::{async_workers, datastore_cache_bytes, free_memory_bytes};
 pub use peer::routes as peer_routes;
-pub use shared::{Progress, RequestLimits, unix_nanos};
 pub use workers::StoreHistory;

@@ -1,13 +1,10 @@
 //! The request context: everything that a handle gets beside the message.
 
 use super::{
-    Credentials,
+    Authorizer, Credentials,
     identify::{current, root},
 };
-use crate::{
-    Error,
-    shared::{Retries, Shared},
-};
+use crate::{Error, health::Retries};
 use oxetcd_admission::Account;
 use oxetcd_auth::{AuthError, Caller};
 use oxetcd_metrics::ParentSpan;
@@ -101,28 +98,30 @@ impl Context {
     }
 
     /// The authenticated user; `None` for an anonymous caller, and while auth is disabled.
-    pub(crate) async fn caller(&self, shared: &Shared) -> Result<Option<Caller>, Error> {
+    pub(crate) async fn caller(&self, authorizer: &Authorizer) -> Result<Option<Caller>, Error> {
         if let Some(user) = &self.identified {
-            return Ok(current(&shared.machine(), user));
+            return Ok(current(&authorizer.machine(), user));
         }
-        let Some(credentials) = &self.credentials else { return Ok(root(&shared.machine())) };
-        let caller = super::identify(shared, credentials, self.retries).await?;
+        let Some(credentials) = &self.credentials else { return Ok(root(&authorizer.machine())) };
+        let caller = authorizer.identify(credentials, self.retries).await?;
         if let (Some(caller), Some(account)) = (&caller, &self.account) {
             account.note_user(&caller.name);
         }
         Ok(caller)
     }
 
-    /// Waits for a [read barrier](Shared::read_barrier), unless the caller is redirected.
-    pub(crate) async fn read_barrier(&self, shared: &Shared) -> Result<(), Error> {
-        shared.redirection.admit(self.retries).await?;
-        shared.redirection.interrupt(self.retries, shared.read_barrier()).await?
+    /// Waits for a [read barrier](crate::log_client::LogClient::read_barrier), unless the caller is redirected.
+    pub(crate) fn read_barrier<'a>(
+        &self,
+        authorizer: &'a Authorizer,
+    ) -> impl Future<Output = Result<(), Error>> + use<'a> {
+        authorizer.read_barrier(self.retries)
     }
 
     /// As [`Context::caller`], but rejects anonymous callers while auth is enabled.
-    pub(crate) async fn require_user(&self, shared: &Shared) -> Result<Option<Caller>, Error> {
-        match self.caller(shared).await? {
-            None if shared.machine().auth().is_enabled() => Err(AuthError::UserEmpty.into()),
+    pub(crate) async fn require_user(&self, authorizer: &Authorizer) -> Result<Option<Caller>, Error> {
+        match self.caller(authorizer).await? {
+            None if authorizer.machine().auth().is_enabled() => Err(AuthError::UserEmpty.into()),
             caller => Ok(caller),
         }
     }
@@ -131,44 +130,44 @@ impl Context {
     ///
     /// It trusts this member's state, so that a member without a quorum can still be backed up. A member that has
     /// not applied a password change accepts the old token, but holds no data from after that change.
-    pub(crate) async fn require_admin(&self, shared: &Shared) -> Result<(), Error> {
+    pub(crate) async fn require_admin(&self, authorizer: &Authorizer) -> Result<(), Error> {
         if self.credentials.is_none() {
             return Ok(());
         }
-        let caller = self.caller(shared).await?;
-        self.reject_revoked_token(shared, caller.as_ref())?;
-        Ok(shared.machine().auth().may_administer(&caller.unwrap_or_default())?)
+        let caller = self.caller(authorizer).await?;
+        self.reject_revoked_token(authorizer, caller.as_ref())?;
+        Ok(authorizer.machine().auth().may_administer(&caller.unwrap_or_default())?)
     }
 
     /// As [`Context::require_admin`], for a request that changes the cluster.
-    pub(crate) async fn require_admin_to_propose(&self, shared: &Shared) -> Result<(), Error> {
-        self.require_admin(shared).await?;
-        self.confirm_token_with_quorum(shared).await
+    pub(crate) async fn require_admin_to_propose(&self, authorizer: &Authorizer) -> Result<(), Error> {
+        self.require_admin(authorizer).await?;
+        self.confirm_token_with_quorum(authorizer).await
     }
 
     /// Rejects a token that is revoked in the cluster, even if this member lags behind.
     ///
     /// It must precede each proposal that relies on the root role. The state machine checks that role, but not the
     /// age of the token. It must stay so, because official members apply the same entries.
-    pub(crate) async fn confirm_token_with_quorum(&self, shared: &Shared) -> Result<(), Error> {
-        if self.token().is_none() || !shared.machine().auth().is_enabled() {
+    pub(crate) async fn confirm_token_with_quorum(&self, authorizer: &Authorizer) -> Result<(), Error> {
+        if self.token().is_none() || !authorizer.machine().auth().is_enabled() {
             return Ok(());
         }
-        self.read_barrier(shared).await?;
-        let caller = self.caller(shared).await?;
-        Ok(self.reject_revoked_token(shared, caller.as_ref())?)
+        self.read_barrier(authorizer).await?;
+        let caller = self.caller(authorizer).await?;
+        Ok(self.reject_revoked_token(authorizer, caller.as_ref())?)
     }
 
     /// Rejects a JWT that may be older than its user's password. The error is the one after which etcd's clients log
     /// in again. A revoked simple token identifies no caller in the first place.
     pub(crate) fn reject_revoked_token(
         &self,
-        shared: &Shared,
+        authorizer: &Authorizer,
         caller: Option<&Caller>,
     ) -> Result<(), AuthError> {
         let is_identified_by_token = self.token().is_some() && self.identified.is_none();
         match caller {
-            Some(caller) if is_identified_by_token && shared.logins.is_revoked(caller) => {
+            Some(caller) if is_identified_by_token && authorizer.logins().is_revoked(caller) => {
                 Err(AuthError::OldRevision)
             }
             _ => Ok(()),

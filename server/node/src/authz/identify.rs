@@ -3,58 +3,106 @@
 use super::Credentials;
 use crate::{
     Error,
-    shared::{Retries, Shared},
+    authn::Logins,
+    clock::Clock,
+    database::Database,
+    health::{Redirection, Retries},
+    log_client::LogClient,
 };
+use arc_swap::Guard;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, RequestHeader};
 use oxetcd_auth::{AuthError, Caller, SimpleTokens};
 use oxetcd_machine::{Machine, Permissions};
+use std::sync::Arc;
 
-/// The user that `credentials` identify; `None` for an anonymous caller, and while auth is disabled.
-pub(crate) async fn identify(
-    shared: &Shared,
-    credentials: &Credentials,
-    retries: Retries,
-) -> Result<Option<Caller>, Error> {
-    if !shared.machine().auth().is_enabled() {
-        return Ok(None);
-    }
-    let caller = match &credentials.token {
-        Some(token) => Some(identify_by_token(shared, token, retries).await?),
-        // A valid certificate without a name (monitors use these) may query cluster status, but no keys.
-        None => {
-            credentials.certificate.as_ref().filter(|_| shared.logins.trusts_certificates()).map(|identity| {
-                Caller::new(
-                    identity.common_name.clone().unwrap_or_default(),
-                    shared.machine().auth().revision(),
-                )
-            })
-        }
-    };
-    if let (Some(caller), Some(slot)) = (&caller, &credentials.seen) {
-        slot.note(&caller.name);
-    }
-    Ok(caller)
+/// Identifies the callers of requests. It holds what a [`Context`](super::Context) needs to check a caller: the
+/// replicated users, this member's tokens, and the log, to wait for a recent login or password change.
+pub(crate) struct Authorizer {
+    logins: Arc<Logins>,
+    clock: Clock,
+    database: Arc<Database>,
+    log: Arc<LogClient>,
+    redirection: Arc<Redirection>,
 }
 
-async fn identify_by_token(shared: &Shared, token: &str, retries: Retries) -> Result<Caller, Error> {
-    if let Some(index) = SimpleTokens::index_of(token).filter(|_| shared.logins.are_simple()) {
-        // The token holds the index before that of its login entry, which may not be applied here yet.
-        let index = index.saturating_add(1);
-        if index > shared.progress().applied {
-            // Boxed, or the timer would enlarge the future of every request.
-            let applied = shared.redirection.interrupt(retries, shared.when_applied(index));
-            let applied = tokio::time::timeout(shared.limits.request_timeout, applied);
-            Box::pin(applied).await.map_err(|_| AuthError::InvalidToken)??;
-        }
+impl Authorizer {
+    pub(crate) fn new(
+        logins: Logins,
+        clock: Clock,
+        database: Arc<Database>,
+        log: Arc<LogClient>,
+        redirection: Arc<Redirection>,
+    ) -> Self {
+        Authorizer { logins: Arc::new(logins), clock, database, log, redirection }
     }
-    Ok(shared.logins.caller(token, shared.now_ms()).ok_or(AuthError::InvalidToken)?)
-}
 
-/// The user with this name and password, for requests that carry both instead of a token.
-pub(crate) async fn identify_by_password(shared: &Shared, name: &str, password: &str) -> Option<Caller> {
-    let (hash, revision) = shared.machine().auth().password_of(name).ok()?;
-    let matches = shared.logins.passwords().verify(name, password, hash).await.ok()?;
-    matches.then(|| Caller::new(name, revision))
+    /// The state machine, which has the users and their permissions.
+    pub(crate) fn machine(&self) -> Guard<Arc<Machine>> {
+        self.database.machine()
+    }
+
+    pub(crate) fn logins(&self) -> &Arc<Logins> {
+        &self.logins
+    }
+
+    /// The user of `token`, if this member knows the token and it has not expired.
+    pub(crate) fn user_of(&self, token: &str) -> Option<Caller> {
+        self.logins.caller(token, self.clock.now_ms())
+    }
+
+    /// Waits for a [read barrier](LogClient::read_barrier), unless the caller is redirected.
+    pub(super) async fn read_barrier(&self, retries: Retries) -> Result<(), Error> {
+        self.redirection.admit(retries).await?;
+        self.redirection.interrupt(retries, self.log.read_barrier()).await?
+    }
+
+    /// The user that `credentials` identify; `None` for an anonymous caller, and while auth is disabled.
+    pub(crate) async fn identify(
+        &self,
+        credentials: &Credentials,
+        retries: Retries,
+    ) -> Result<Option<Caller>, Error> {
+        if !self.machine().auth().is_enabled() {
+            return Ok(None);
+        }
+        let caller = match &credentials.token {
+            Some(token) => Some(self.identify_by_token(token, retries).await?),
+            // A valid certificate without a name (monitors use these) may query cluster status, but no keys.
+            None => credentials.certificate.as_ref().filter(|_| self.logins.trusts_certificates()).map(
+                |identity| {
+                    Caller::new(
+                        identity.common_name.clone().unwrap_or_default(),
+                        self.machine().auth().revision(),
+                    )
+                },
+            ),
+        };
+        if let (Some(caller), Some(slot)) = (&caller, &credentials.seen) {
+            slot.note(&caller.name);
+        }
+        Ok(caller)
+    }
+
+    async fn identify_by_token(&self, token: &str, retries: Retries) -> Result<Caller, Error> {
+        if let Some(index) = SimpleTokens::index_of(token).filter(|_| self.logins.are_simple()) {
+            // The token holds the index before that of its login entry, which may not be applied here yet.
+            let index = index.saturating_add(1);
+            if index > self.log.progress().applied {
+                // Boxed, or the timer would enlarge the future of every request.
+                let applied = self.redirection.interrupt(retries, self.log.when_applied(index));
+                let applied = tokio::time::timeout(self.log.limits().request_timeout, applied);
+                Box::pin(applied).await.map_err(|_| AuthError::InvalidToken)??;
+            }
+        }
+        Ok(self.user_of(token).ok_or(AuthError::InvalidToken)?)
+    }
+
+    /// The user with this name and password, for requests that carry both instead of a token.
+    pub(crate) async fn identify_by_password(&self, name: &str, password: &str) -> Option<Caller> {
+        let (hash, revision) = self.machine().auth().password_of(name).ok()?;
+        let matches = self.logins.passwords().verify(name, password, hash).await.ok()?;
+        matches.then(|| Caller::new(name, revision))
+    }
 }
 
 /// The permissions of `caller` in this state.

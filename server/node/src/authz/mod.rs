@@ -11,5 +11,5 @@ mod user_slot;
 pub use context::Context;
 pub use credentials::Credentials;
 pub use identify::{AsUser, permissions};
-pub(crate) use identify::{check_unchanged, identify, identify_by_password};
+pub(crate) use identify::{Authorizer, check_unchanged};
 pub use user_slot::UserSlot;

@@ -4,7 +4,7 @@ use super::{
     MemberFiles, founders, sorted,
     survey::{seeds, survey},
 };
-use crate::{FatalError, MembershipError, shared::Shared};
+use crate::{FatalError, MembershipError, cluster_view::ClusterView, tasks::Shutdown};
 use oxetcd_autopilot::Record;
 use oxetcd_config::Config;
 use std::collections::BTreeSet;
@@ -13,23 +13,25 @@ use std::collections::BTreeSet;
 ///
 /// # Errors
 /// If the member was removed, but not by an operator, and so must join again.
-pub(crate) async fn joined(config: &Config, shared: &Shared) -> Result<(), FatalError> {
-    if shared.autopilot.is_none() {
+pub(crate) async fn joined(
+    config: &Config,
+    cluster: &ClusterView,
+    shutdown: &Shutdown,
+) -> Result<(), FatalError> {
+    if config.extensions().autopilot().is_none() {
         return Ok(());
     }
     let files = MemberFiles::of(config);
     let record = files.load()?.unwrap_or_default();
-    if shared.shutdown.is_removed() {
-        let is_replaced = record.has_applied || has_successor(config, shared, record).await;
+    if shutdown.is_removed() {
+        let is_replaced = record.has_applied || has_successor(config, cluster, record).await;
         return if is_replaced {
-            Err(MembershipError::Replaced { id: shared.member_id }.into())
+            Err(MembershipError::Replaced { id: cluster.member_id() }.into())
         } else {
             Ok(())
         };
     }
-    if shared.machine().members().list().len() > 1
-        && founders(config).is_ok_and(|all| all == [&*config.member.name])
-    {
+    if cluster.members().len() > 1 && founders(config).is_ok_and(|all| all == [&*config.member.name]) {
         tracing::warn!(
             "this member is its own only founder, and could found a second cluster if it lost its data: list the other \
              members in --initial-cluster, and set --initial-cluster-state=existing"
@@ -39,14 +41,15 @@ pub(crate) async fn joined(config: &Config, shared: &Shared) -> Result<(), Fatal
 }
 
 /// Whether the cluster lists this name and these URLs under another id, as after a rollback to before a replacement.
-async fn has_successor(config: &Config, shared: &Shared, record: Record) -> bool {
+async fn has_successor(config: &Config, cluster: &ClusterView, record: Record) -> bool {
     let (mut urls, own_urls) =
         (BTreeSet::from_iter(record.peer_urls), sorted(&config.cluster.advertise_peer));
     urls.extend(seeds(config).await.into_keys());
-    let (answers, _) = survey(&shared.peer_client, &urls).await;
+    let (answers, _) = survey(cluster.peer_client(), &urls).await;
     let lists = answers.iter().filter_map(|answer| answer.report.running.as_ref());
-    let current =
-        lists.filter(|seen| seen.cluster_id == shared.cluster_id && seen.removed.contains(&shared.member_id));
+    let current = lists.filter(|seen| {
+        seen.cluster_id == cluster.cluster_id() && seen.removed.contains(&cluster.member_id())
+    });
     current
         .flat_map(|seen| &seen.members)
         .any(|its| its.name == config.member.name && its.peer_urls == own_urls)

@@ -6,7 +6,7 @@
 mod failure;
 mod files;
 mod joined;
-mod readiness;
+mod pilot;
 mod running;
 mod survey;
 mod waiting;
@@ -14,8 +14,8 @@ mod waiting;
 pub use failure::note_failure;
 pub(crate) use files::MemberFiles;
 pub(crate) use joined::joined;
-pub use readiness::Unreached;
-pub(crate) use running::run;
+pub(crate) use pilot::Pilot;
+pub use pilot::Unreached;
 pub use waiting::WaitingRoom;
 pub(crate) use waiting::{Outcome, joining};
 

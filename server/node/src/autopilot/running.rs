@@ -1,13 +1,14 @@
 //! The rounds of a running member: it reports its state and announces a move; as the leader it carries out the steward's actions.
 
 use super::{
-    WaitLog, listed, member, named_founders, record_action, sorted,
+    Pilot, WaitLog, listed, member, named_founders, record_action, sorted,
     survey::{call, seeds, survey},
 };
 use crate::{
     Error,
+    cluster_view::ClusterView,
     coordination::{membership, transfer},
-    shared::{Pilot, Shared},
+    log_client::LogClient,
 };
 use futures::future::join_all;
 use oxetcd_autopilot::{Action, Answer, Limits, NoPlace, Progress, Report, Round, Running, Steward};
@@ -15,7 +16,7 @@ use oxetcd_config::{Config, Url};
 use oxetcd_limits::Timer;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::Ordering},
+    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 
@@ -26,14 +27,14 @@ const NO_PLACE_INTERVAL: Duration = Duration::from_secs(3600);
 
 impl Pilot {
     /// This member's report.
-    pub(crate) fn report(&self, shared: &Shared) -> Report {
+    pub(crate) fn report(&self) -> Report {
         Report {
-            id: shared.member_id,
+            id: self.log.member_id(),
             name: self.config.member.name.clone(),
             peer_urls: sorted(&self.config.cluster.advertise_peer),
             token: self.config.cluster.token.clone(),
             waiting: None,
-            running: Some(self.state(shared)),
+            running: Some(self.state()),
         }
     }
 
@@ -42,26 +43,31 @@ impl Pilot {
         self.callers.lock().add(urls);
     }
 
-    fn state(&self, shared: &Shared) -> Running {
-        let (machine, progress) = (shared.machine(), shared.progress());
-        let sync_ms = shared.candidacy.disk.lock().sync_ms();
+    fn state(&self) -> Running {
+        let (machine, progress) = (self.database.machine(), self.log.progress());
+        let sync_ms = self.health.sync_ms();
         Running {
-            cluster_id: shared.cluster_id,
+            cluster_id: self.cluster.cluster_id(),
             members: machine.members().list().iter().map(listed).collect(),
             removed: machine.members().removed(),
-            connected: shared.connected(),
-            is_leader: progress.leader == shared.member_id,
+            connected: self.cluster.connected(),
+            is_leader: progress.leader == self.log.member_id(),
             may_change: may_change(&self.config, machine.auth().is_enabled()),
             hold: self.hold.lock().clone(),
             applied: progress.applied,
-            data_bytes: shared.size().total_bytes,
-            priority: shared.candidacy.priority,
+            data_bytes: self.database.size().total_bytes,
+            priority: self.health.priority(),
             sync_ms,
-            is_demoted: shared.candidacy.is_demoted(),
+            is_demoted: self.health.is_demoted(),
         }
     }
 
-    async fn rounds(&self, shared: &Shared) {
+    /// Runs rounds until the member begins to stop.
+    pub(crate) async fn run(&self) {
+        self.health.stopping().run_until_cancelled(self.rounds()).await;
+    }
+
+    async fn rounds(&self) {
         let remove_after = self.config.extensions().autopilot().and_then(|autopilot| autopilot.remove_after);
         let founders = named_founders(&self.config).map_or(0, |names| names.len());
         let limits = Limits { max_learners: self.config.cluster.max_learners, remove_after, founders };
@@ -69,83 +75,87 @@ impl Pilot {
         let (mut term, mut steward, mut log) = (0, Steward::new(limits), WaitLog::default());
         loop {
             tokio::time::sleep(Timer::AutopilotRound.cap(PAUSE)).await;
-            let (seen, own) = (shared.leadership().seen(), self.state(shared));
+            let (seen, own) = (self.log.leadership().seen(), self.state());
             let mut urls = BTreeSet::from_iter(self.callers.lock().urls());
-            self.announce_move(shared, &own).await;
+            self.announce_move(&own).await;
             let (mut hold, mut no_place) = (String::new(), None);
-            if seen.leader == shared.member_id {
+            if seen.leader == self.log.member_id() {
                 if std::mem::replace(&mut term, seen.term) != seen.term {
                     steward = Steward::new(limits);
                 }
-                urls.extend(self.report(shared).urls().cloned());
-                let (answers, _) = survey(&shared.peer_client, &urls).await;
-                let (now, id, progress) = (self.began.elapsed(), shared.member_id, progress(shared).await);
+                urls.extend(self.report().urls().cloned());
+                let (answers, _) = survey(self.cluster.peer_client(), &urls).await;
+                let (now, id, progress) =
+                    (self.began.elapsed(), self.log.member_id(), progress(&self.log, &self.cluster).await);
                 let round = Round { now, id, own: &own, progress: &progress, answers: &answers };
                 let decided = steward.decide(&round);
                 no_place = steward.warning(&round);
                 warn_of(no_place, &mut warned_at);
                 match decided {
-                    Ok(Some(action)) => hold = self.act(shared, term, &own, action).await,
+                    Ok(Some(action)) => hold = self.act(term, &own, action).await,
                     Ok(None) => {}
                     Err(cause) => hold = cause.to_string(),
                 }
             } else if seen.leader == 0 {
-                redirect(shared, &own, &survey(&shared.peer_client, &urls).await.0);
-            } else if shared.is_learner() {
-                self.ask_leader(shared, &own, seen.leader).await;
+                redirect(&self.cluster, &own, &survey(self.cluster.peer_client(), &urls).await.0);
+            } else if self.cluster.is_learner() {
+                self.ask_leader(&own, seen.leader).await;
             }
-            shared.metrics.autopilot.lacks_peer_auth.set((!own.may_change).into());
-            shared.metrics.autopilot.lacks_learner_place.set(no_place.is_some().into());
+            self.metrics.autopilot.lacks_peer_auth.set((!own.may_change).into());
+            self.metrics.autopilot.lacks_learner_place.set(no_place.is_some().into());
             self.hold.lock().clone_from(&hold);
-            log.set(hold, &shared.metrics);
+            log.set(hold, &self.metrics);
         }
     }
 
     /// Finds out whether this learner can expect its promotion.
-    async fn ask_leader(&self, shared: &Shared, own: &Running, leader: u64) {
+    async fn ask_leader(&self, own: &Running, leader: u64) {
         let urls = own.member(leader).into_iter().flat_map(|leader| leader.peer_urls.clone()).collect();
-        if let Some(answer) = survey(&shared.peer_client, &urls).await.0.first() {
+        if let Some(answer) = survey(self.cluster.peer_client(), &urls).await.0.first() {
             self.leader_promotes.store(answer.report.promotes(), Ordering::Relaxed);
         }
     }
 
     /// Announces this member's advertised peer URLs to all other members, unless the member list has them.
-    async fn announce_move(&self, shared: &Shared, own: &Running) {
+    async fn announce_move(&self, own: &Running) {
         let own_urls = sorted(&self.config.cluster.advertise_peer);
-        if own.lists_at(shared.member_id, &own_urls) {
+        if own.lists_at(self.log.member_id(), &own_urls) {
             self.answers_where_listed.store(false, Ordering::Relaxed);
         } else {
             let mut urls = BTreeSet::from_iter(seeds(&self.config).await.into_keys());
             urls.extend(own.members.iter().flat_map(|member| member.peer_urls.clone()));
             urls.extend(self.callers.lock().urls());
             // The leader may be missing from this member's list.
-            let (answers, _) = survey(&shared.peer_client, &urls).await;
+            let (answers, _) = survey(self.cluster.peer_client(), &urls).await;
             let is_own = |answer: &Answer| {
                 let is_listed =
-                    own.member(shared.member_id).is_some_and(|its| its.peer_urls.contains(&answer.url));
-                is_listed && answer.report.id == shared.member_id && answer.report.peer_urls == own_urls
+                    own.member(self.log.member_id()).is_some_and(|its| its.peer_urls.contains(&answer.url));
+                is_listed && answer.report.id == self.log.member_id() && answer.report.peer_urls == own_urls
             };
             self.answers_where_listed.store(answers.iter().any(is_own), Ordering::Relaxed);
             let urls: BTreeSet<&String> =
                 answers.iter().flat_map(|answer| answer.report.urls().chain([&answer.url])).collect();
-            join_all(urls.iter().map(|url| call(&shared.peer_client, url, shared.cluster_id, &own_urls)))
-                .await;
+            join_all(
+                urls.iter()
+                    .map(|url| call(self.cluster.peer_client(), url, self.cluster.cluster_id(), &own_urls)),
+            )
+            .await;
         }
     }
 
     /// Carries out an action that was decided in `term` on the state `own`. Returns why it failed, or else an
     /// empty string.
-    async fn act(&self, shared: &Shared, term: u64, own: &Running, action: Action) -> String {
+    async fn act(&self, term: u64, own: &Running, action: Action) -> String {
         #[cfg(feature = "failpoints")]
         crate::overload::background::failpoint("beforeAutopilotAction").await;
         let (kind, id, reason) = describe(&action);
-        let acted = tokio::time::timeout(shared.limits().request_timeout, async {
-            shared.read_barrier().await?;
-            if shared.leadership().seen().term != term || self.state(shared).members != own.members {
+        let acted = tokio::time::timeout(self.log.limits().request_timeout, async {
+            self.log.read_barrier().await?;
+            if self.log.leadership().seen().term != term || self.state().members != own.members {
                 return Ok(());
             }
-            self.carry_out(shared, action).await?;
-            record_action(&shared.metrics, kind, id, &reason);
+            self.carry_out(action).await?;
+            record_action(&self.metrics, kind, id, &reason);
             Ok(())
         });
         let failed = acted.await.unwrap_or(Err(Error::Timeout)).err();
@@ -154,23 +164,20 @@ impl Pilot {
             .unwrap_or_default()
     }
 
-    async fn carry_out(&self, shared: &Shared, action: Action) -> Result<(), Error> {
+    async fn carry_out(&self, action: Action) -> Result<(), Error> {
         match action {
-            Action::Add(learner) => membership::add_learner(shared, member(learner)).await,
-            Action::Promote(id) => {
-                membership::promote_here(shared, id).await.unwrap_or(Err(Error::NotLeader)).map(drop)
+            Action::Add(learner) => membership::add_learner(&self.log, member(learner)).await,
+            Action::Promote(id) => membership::promote_here(&self.log, &self.cluster, id)
+                .await
+                .unwrap_or(Err(Error::NotLeader))
+                .map(drop),
+            Action::Replace(id) | Action::RemoveSilent(id) => {
+                membership::remove(&self.log, &self.cluster, id).await.map(drop)
             }
-            Action::Replace(id) | Action::RemoveSilent(id) => membership::remove(shared, id).await.map(drop),
-            Action::Move(id, peer_urls) => membership::update(shared, id, peer_urls).await.map(drop),
-            Action::Transfer(to, _) => transfer(shared, to, shared.limits().request_timeout).await,
+            Action::Move(id, peer_urls) => membership::update(&self.log, id, peer_urls).await.map(drop),
+            Action::Transfer(to, _) => transfer(&self.log, to, self.log.limits().request_timeout).await,
         }
     }
-}
-
-/// Runs the member's autopilot, if it has one, until it stops.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(pilot) = &shared.autopilot else { return };
-    shared.candidacy.stopping.run_until_cancelled(pilot.rounds(&shared)).await;
 }
 
 /// Logs a warning when it first holds, and then at intervals.
@@ -193,19 +200,19 @@ fn may_change(config: &Config, has_users: bool) -> bool {
         || verifies_peers && config.listen.peer.iter().all(Url::is_tls)
 }
 
-async fn progress(shared: &Shared) -> BTreeMap<u64, Progress> {
-    let members = shared.replication().await.unwrap_or_default().progress.into_iter();
-    let of = |id, matched| (id, Progress { matched, is_connected: shared.connected_since(id).is_some() });
+async fn progress(log: &LogClient, cluster: &ClusterView) -> BTreeMap<u64, Progress> {
+    let members = log.replication().await.unwrap_or_default().progress.into_iter();
+    let of = |id, matched| (id, Progress { matched, is_connected: cluster.connected_since(id).is_some() });
     members.map(|member| of(member.id, member.matched)).collect()
 }
 
 /// Points the transport at the new URLs of moved members. If all members have moved, they could otherwise
 /// never elect the leader that would update the member list.
-fn redirect(shared: &Shared, own: &Running, answers: &[Answer]) {
+fn redirect(cluster: &ClusterView, own: &Running, answers: &[Answer]) {
     for Answer { report, .. } in answers.iter().filter(|answer| answer.is_direct()) {
         let is_member = report.running.as_ref().is_some_and(|seen| seen.cluster_id == own.cluster_id);
-        if is_member && shared.connected_since(report.id).is_none() {
-            shared.peers.update(report.id, &report.peer_urls);
+        if is_member && cluster.connected_since(report.id).is_none() {
+            cluster.transport().update(report.id, &report.peer_urls);
         }
     }
 }

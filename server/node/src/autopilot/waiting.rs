@@ -3,12 +3,13 @@
 use super::{
     MemberFiles, WaitLog,
     files::Stamp,
-    founders, member, record_action, sorted,
+    founders, member,
+    pilot::Callers,
+    record_action, sorted,
     survey::{call, seeds, survey},
 };
 use crate::{
-    FatalError, MembershipError, bootstrap::Joining, coordination::versions::check_versions,
-    peer::PeerClient, shared::Callers,
+    FatalError, MembershipError, bootstrap::Joining, coordination::versions::check_versions, peer::PeerClient,
 };
 use oxetcd_autopilot::{Applicant, Contacts, Identity, Record, Scout, Step, Stranger, Wait};
 use oxetcd_config::Config;

@@ -100,9 +100,7 @@ pub struct Booted {
     /// Peers to connect to before the log names them.
     pub(crate) remotes: Vec<Member>,
     pub(crate) node: Node,
-    pub(crate) wal: Wal,
-    pub(crate) entries: WalEntries,
-    pub(crate) wal_dir: PathBuf,
+    pub(crate) wal: OpenedWal,
     pub(crate) machine: Machine,
     pub(crate) index_cache: IndexCache,
     /// The engine's kind and location, and its current directory.
@@ -111,11 +109,23 @@ pub struct Booted {
     pub(crate) stop_export: StopExport,
     /// A compaction that was interrupted.
     pub(crate) compaction: Option<Compaction>,
-    pub(crate) snapshots: SnapStore,
-    /// Index of the newest snapshot in the log.
-    pub(crate) snapshot_index: u64,
+    pub(crate) snapshots: OpenedSnapshots,
+}
+
+/// The write-ahead log, with the entries that were read from it.
+pub(crate) struct OpenedWal {
+    pub(crate) writer: Wal,
+    pub(crate) entries: WalEntries,
+    pub(crate) dir: PathBuf,
+}
+
+/// The files of raft's snapshots.
+pub(crate) struct OpenedSnapshots {
+    pub(crate) store: SnapStore,
+    /// The index of the newest snapshot in the log.
+    pub(crate) index: u64,
     /// Whether etcd could not start from that snapshot.
-    pub(crate) is_snapshot_outdated: bool,
+    pub(crate) is_outdated: bool,
 }
 
 /// The newest storage version that this program reads.
@@ -194,18 +204,18 @@ pub(crate) fn boot(
         is_forced,
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
-        wal: log.wal,
-        entries: log.entries,
-        wal_dir: wal_dir.clone(),
+        wal: OpenedWal { writer: log.wal, entries: log.entries, dir: wal_dir.clone() },
         machine,
         index_cache,
         home,
         engine_dir: state.dir,
         stop_export: StopExport::new(disk, snap_dir, wal_dir, wal_options, timeout, is_engine_volatile),
         compaction,
-        snapshots,
-        snapshot_index,
-        is_snapshot_outdated: established.is_snapshot_outdated,
+        snapshots: OpenedSnapshots {
+            store: snapshots,
+            index: snapshot_index,
+            is_outdated: established.is_snapshot_outdated,
+        },
     })
 }
 

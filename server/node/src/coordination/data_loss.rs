@@ -39,7 +39,7 @@ pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted) -> Result<()
         election_ticks: ticks.max(config.raft.election_ticks()),
     };
     markers::update(booted.stop_export.snap_dir.path(), |stored| {
-        boot::listen_if_alone(stored, &mut booted.node, booted.snapshot_index, listening);
+        boot::listen_if_alone(stored, &mut booted.node, booted.snapshots.index, listening);
     })
 }
 
@@ -145,7 +145,7 @@ async fn answers_as(client: &PeerClient, url: &str, id: u64, cluster_id: u64) ->
 
 /// A request with a local-only raft message, which raft ignores. Member `to` answers 204, or 403 if it has
 /// removed member `from`. etcd 3.7 answers 500 in place of 403.
-pub(super) fn probe(from: u64, to: u64, cluster_id: u64) -> PeerRequest {
+pub(crate) fn probe(from: u64, to: u64, cluster_id: u64) -> PeerRequest {
     let message = Message {
         r#type: Some(MessageType::MsgHup.into()),
         to: Some(to),

@@ -8,7 +8,7 @@
 //! Cancelling earlier restores the previous cluster version, provided that all members support it.
 
 use super::version_monitor::{self, Version};
-use crate::{Error, shared::Shared};
+use crate::{Error, cluster_view::ClusterView, log_client::LogClient};
 use oxetcd_api::{etcdserverpb::InternalRaftRequest, membershippb::DowngradeInfoSetRequest};
 use oxetcd_machine::meta;
 use std::{sync::Arc, time::Duration};
@@ -17,34 +17,35 @@ use std::{sync::Arc, time::Duration};
 ///
 /// # Errors
 /// If the target is invalid or a downgrade is already in progress.
-pub(crate) async fn validate(shared: &Shared, target: &str) -> Result<String, Error> {
-    check(shared, target).await.map(|(_, current)| current)
+pub(crate) async fn validate(log: &LogClient, cluster: &ClusterView, target: &str) -> Result<String, Error> {
+    check(log, cluster, target).await.map(|(_, current)| current)
 }
 
 /// Starts a downgrade to `target`. Returns the cluster version as `major.minor`.
 ///
 /// # Errors
 /// If the target is invalid or a downgrade is already in progress.
-pub(crate) async fn enable(shared: &Shared, target: &str) -> Result<String, Error> {
+pub(crate) async fn enable(log: &LogClient, cluster: &ClusterView, target: &str) -> Result<String, Error> {
     let begun = async {
-        let ((major, minor), _) = check(shared, target).await?;
-        set(shared, DowngradeInfoSetRequest { enabled: true, ver: format!("{major}.{minor}.0") }).await
+        let ((major, minor), _) = check(log, cluster, target).await?;
+        set(log, DowngradeInfoSetRequest { enabled: true, ver: format!("{major}.{minor}.0") }).await
     };
     begun.await.inspect_err(|error| {
         tracing::warn!(%error, "reject downgrade request");
     })?;
-    Ok(major_minor(shared.machine().members().cluster_version()).unwrap_or_default())
+    Ok(major_minor(cluster.version()).unwrap_or_default())
 }
 
 /// Cancels the downgrade. Returns the cluster version as `major.minor`, even on failure, as etcd does.
-pub async fn cancel(shared: &Arc<Shared>) -> String {
-    match end(shared).await {
+pub(crate) async fn cancel(log: &Arc<LogClient>, cluster: &Arc<ClusterView>) -> String {
+    match end(log, cluster).await {
         Ok(Ended::Lowered((major, minor))) => {
             // This queries every member's version; the client that cancelled does not wait for it.
-            let shared = shared.clone();
+            let log = log.clone();
+            let cluster = cluster.clone();
             let raise = async move {
                 if let Err(error) =
-                    version_monitor::raise_up_to(&shared, (major, minor.saturating_add(1))).await
+                    version_monitor::raise_up_to(&log, &cluster, (major, minor.saturating_add(1))).await
                 {
                     tracing::warn!(%error, "failed to restore the cluster version after cancelling the downgrade");
                 }
@@ -58,37 +59,33 @@ pub async fn cancel(shared: &Arc<Shared>) -> String {
         }
         Err(error) => tracing::warn!(%error, "failed to cancel downgrade"),
     }
-    major_minor(shared.machine().members().cluster_version()).unwrap_or_default()
+    major_minor(cluster.version()).unwrap_or_default()
 }
 
-/// Ends completed downgrades, until shutdown. A zero `interval` disables this.
-pub async fn watch(shared: Arc<Shared>, interval: Duration) {
+/// Ends completed downgrades. Returns only if `interval` is zero, which disables this.
+pub(crate) async fn watch(log: &LogClient, cluster: &ClusterView, interval: Duration) {
     if interval.is_zero() {
         return;
     }
-    let stopping = shared.shutdown.token();
     loop {
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = tokio::time::sleep(interval) => {}
-        }
-        if let Err(error) = end_if_done(&shared).await {
+        tokio::time::sleep(interval).await;
+        if let Err(error) = end_if_done(log, cluster).await {
             tracing::warn!(%error, "failed to end the downgrade");
         }
     }
 }
 
 /// Ends the downgrade if this member is the leader and all members run the target version.
-async fn end_if_done(shared: &Shared) -> Result<(), Error> {
-    if shared.progress().leader != shared.header().member_id {
+async fn end_if_done(log: &LogClient, cluster: &ClusterView) -> Result<(), Error> {
+    if log.progress().leader != log.member_id() {
         return Ok(());
     }
-    let Some(downgrade) = shared.machine().members().downgrade() else { return Ok(()) };
+    let Some(downgrade) = cluster.downgrade() else { return Ok(()) };
     let target = meta::version_parts(&downgrade.target_version);
-    let Some(versions) = version_monitor::versions(shared).await else { return Ok(()) };
+    let Some(versions) = version_monitor::versions(cluster).await else { return Ok(()) };
     if versions.into_iter().all(|version| Some(version) == target) {
         tracing::info!("cluster-version" = downgrade.target_version, "the cluster has been downgraded");
-        end(shared).await?;
+        end(log, cluster).await?;
     }
     Ok(())
 }
@@ -104,35 +101,29 @@ enum Ended {
 }
 
 /// Ends the downgrade, if one is in progress.
-async fn end(shared: &Shared) -> Result<Ended, Error> {
-    shared.read_barrier().await?;
-    let (version, downgrade) = {
-        let machine = shared.machine();
-        (machine.members().cluster_version(), machine.members().downgrade())
-    };
+async fn end(log: &LogClient, cluster: &ClusterView) -> Result<Ended, Error> {
+    log.read_barrier().await?;
+    let (version, downgrade) = cluster.version_and_downgrade();
     let Some(downgrade) = downgrade else { return Ok(Ended::Nothing) };
-    set(shared, DowngradeInfoSetRequest::default()).await?;
+    set(log, DowngradeInfoSetRequest::default()).await?;
     let current = version.as_deref().and_then(meta::version_parts);
     let lowered = meta::version_parts(&downgrade.target_version).filter(|target| current == Some(*target));
     Ok(lowered.map_or(Ended::Unchanged, Ended::Lowered))
 }
 
-async fn set(shared: &Shared, set: DowngradeInfoSetRequest) -> Result<(), Error> {
+async fn set(log: &LogClient, set: DowngradeInfoSetRequest) -> Result<(), Error> {
     let request = InternalRaftRequest { downgrade_info_set: Some(set), ..Default::default() };
-    shared.submit(request)?.await.map(drop)
+    log.submit(request)?.await.map(drop)
 }
 
 /// Validates `target`. Returns it parsed, and the cluster version as `major.minor`.
-async fn check(shared: &Shared, target: &str) -> Result<(Version, String), Error> {
+async fn check(log: &LogClient, cluster: &ClusterView, target: &str) -> Result<(Version, String), Error> {
     let target = parse(target).ok_or(Error::DowngradeBadVersion)?;
-    let current = major_minor(shared.machine().members().cluster_version());
+    let current = major_minor(cluster.version());
     let current = current.ok_or(Error::ClusterVersionUnavailable)?;
     // Apply what other members have already committed.
-    shared.read_barrier().await?;
-    let (version, downgrade) = {
-        let machine = shared.machine();
-        (machine.members().cluster_version(), machine.members().downgrade())
-    };
+    log.read_barrier().await?;
+    let (version, downgrade) = cluster.version_and_downgrade();
     let from = version.as_deref().and_then(meta::version_parts);
     if from.and_then(version_monitor::below) != Some(target) {
         return Err(Error::DowngradeBadTarget);

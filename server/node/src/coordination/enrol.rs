@@ -1,7 +1,9 @@
 //! A member on an external database adds itself to the member list.
 
 use super::membership::validate_urls;
-use crate::{DatastoreError, Error, FatalError, shared::Shared};
+use crate::{
+    DatastoreError, Error, FatalError, cluster_view::ClusterView, log_client::LogClient, tasks::Shutdown,
+};
 use oxetcd_machine::{Member, MemberChange};
 use std::time::Duration;
 
@@ -9,11 +11,17 @@ use std::time::Duration;
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Resolves when the member list has this member with `peer_urls`, or it has been removed.
-pub(crate) async fn enrol(shared: &Shared, name: &str, peer_urls: Vec<String>) -> Result<(), FatalError> {
-    let stopped = shared.shutdown.token();
-    while !shared.shutdown.is_removed() {
-        let Some(tried) = stopped.run_until_cancelled(once(shared, name, &peer_urls)).await else {
-            return Err(shared.shutdown.failure().map_or(FatalError::Stopped, FatalError::Failed));
+pub(crate) async fn enrol(
+    log: &LogClient,
+    cluster: &ClusterView,
+    shutdown: &Shutdown,
+    name: &str,
+    peer_urls: Vec<String>,
+) -> Result<(), FatalError> {
+    let stopped = shutdown.token();
+    while !shutdown.is_removed() {
+        let Some(tried) = stopped.run_until_cancelled(once(log, cluster, name, &peer_urls)).await else {
+            return Err(shutdown.failure().map_or(FatalError::Stopped, FatalError::Failed));
         };
         match tried {
             Ok(()) => break,
@@ -33,15 +41,15 @@ pub(crate) async fn enrol(shared: &Shared, name: &str, peer_urls: Vec<String>) -
     Ok(())
 }
 
-async fn once(shared: &Shared, name: &str, peer_urls: &[String]) -> Result<(), Error> {
+async fn once(log: &LogClient, cluster: &ClusterView, name: &str, peer_urls: &[String]) -> Result<(), Error> {
     let peer_urls = validate_urls(peer_urls)?;
-    shared.read_barrier().await?;
-    let id = shared.member_id;
-    let listed = shared.machine().members().get(id);
+    log.read_barrier().await?;
+    let id = log.member_id();
+    let listed = cluster.member(id);
     let change = match listed {
         Some(member) if member.peer_urls == peer_urls => return Ok(()),
         Some(_) => MemberChange::Update { id, peer_urls },
         None => MemberChange::Add(Member { id, peer_urls, name: name.to_owned(), ..Member::default() }),
     };
-    shared.submit_change(change)?.await.map(drop)
+    log.submit_change(change)?.await.map(drop)
 }

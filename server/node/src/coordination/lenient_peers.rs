@@ -4,8 +4,8 @@
 //! later releases refuse, and the data then diverge. `docs/design/takeover.md` lists the calls and releases.
 
 use super::versions::Versions;
-use crate::shared::Shared;
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use crate::{cluster_view::ClusterView, database::Database};
+use std::{collections::HashSet, time::Duration};
 
 /// For each minor version, the first patch release that gives every entry our verdict.
 const STRICT_SINCE: [(&str, u64); 2] = [("3.5.", 30), ("3.6.", 11)];
@@ -16,21 +16,21 @@ const ASK_INTERVAL: Duration = Duration::from_secs(30);
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Never returns. Warns once of each such peer and release that it finds while authentication is on.
-pub(crate) async fn watch(shared: Arc<Shared>) {
+pub(crate) async fn watch(database: &Database, cluster: &ClusterView) {
     let mut reported = HashSet::new();
     loop {
-        let is_enabled = shared.machine().auth().is_enabled();
+        let is_enabled = database.machine().auth().is_enabled();
         if is_enabled {
-            report(&shared, &mut reported).await;
+            report(cluster, &mut reported).await;
         }
         tokio::time::sleep(if is_enabled { ASK_INTERVAL } else { IDLE_INTERVAL }).await;
     }
 }
 
-async fn report(shared: &Shared, reported: &mut HashSet<(u64, String)>) {
-    let members = shared.machine().members().list();
-    for peer in members.iter().filter(|member| member.id != shared.member_id) {
-        let Ok(reply) = shared.ask(peer.id, Versions::question(ASK_TIMEOUT)).await else { continue };
+async fn report(cluster: &ClusterView, reported: &mut HashSet<(u64, String)>) {
+    let members = cluster.members();
+    for peer in members.iter().filter(|member| member.id != cluster.member_id()) {
+        let Ok(reply) = cluster.ask(peer.id, Versions::question(ASK_TIMEOUT)).await else { continue };
         let Ok(Versions { server, .. }) = serde_json::from_slice(&reply.body) else { continue };
         if is_lenient(&server) && reported.insert((peer.id, server.clone())) {
             tracing::warn!(

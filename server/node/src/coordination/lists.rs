@@ -29,7 +29,7 @@ pub(crate) struct PeerList {
 pub(super) type Described = (String, Vec<String>);
 
 /// Fetches the member list from each of `urls`. Invalid and late responses are skipped.
-pub(super) async fn ask_for_lists(client: &PeerClient, urls: &[String], limit: Duration) -> Vec<PeerList> {
+pub(crate) async fn ask_for_lists(client: &PeerClient, urls: &[String], limit: Duration) -> Vec<PeerList> {
     let question = PeerRequest::get("/members").within(limit).at_most(limits::MEMBER_LIST_BYTES);
     let asked: FuturesUnordered<_> = urls.iter().map(|url| ask(client, url, &question)).collect();
     let mut answers = asked.filter_map(std::future::ready);
@@ -54,7 +54,7 @@ async fn ask(client: &PeerClient, url: &str, question: &PeerRequest) -> Option<P
 }
 
 /// The lists of one cluster. A member id derives from peer URLs, so another cluster may use the same one.
-pub(super) fn of_cluster(lists: &[PeerList], cluster_id: u64) -> impl Iterator<Item = &PeerList> {
+pub(crate) fn of_cluster(lists: &[PeerList], cluster_id: u64) -> impl Iterator<Item = &PeerList> {
     lists.iter().filter(move |list| list.cluster_id == cluster_id)
 }
 

@@ -8,11 +8,13 @@
 
 use crate::{
     Error,
+    cluster_view::ClusterView,
+    database::Database,
+    log_client::LogClient,
     peer::{
         PeerRequest, PeerResponse,
         routes::{ID_NOT_FOUND, PROMOTABLE, PROMOTE},
     },
-    shared::Shared,
 };
 use http::{HeaderValue, StatusCode, header};
 use oxetcd_api::limits;
@@ -34,7 +36,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// # Errors
 /// When it may not be added.
 pub(crate) async fn add(
-    shared: &Shared,
+    log: &LogClient,
+    cluster: &ClusterView,
     peer_urls: &[String],
     is_learner: bool,
 ) -> Result<(Member, Vec<Member>), Error> {
@@ -44,10 +47,10 @@ pub(crate) async fn add(
     // The time replaces the cluster token, so that a re-added member gets a new id.
     let id = oxetcd_datadir::member_id(&peer_urls, &now.as_secs().to_string());
     let member = Member { id, peer_urls, is_learner, ..Member::default() };
-    if shared.limits().strict_reconfig_check {
-        may_add(shared, is_learner)?;
+    if log.limits().strict_reconfig_check {
+        may_add(cluster, is_learner)?;
     }
-    let members = change(shared, MemberChange::Add(member.clone())).await?;
+    let members = change(log, MemberChange::Add(member.clone())).await?;
     Ok((member, members))
 }
 
@@ -55,29 +58,29 @@ pub(crate) async fn add(
 ///
 /// # Errors
 /// When it may not be added.
-pub(crate) async fn add_learner(shared: &Shared, learner: Member) -> Result<(), Error> {
+pub(crate) async fn add_learner(log: &LogClient, learner: Member) -> Result<(), Error> {
     let peer_urls = validate_urls(&learner.peer_urls)?;
-    change(shared, MemberChange::Add(Member { is_learner: true, peer_urls, ..learner })).await.map(drop)
+    change(log, MemberChange::Add(Member { is_learner: true, peer_urls, ..learner })).await.map(drop)
 }
 
 /// Removes a member. Returns the new member list.
 ///
 /// # Errors
 /// When it may not be removed.
-pub(crate) async fn remove(shared: &Shared, id: u64) -> Result<Vec<Member>, Error> {
-    if shared.limits().strict_reconfig_check {
-        may_remove(shared, id)?;
+pub(crate) async fn remove(log: &LogClient, cluster: &ClusterView, id: u64) -> Result<Vec<Member>, Error> {
+    if log.limits().strict_reconfig_check {
+        may_remove(cluster, id)?;
     }
-    change(shared, MemberChange::Remove(id)).await
+    change(log, MemberChange::Remove(id)).await
 }
 
 /// Updates a member's peer URLs. Returns the new member list.
 ///
 /// # Errors
 /// If the change is rejected.
-pub(crate) async fn update(shared: &Shared, id: u64, peer_urls: Vec<String>) -> Result<Vec<Member>, Error> {
+pub(crate) async fn update(log: &LogClient, id: u64, peer_urls: Vec<String>) -> Result<Vec<Member>, Error> {
     let peer_urls = validate_urls(&peer_urls)?;
-    change(shared, MemberChange::Update { id, peer_urls }).await
+    change(log, MemberChange::Update { id, peer_urls }).await
 }
 
 /// Validates a member's peer URLs before they are proposed, and returns them as they are to be stored.
@@ -101,25 +104,31 @@ pub(super) fn validate_urls(peer_urls: &[String]) -> Result<Vec<String>, Error> 
 ///
 /// # Errors
 /// When it may not be promoted.
-pub(crate) async fn promote(shared: &Shared, id: u64, token: Option<&str>) -> Result<Vec<Member>, Error> {
-    let deadline = tokio::time::Instant::now() + shared.limits().request_timeout;
-    let was_learner = shared.machine().members().get(id).is_some_and(|member| member.is_learner);
+pub(crate) async fn promote(
+    database: &Database,
+    log: &LogClient,
+    cluster: &ClusterView,
+    id: u64,
+    token: Option<&str>,
+) -> Result<Vec<Member>, Error> {
+    let deadline = tokio::time::Instant::now() + log.limits().request_timeout;
+    let was_learner = cluster.member(id).is_some_and(|member| member.is_learner);
     let mut is_repeated = false;
     loop {
-        let leader = tokio::time::timeout_at(deadline, shared.leadership().leader()).await;
+        let leader = tokio::time::timeout_at(deadline, log.leadership().leader()).await;
         let leader = leader.map_err(|_| Error::Timeout)?;
-        let outcome = if leader == shared.header().member_id {
-            promote_here(shared, id).await
-        } else if token.is_none() && shared.machine().auth().is_enabled() {
-            promote_without_token(shared, leader, id).await
+        let outcome = if leader == cluster.member_id() {
+            promote_here(log, cluster, id).await
+        } else if token.is_none() && database.machine().auth().is_enabled() {
+            promote_without_token(log, cluster, leader, id).await
         } else {
-            forward_promotion(shared, leader, id, token).await.as_ref().and_then(promotion_outcome)
+            forward_promotion(log, cluster, leader, id, token).await.as_ref().and_then(promotion_outcome)
         };
         match outcome {
             // An earlier attempt has succeeded, and only its answer was lost.
             Some(Err(Error::MemberNotLearner)) if was_learner && is_repeated => {
-                shared.read_barrier().await?;
-                return Ok(shared.machine().members().list());
+                log.read_barrier().await?;
+                return Ok(cluster.members());
             }
             Some(outcome) => return outcome,
             None => is_repeated = true,
@@ -132,30 +141,35 @@ pub(crate) async fn promote(shared: &Shared, id: u64, token: Option<&str>) -> Re
 }
 
 /// Promotes a learner if this member is the leader; `None` otherwise.
-pub(crate) async fn promote_here(shared: &Shared, id: u64) -> Option<Result<Vec<Member>, Error>> {
-    let outcome = match may_promote(shared, id).await {
-        Ok(true) => change(shared, MemberChange::Promote(id)).await,
+pub(crate) async fn promote_here(
+    log: &LogClient,
+    cluster: &ClusterView,
+    id: u64,
+) -> Option<Result<Vec<Member>, Error>> {
+    let outcome = match may_promote(log, cluster, id).await {
+        Ok(true) => change(log, MemberChange::Promote(id)).await,
         Ok(false) => return None,
         Err(error) => Err(error),
     };
-    let metrics = &shared.metrics().server;
-    match &outcome {
-        Ok(_) => metrics.learner_promote_successes.inc(),
-        Err(error) => metrics.learner_promote_failed(&error.to_string()),
-    }
+    cluster.count_promotion(outcome.as_ref().err());
     Some(outcome)
 }
 
 /// Promotes a learner for a caller that has only a client certificate, which cannot be forwarded. The leader
 /// just checks that the learner is ready, and this member proposes the change. Returns `None` when the
 /// request to the leader must be retried.
-async fn promote_without_token(shared: &Shared, leader: u64, id: u64) -> Option<Result<Vec<Member>, Error>> {
-    let reply = ask_leader(shared, leader, PeerRequest::get(&format!("{PROMOTABLE}{id}"))).await?;
+async fn promote_without_token(
+    log: &LogClient,
+    cluster: &ClusterView,
+    leader: u64,
+    id: u64,
+) -> Option<Result<Vec<Member>, Error>> {
+    let reply = ask_leader(log, cluster, leader, PeerRequest::get(&format!("{PROMOTABLE}{id}"))).await?;
     match reply.status {
-        StatusCode::NO_CONTENT => Some(change(shared, MemberChange::Promote(id)).await),
+        StatusCode::NO_CONTENT => Some(change(log, MemberChange::Promote(id)).await),
         // The leader lacks that route. Earlier releases of ours need no token.
         StatusCode::NOT_FOUND if reply.text() != ID_NOT_FOUND => {
-            match forward_promotion(shared, leader, id, None).await? {
+            match forward_promotion(log, cluster, leader, id, None).await? {
                 reply if reply.status == StatusCode::INTERNAL_SERVER_ERROR => {
                     Some(Err(Error::CertificateNotForwarded))
                 }
@@ -168,7 +182,8 @@ async fn promote_without_token(shared: &Shared, leader: u64, id: u64) -> Option<
 
 /// The leader's response; `None` if it is unreachable.
 async fn forward_promotion(
-    shared: &Shared,
+    log: &LogClient,
+    cluster: &ClusterView,
     leader: u64,
     id: u64,
     token: Option<&str>,
@@ -178,13 +193,18 @@ async fn forward_promotion(
         token.set_sensitive(true);
         request = request.with_header(header::AUTHORIZATION, token);
     }
-    ask_leader(shared, leader, request).await
+    ask_leader(log, cluster, leader, request).await
 }
 
 /// `None` if the leader is unreachable, or is replaced before it answers.
-async fn ask_leader(shared: &Shared, leader: u64, request: PeerRequest) -> Option<PeerResponse> {
-    let request = request.within(shared.limits().request_timeout);
-    shared.leadership().unless_replaced(leader, shared.ask(leader, request)).await?.ok()
+async fn ask_leader(
+    log: &LogClient,
+    cluster: &ClusterView,
+    leader: u64,
+    request: PeerRequest,
+) -> Option<PeerResponse> {
+    let request = request.within(log.limits().request_timeout);
+    log.leadership().unless_replaced(leader, cluster.ask(leader, request)).await?.ok()
 }
 
 /// Parses the leader's response to a forwarded promotion; `None` when the request must be retried.
@@ -203,15 +223,15 @@ fn promotion_outcome(reply: &PeerResponse) -> Option<Result<Vec<Member>, Error>>
     }
 }
 
-async fn change(shared: &Shared, change: MemberChange) -> Result<Vec<Member>, Error> {
-    match shared.submit_change(change)?.await? {
+async fn change(log: &LogClient, change: MemberChange) -> Result<Vec<Member>, Error> {
+    match log.submit_change(change)?.await? {
         Response::Members(members) => Ok(members),
         _ => Err(Error::UnexpectedResponse),
     }
 }
 
-fn voters(shared: &Shared) -> Vec<Member> {
-    let members = shared.machine().members().list();
+fn voters(cluster: &ClusterView) -> Vec<Member> {
+    let members = cluster.members();
     members.into_iter().filter(|member| !member.is_learner).collect()
 }
 
@@ -225,41 +245,41 @@ fn quorum(of: usize) -> usize {
 }
 
 /// How many of `members` this one has been connected to for a while, itself included.
-fn healthy(shared: &Shared, members: &[Member]) -> usize {
-    let me = shared.header().member_id;
+fn healthy(cluster: &ClusterView, members: &[Member]) -> usize {
+    let me = cluster.member_id();
     let long = |since: Instant| since.elapsed() > Timer::PeerHealthy.cap(HEALTHY_AFTER);
-    let healthy = |member: &&Member| member.id == me || shared.connected_since(member.id).is_some_and(long);
+    let healthy = |member: &&Member| member.id == me || cluster.connected_since(member.id).is_some_and(long);
     members.iter().filter(healthy).count()
 }
 
-fn may_add(shared: &Shared, is_learner: bool) -> Result<(), Error> {
-    let voters = voters(shared);
+fn may_add(cluster: &ClusterView, is_learner: bool) -> Result<(), Error> {
+    let voters = voters(cluster);
     let (started, after) = (started(&voters), voters.len() + 1);
     // A single member may always add a second: that is how a cluster is rebuilt after quorum loss.
     let alone = started == 1 && after == 2;
     if !is_learner && !alone && started < quorum(after) {
         return refused("adding a member", Error::NotEnoughStartedMembers);
     }
-    if voters.len() > 1 && healthy(shared, &voters) < quorum(after) {
+    if voters.len() > 1 && healthy(cluster, &voters) < quorum(after) {
         return refused("adding a member", Error::Unhealthy);
     }
     Ok(())
 }
 
-fn may_remove(shared: &Shared, id: u64) -> Result<(), Error> {
-    if shared.machine().members().get(id).is_some_and(|member| member.is_learner) {
+fn may_remove(cluster: &ClusterView, id: u64) -> Result<(), Error> {
+    if cluster.member(id).is_some_and(|member| member.is_learner) {
         return Ok(());
     }
-    let voters = voters(shared);
+    let voters = voters(cluster);
     let rest: Vec<Member> = voters.iter().filter(|member| member.id != id).cloned().collect();
     if started(&rest) < quorum(rest.len()) {
         return refused("removing a member", Error::NotEnoughStartedMembers);
     }
     // Removing a member that is down does not reduce the live quorum.
-    if id != shared.header().member_id && shared.connected_since(id).is_none() {
+    if id != cluster.member_id() && cluster.connected_since(id).is_none() {
         return Ok(());
     }
-    if healthy(shared, &voters) - 1 < quorum(voters.len() - 1) {
+    if healthy(cluster, &voters) - 1 < quorum(voters.len() - 1) {
         return refused("removing a member", Error::Unhealthy);
     }
     Ok(())
@@ -269,16 +289,16 @@ fn may_remove(shared: &Shared, id: u64) -> Result<(), Error> {
 ///
 /// # Errors
 /// When it may not be promoted.
-pub(crate) async fn may_promote(here: &Shared, id: u64) -> Result<bool, Error> {
-    let Some(raft) = here.replication().await else { return Err(Error::Stopped) };
+pub(crate) async fn may_promote(log: &LogClient, cluster: &ClusterView, id: u64) -> Result<bool, Error> {
+    let Some(raft) = log.replication().await else { return Err(Error::Stopped) };
     let progress = |id| raft.progress.iter().find(|progress| progress.id == id);
     let Some(own) = progress(raft.id) else { return Ok(false) };
     let learner = progress(id).ok_or(Error::MemberNotFound)?;
     if learner.matched.saturating_mul(100) < own.matched.saturating_mul(READY_PERCENT) {
         return refused("promoting a learner", Error::LearnerNotReady).map(|()| true);
     }
-    let voters = voters(here);
-    if here.limits().strict_reconfig_check && started(&voters) + 1 < quorum(voters.len() + 1) {
+    let voters = voters(cluster);
+    if log.limits().strict_reconfig_check && started(&voters) + 1 < quorum(voters.len() + 1) {
         return refused("promoting a learner", Error::NotEnoughStartedMembers).map(|()| true);
     }
     Ok(true)

@@ -1,7 +1,6 @@
 //! Cluster coordination other than replication: leadership, and requests between peers over plain HTTP.
 
 pub(crate) mod contact;
-pub(crate) mod corruption;
 pub(crate) mod data_loss;
 pub(crate) mod discover;
 pub(crate) mod downgrade;
@@ -16,5 +15,4 @@ mod transfer;
 pub(crate) mod version_monitor;
 pub(crate) mod versions;
 
-pub use transfer::hand_over_before_stopping;
-pub(crate) use transfer::transfer;
+pub(crate) use transfer::{hand_over_before_stopping, transfer};

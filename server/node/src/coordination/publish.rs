@@ -7,7 +7,9 @@ use super::{
     version_monitor::{PROVISIONAL, Version},
     versions::{OLDEST_MEMBER, refuse_older_than_log},
 };
-use crate::{Error, FatalError, shared::Shared};
+use crate::{
+    Error, FatalError, cluster_view::ClusterView, database::Database, log_client::LogClient, tasks::Shutdown,
+};
 use oxetcd_api::{
     etcdserverpb::{InternalRaftRequest, Request},
     membershippb::{Attributes, ClusterMemberAttrSetRequest},
@@ -24,67 +26,79 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// If the member stops first.
-pub(crate) async fn publish(shared: &Shared, name: &str, client_urls: &[String]) -> Result<(), FatalError> {
+pub(crate) async fn publish(
+    database: &Database,
+    log: &LogClient,
+    cluster: &ClusterView,
+    shutdown: &Shutdown,
+    name: &str,
+    client_urls: &[String],
+) -> Result<(), FatalError> {
     #[cfg(feature = "failpoints")]
     crate::overload::background::failpoint("beforePublishing").await;
-    let (stopped, removed) = (shared.shutdown.token(), shared.shutdown.removed());
+    let (stopped, removed) = (shutdown.token(), shutdown.removed());
     loop {
         let tried = tokio::select! {
             () = stopped.cancelled() => {
-                return Err(shared.shutdown.failure().map_or(FatalError::Stopped, FatalError::Failed));
+                return Err(shutdown.failure().map_or(FatalError::Stopped, FatalError::Failed));
             }
             // A removed member has nothing to publish.
             () = removed.cancelled() => return Ok(()),
-            tried = once(shared, name, client_urls) => tried,
+            tried = once(log, cluster, shutdown, name, client_urls) => tried,
         };
         match tried {
             Ok(()) => break,
             Err(error) => {
                 tracing::warn!(%error, "failed to publish local member to cluster through raft");
-                advise_on_ignored_flag(shared);
+                advise_on_ignored_flag(database, log, cluster);
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
     tracing::info!(
-        "local-member-id" = format!("{:x}", shared.member_id),
-        "cluster-id" = format!("{:x}", shared.cluster_id),
+        "local-member-id" = format!("{:x}", log.member_id()),
+        "cluster-id" = format!("{:x}", cluster.cluster_id()),
         "published local member to cluster through raft"
     );
     Ok(())
 }
 
 /// A peer that answers may still be unable to vote, so a start can have ignored `--force-new-cluster` although it was meant.
-fn advise_on_ignored_flag(shared: &Shared) {
-    let Some(dir) = shared.snap_dir.as_ref().filter(|_| shared.voters().len() > 1) else { return };
-    if shared.progress().leader == 0 && Marker::Forced.exists(dir.path()) {
+fn advise_on_ignored_flag(database: &Database, log: &LogClient, cluster: &ClusterView) {
+    let Some(dir) = database.dir().filter(|_| cluster.voters().len() > 1) else { return };
+    if log.progress().leader == 0 && Marker::Forced.exists(dir) {
         tracing::warn!(
             "--force-new-cluster was ignored, but there is no leader. To insist, stop the other members, delete {} and start again",
-            Marker::Forced.path(dir.path()).display()
+            Marker::Forced.path(dir).display()
         );
     }
 }
 
-async fn once(shared: &Shared, name: &str, client_urls: &[String]) -> Result<(), Error> {
-    let known = tokio::time::timeout(shared.limits().request_timeout, shared.read_barrier());
+async fn once(
+    log: &LogClient,
+    cluster: &ClusterView,
+    shutdown: &Shutdown,
+    name: &str,
+    client_urls: &[String],
+) -> Result<(), Error> {
+    let known = tokio::time::timeout(log.limits().request_timeout, log.read_barrier());
     known.await.map_err(|_| Error::Timeout)??;
-    let version = shared.machine().members().cluster_version();
+    let version = cluster.version();
     let version = version.as_deref().and_then(meta::version_parts);
     if version.is_none_or(|version| version < OLDEST_MEMBER)
-        && let Err(older) = refuse_older_than_log(shared).await
+        && let Err(older) = refuse_older_than_log(cluster).await
     {
-        shared.shutdown.fail(older);
+        shutdown.fail(older);
         return Err(Error::Stopped);
     }
-    let members = shared.machine().members().list();
-    if needs_v2(version, members.iter().any(|member| shared.reads_v2(member.id) == Some(false))) {
-        return shared.submit_v2(v2_request(shared.member_id, name, client_urls), None)?.await.map(drop);
+    let members = cluster.members();
+    if needs_v2(version, members.iter().any(|member| cluster.reads_v2(member.id) == Some(false))) {
+        return log.submit_v2(v2_request(log.member_id(), name, client_urls), None)?.await.map(drop);
     }
     let attributes = Attributes { name: name.to_owned(), client_urls: client_urls.to_vec() };
-    let set =
-        ClusterMemberAttrSetRequest { member_id: shared.member_id, member_attributes: Some(attributes) };
+    let set = ClusterMemberAttrSetRequest { member_id: log.member_id(), member_attributes: Some(attributes) };
     let request = InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() };
-    shared.submit(request)?.await.map(drop)
+    log.submit(request)?.await.map(drop)
 }
 
 /// Whether to publish the attributes by a v2 request. Below cluster version 3.5, a member that is down may read no

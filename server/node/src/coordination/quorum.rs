@@ -3,8 +3,8 @@
 use super::lists::{ask_for_lists, has_served, of_cluster};
 use crate::{
     bootstrap::Ids,
+    health::MemberReport,
     peer::{AskError, PeerClient, PeerRequest, PeerResponse, routes::MEMBER_REPORT},
-    shared::MemberReport,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use http::StatusCode;
@@ -25,12 +25,12 @@ async fn read(client: &PeerClient, urls: &[String]) -> Result<PeerResponse, AskE
 }
 
 /// Whether the peer at `urls` completes a linearizable read, and so has applied every entry that was committed before this call.
-pub(super) async fn catches_up(client: &PeerClient, urls: &[String]) -> bool {
+pub(crate) async fn catches_up(client: &PeerClient, urls: &[String]) -> bool {
     read(client, urls).await.is_ok_and(|reply| reply.status == StatusCode::OK)
 }
 
 /// As [`catches_up`] for a peer of this cluster, but waits through elections. The caller sets the time limit.
-pub(super) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id: u64) -> bool {
+pub(crate) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id: u64) -> bool {
     loop {
         match read(client, urls).await {
             Ok(reply) if reply.status == StatusCode::OK => {

@@ -2,8 +2,9 @@
 
 use crate::{
     Error,
+    cluster_view::ClusterView,
     log::{MemberProgress, Replication},
-    shared::Shared,
+    log_client::LogClient,
 };
 use std::{
     cmp::Reverse,
@@ -14,8 +15,8 @@ use std::{
 ///
 /// # Errors
 /// If it is not the leader within `timeout`.
-pub(crate) async fn transfer(member: &Shared, to: u64, timeout: Duration) -> Result<(), Error> {
-    let me = member.header().member_id;
+pub(crate) async fn transfer(log: &LogClient, to: u64, timeout: Duration) -> Result<(), Error> {
+    let me = log.member_id();
     let hex = |id: u64| format!("{id:x}");
     let (local, target) = (hex(me), hex(to));
     let began = Instant::now();
@@ -25,8 +26,8 @@ pub(crate) async fn transfer(member: &Shared, to: u64, timeout: Duration) -> Res
         "transferee-member-id" = target,
         "leadership transfer starting"
     );
-    let mut leadership = member.leadership().subscribe();
-    member.log.transfer_leadership(to);
+    let mut leadership = log.leadership().subscribe();
+    log.backend().transfer_leadership(to);
     let led = tokio::time::timeout(timeout, leadership.wait_for(|seen| seen.leader == to)).await;
     if !matches!(led, Ok(Ok(_))) {
         return Err(Error::TimeoutTransfer);
@@ -43,9 +44,13 @@ pub(crate) async fn transfer(member: &Shared, to: u64, timeout: Duration) -> Res
 
 /// Transfers leadership to another voter before shutdown, if this member leads. Returns the instant of the
 /// transfer.
-pub async fn hand_over_before_stopping(member: &Shared, timeout: Duration) -> Option<Instant> {
-    let local = format!("{:x}", member.header().member_id);
-    let status = tokio::time::timeout(timeout, member.replication()).await.ok().flatten()?;
+pub(crate) async fn hand_over_before_stopping(
+    log: &LogClient,
+    cluster: &ClusterView,
+    timeout: Duration,
+) -> Option<Instant> {
+    let local = format!("{:x}", log.member_id());
+    let status = tokio::time::timeout(timeout, log.replication()).await.ok().flatten()?;
     if status.leader != status.id {
         tracing::info!(
             "local-member-id" = local,
@@ -61,8 +66,8 @@ pub async fn hand_over_before_stopping(member: &Shared, timeout: Duration) -> Op
         );
         return None;
     }
-    let done = match successor(&status, |id| member.connected_since(id)) {
-        Some(next) => transfer(member, next, timeout).await,
+    let done = match successor(&status, |id| cluster.connected_since(id)) {
+        Some(next) => transfer(log, next, timeout).await,
         None => Err(Error::Unhealthy),
     };
     if let Err(error) = &done {

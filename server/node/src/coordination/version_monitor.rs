@@ -11,11 +11,11 @@
 //! so that servers of that version can join.
 
 use super::versions::{OLDEST_MEMBER, Versions};
-use crate::{Error, shared::Shared};
+use crate::{Error, cluster_view::ClusterView, log_client::LogClient};
 use futures::future::join_all;
 use oxetcd_api::{etcdserverpb::InternalRaftRequest, membershippb::ClusterVersionSetRequest};
 use oxetcd_machine::meta;
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 /// Interval between checks of the members' versions.
 const INTERVAL: Duration = Duration::from_secs(4);
@@ -27,17 +27,12 @@ pub(super) const PROVISIONAL: Version = (3, 0);
 /// Major and minor.
 pub(super) type Version = (u64, u64);
 
-/// Maintains the cluster version until shutdown.
-pub async fn watch(shared: Arc<Shared>, raise: bool) {
-    let mut leadership = shared.leadership.subscribe();
-    let stopping = shared.shutdown.token();
+/// Maintains the cluster version. Never returns.
+pub(crate) async fn watch(log: &LogClient, cluster: &ClusterView, raise: bool) {
+    let mut leadership = log.leadership().subscribe();
     loop {
-        let changed = tokio::time::timeout(INTERVAL, leadership.changed());
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            _ = changed => {}
-        }
-        if let Err(error) = update(&shared, raise).await {
+        let _ = tokio::time::timeout(INTERVAL, leadership.changed()).await;
+        if let Err(error) = update(log, cluster, raise).await {
             tracing::warn!(%error, "failed to update the cluster version");
         }
     }
@@ -47,15 +42,15 @@ pub async fn watch(shared: Arc<Shared>, raise: bool) {
 ///
 /// # Errors
 /// If the change cannot be committed.
-pub(crate) async fn update(shared: &Shared, raise: bool) -> Result<(), Error> {
-    let progress = shared.progress();
-    if progress.leader != shared.header().member_id {
+pub(crate) async fn update(log: &LogClient, cluster: &ClusterView, raise: bool) -> Result<(), Error> {
+    let progress = log.progress();
+    if progress.leader != cluster.member_id() {
         return Ok(());
     }
-    if shared.machine().members().downgrade().is_some() {
-        return lower(shared, progress.term).await;
+    if cluster.downgrade().is_some() {
+        return lower(log, cluster, progress.term).await;
     }
-    let current = shared.machine().members().cluster_version();
+    let current = cluster.version();
     // There is nothing to raise, so no peer need be queried.
     if current.is_some()
         && current.as_deref().and_then(meta::version_parts) >= meta::version_parts(oxetcd_config::VERSION)
@@ -63,11 +58,11 @@ pub(crate) async fn update(shared: &Shared, raise: bool) -> Result<(), Error> {
         return Ok(());
     }
     // A read barrier makes a new leader apply what its predecessors set.
-    shared.read_barrier().await?;
-    let current = shared.machine().members().cluster_version();
+    log.read_barrier().await?;
+    let current = cluster.version();
     let current = current.as_deref().and_then(meta::version_parts);
-    match decide(current, lowest(shared).await, raise) {
-        Some(version) => set(shared, version, Some(progress.term)).await,
+    match decide(current, lowest(log, cluster).await, raise) {
+        Some(version) => set(log, version, Some(progress.term)).await,
         None => Ok(()),
     }
 }
@@ -76,41 +71,42 @@ pub(crate) async fn update(shared: &Shared, raise: bool) -> Result<(), Error> {
 ///
 /// # Errors
 /// If a member does not respond, or the change cannot be committed.
-pub(crate) async fn raise(shared: &Shared) -> Result<String, Error> {
-    raise_up_to(shared, (u64::MAX, u64::MAX)).await
+pub(crate) async fn raise(log: &LogClient, cluster: &ClusterView) -> Result<String, Error> {
+    raise_up_to(log, cluster, (u64::MAX, u64::MAX)).await
 }
 
 /// As [`raise`], but not above `limit`.
-pub(super) async fn raise_up_to(shared: &Shared, limit: Version) -> Result<String, Error> {
-    shared.read_barrier().await?;
-    if shared.machine().members().downgrade().is_some() {
+pub(super) async fn raise_up_to(
+    log: &LogClient,
+    cluster: &ClusterView,
+    limit: Version,
+) -> Result<String, Error> {
+    log.read_barrier().await?;
+    if cluster.downgrade().is_some() {
         return Err(Error::DowngradeInProgress);
     }
-    let lowest = lowest(shared).await.ok_or(Error::Unhealthy)?;
-    let current = shared.machine().members().cluster_version();
+    let lowest = lowest(log, cluster).await.ok_or(Error::Unhealthy)?;
+    let current = cluster.version();
     let current = current.as_deref().and_then(meta::version_parts);
     if let Some(version) = decide(current, Some(lowest.min(limit)), true) {
-        set(shared, version, None).await?;
+        set(log, version, None).await?;
     }
-    Ok(shared.machine().members().cluster_version().unwrap_or_default())
+    Ok(cluster.version().unwrap_or_default())
 }
 
 /// Lowers the cluster version to the downgrade's target, once all members have reported their versions.
-async fn lower(shared: &Shared, term: u64) -> Result<(), Error> {
-    shared.read_barrier().await?;
-    let (current, downgrade) = {
-        let machine = shared.machine();
-        (machine.members().cluster_version(), machine.members().downgrade())
-    };
+async fn lower(log: &LogClient, cluster: &ClusterView, term: u64) -> Result<(), Error> {
+    log.read_barrier().await?;
+    let (current, downgrade) = cluster.version_and_downgrade();
     let current = current.as_deref().and_then(meta::version_parts);
     let target = downgrade.and_then(|downgrade| meta::version_parts(&downgrade.target_version));
     let (Some(current), Some(target)) = (current, target) else { return Ok(()) };
     if current == target {
         return Ok(());
     }
-    match lowest(shared).await {
+    match lowest(log, cluster).await {
         // Servers may be two minor versions above the target, as a migrated cluster keeps its version.
-        Some(_) if below(current) == Some(target) => set(shared, target, Some(term)).await,
+        Some(_) if below(current) == Some(target) => set(log, target, Some(term)).await,
         Some(_) => Err(Error::DowngradeBadTarget),
         None => Ok(()),
     }
@@ -132,19 +128,19 @@ fn decide(current: Option<Version>, lowest: Option<Version>, raise: bool) -> Opt
     }
 }
 
-async fn lowest(shared: &Shared) -> Option<Version> {
+async fn lowest(log: &LogClient, cluster: &ClusterView) -> Option<Version> {
     // No official member can join, and some of the listed ones may be gone.
-    if !shared.log.admits_etcd() {
+    if !log.admits_etcd() {
         return meta::version_parts(oxetcd_config::VERSION);
     }
-    versions(shared).await?.into_iter().min()
+    versions(cluster).await?.into_iter().min()
 }
 
 /// The server versions of all members; `None` if any does not respond.
-pub(super) async fn versions(shared: &Shared) -> Option<Vec<Version>> {
-    let members = shared.machine().members().list();
-    let me = shared.header().member_id;
-    let of = |id| async move { Versions::told(id, shared.ask(id, Versions::question(ASK_TIMEOUT)).await) };
+pub(super) async fn versions(cluster: &ClusterView) -> Option<Vec<Version>> {
+    let members = cluster.members();
+    let me = cluster.member_id();
+    let of = |id| async move { Versions::told(id, cluster.ask(id, Versions::question(ASK_TIMEOUT)).await) };
     let others = members.iter().map(|member| member.id).filter(|id| *id != me);
     let versions = join_all(others.map(of)).await;
     let own = meta::version_parts(oxetcd_config::VERSION);
@@ -154,14 +150,14 @@ pub(super) async fn versions(shared: &Shared) -> Option<Vec<Version>> {
 
 /// Proposes a new cluster version. A leader passes its `term`, so that once deposed it cannot overwrite the
 /// version that its successor has set.
-async fn set(shared: &Shared, (major, minor): Version, term: Option<u64>) -> Result<(), Error> {
+async fn set(log: &LogClient, (major, minor): Version, term: Option<u64>) -> Result<(), Error> {
     let ver = format!("{major}.{minor}.0");
     tracing::info!("cluster-version" = ver, "setting the cluster version");
     let set = ClusterVersionSetRequest { ver };
     let request = InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() };
     let proposal = match term {
-        Some(term) => shared.submit_in_term(request, term),
-        None => shared.submit(request),
+        Some(term) => log.submit_in_term(request, term),
+        None => log.submit(request),
     };
     proposal?.await.map(drop)
 }

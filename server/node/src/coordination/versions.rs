@@ -6,8 +6,8 @@
 
 use crate::{
     FatalError, MembershipError,
+    cluster_view::ClusterView,
     peer::{AskError, PeerClient, PeerRequest, PeerResponse},
-    shared::Shared,
 };
 use futures::future::join_all;
 use http::StatusCode;
@@ -117,11 +117,11 @@ pub(super) async fn refuse_older(client: &PeerClient, members: &[Member]) -> Res
 ///
 /// # Errors
 /// As [`refuse_older`].
-pub(super) async fn refuse_older_than_log(here: &Shared) -> Result<(), FatalError> {
-    let me = here.header().member_id;
-    let others = here.machine().members().list().into_iter().filter(|member| member.id != me);
+pub(super) async fn refuse_older_than_log(cluster: &ClusterView) -> Result<(), FatalError> {
+    let me = cluster.member_id();
+    let others = cluster.members().into_iter().filter(|member| member.id != me);
     let asked = others.map(|member| async move {
-        let reply = here.ask(member.id, Versions::question(ASK_TIMEOUT)).await.ok()?;
+        let reply = cluster.ask(member.id, Versions::question(ASK_TIMEOUT)).await.ok()?;
         let versions: Versions = serde_json::from_slice(&reply.body).ok()?;
         too_old(&versions.server).then(|| older(&member, &versions.server))
     });

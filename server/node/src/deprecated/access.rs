@@ -16,11 +16,11 @@ pub async fn admit(member: &Shared, path: &str, shown: Option<&Credentials>) -> 
             "Defragment" | "Snapshot" | "Hash" | "HashKV" | "MoveLeader" | "Downgrade",
         )
         | ("etcdserverpb.Cluster", "MemberAdd" | "MemberRemove" | "MemberUpdate" | "MemberPromote")
-        | ("etcdserverpb.KV", "Compact") => context.require_admin(member).await,
+        | ("etcdserverpb.KV", "Compact") => context.require_admin(&member.inner.authorizer).await,
         ("etcdserverpb.Maintenance", "Alarm" | "Status")
         | ("etcdserverpb.Cluster", "MemberList")
         | ("etcdserverpb.Lease", "LeaseGrant" | "LeaseRevoke" | "LeaseTimeToLive" | "LeaseLeases") => {
-            context.require_user(member).await.map(drop)
+            context.require_user(&member.inner.authorizer).await.map(drop)
         }
         _ => Ok(()),
     };
@@ -29,7 +29,7 @@ pub async fn admit(member: &Shared, path: &str, shown: Option<&Credentials>) -> 
 
 pub async fn identify(member: &Shared, shown: Option<&Credentials>) -> Result<Option<Caller>, Status> {
     let Some(credentials) = shown else { return Ok(None) };
-    authz::identify(member, credentials, crate::shared::Retries::Never).await.map_err(to_status)
+    member.inner.authorizer.identify(credentials, crate::health::Retries::Never).await.map_err(to_status)
 }
 
 pub async fn caller(member: &Shared, extensions: &http::Extensions) -> Result<Option<Caller>, Status> {

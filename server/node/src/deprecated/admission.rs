@@ -3,9 +3,9 @@
 pub use crate::overload::Admission;
 use crate::{
     Node,
-    deprecated::net,
+    database::OpenView,
+    deprecated::{Shared, net},
     overload::{Client, MemoryBudget},
-    shared::{OpenView, Shared},
 };
 use oxetcd_metrics::{Metrics, MetricsLevel};
 use oxetcd_transport::server::{Budget, Scheduler};
@@ -49,7 +49,7 @@ impl<'a> Pacer<'a> {
 #[doc(hidden)]
 impl OpenView {
     pub fn paced(member: &Shared) -> oxetcd_storage::Result<OpenView> {
-        OpenView::guarded(member)
+        OpenView::guarded(&member.inner.database)
     }
 }
 

@@ -1,31 +1,42 @@
 //! Membership and maintenance, as in earlier releases.
 
 use super::{Shared, Status, to_status};
-pub use crate::coordination::hand_over_before_stopping;
+use std::time::{Duration, Instant};
 
 pub const V2_SPOKEN: &str = crate::peer::routes::V2_SUPPORTED;
 
-pub async fn transfer(member: &Shared, to: u64, timeout: std::time::Duration) -> Result<(), Status> {
-    crate::coordination::transfer(member, to, timeout).await.map_err(to_status)
+pub async fn transfer(member: &Shared, to: u64, timeout: Duration) -> Result<(), Status> {
+    crate::coordination::transfer(&member.inner.log, to, timeout).await.map_err(to_status)
+}
+
+pub async fn hand_over_before_stopping(here: &Shared, timeout: Duration) -> Option<Instant> {
+    crate::coordination::hand_over_before_stopping(&here.inner.log, &here.inner.cluster, timeout).await
 }
 
 pub mod contact {
-    pub use crate::coordination::contact::watch;
+    use crate::{
+        coordination::contact,
+        deprecated::{Arc, Shared},
+    };
+
+    pub async fn watch(here: Arc<Shared>) {
+        here.shutdown.token().run_until_cancelled(contact::watch(&here.inner.cluster)).await;
+    }
 }
 
 pub mod corruption {
     use crate::deprecated::{Arc, MemberError, Shared, to_member_error};
 
     pub async fn check_at_start(member: &Arc<Shared>) -> Result<(), MemberError> {
-        use crate::coordination::corruption::GateHost;
         let settings = oxetcd_gate::Settings {
             is_enabled: true,
             is_requested: true,
-            election_timeout: member.leadership.election,
+            election_timeout: member.leadership().election,
             request_timeout: member.limits().request_timeout,
         };
-        let (gate, host) = (oxetcd_gate::Gate::new(settings, None, Box::new(drop)), GateHost(member.clone()));
-        gate.check_start(&host).await.map(drop).map_err(|stop| to_member_error(host.error(stop)))
+        let gate = oxetcd_gate::Gate::new(settings, None, Box::new(drop));
+        let host = &*member.inner.integrity;
+        gate.check_start(host).await.map(drop).map_err(|stop| to_member_error(host.error(stop)))
     }
 }
 
@@ -40,14 +51,25 @@ pub mod discover {
 pub mod downgrade {
     use super::{Shared, Status, to_status};
     use crate::coordination::downgrade;
-    pub use crate::coordination::downgrade::{cancel, watch};
+    use std::{sync::Arc, time::Duration};
+
+    pub async fn cancel(here: &Arc<Shared>) -> String {
+        downgrade::cancel(&here.inner.log, &here.inner.cluster).await
+    }
+
+    pub async fn watch(here: Arc<Shared>, interval: Duration) {
+        here.shutdown
+            .token()
+            .run_until_cancelled(downgrade::watch(&here.inner.log, &here.inner.cluster, interval))
+            .await;
+    }
 
     pub async fn validate(here: &Shared, target: &str) -> Result<String, Status> {
-        downgrade::validate(here, target).await.map_err(to_status)
+        downgrade::validate(&here.inner.log, &here.inner.cluster, target).await.map_err(to_status)
     }
 
     pub async fn enable(here: &Shared, target: &str) -> Result<String, Status> {
-        downgrade::enable(here, target).await.map_err(to_status)
+        downgrade::enable(&here.inner.log, &here.inner.cluster, target).await.map_err(to_status)
     }
 }
 
@@ -75,19 +97,21 @@ pub mod membership {
         peer_urls: &[String],
         is_learner: bool,
     ) -> Result<(Member, Vec<Member>), Status> {
-        membership::add(here, peer_urls, is_learner).await.map_err(to_status)
+        membership::add(&here.inner.log, &here.inner.cluster, peer_urls, is_learner).await.map_err(to_status)
     }
 
     pub async fn remove(here: &Shared, id: u64) -> Result<Vec<Member>, Status> {
-        membership::remove(here, id).await.map_err(to_status)
+        membership::remove(&here.inner.log, &here.inner.cluster, id).await.map_err(to_status)
     }
 
     pub async fn update(here: &Shared, id: u64, peer_urls: Vec<String>) -> Result<Vec<Member>, Status> {
-        membership::update(here, id, peer_urls).await.map_err(to_status)
+        membership::update(&here.inner.log, id, peer_urls).await.map_err(to_status)
     }
 
     pub async fn promote(here: &Shared, id: u64) -> Result<Vec<Member>, Status> {
-        membership::promote(here, id, None).await.map_err(to_status)
+        membership::promote(&here.inner.database, &here.inner.log, &here.inner.cluster, id, None)
+            .await
+            .map_err(to_status)
     }
 }
 
@@ -95,20 +119,35 @@ pub mod publish {
     use crate::deprecated::{MemberError, Shared, to_member_error};
 
     pub async fn publish(here: &Shared, name: &str, client_urls: &[String]) -> Result<(), MemberError> {
-        crate::coordination::publish::publish(here, name, client_urls).await.map_err(to_member_error)
+        crate::coordination::publish::publish(
+            &here.inner.database,
+            &here.inner.log,
+            &here.inner.cluster,
+            &here.shutdown,
+            name,
+            client_urls,
+        )
+        .await
+        .map_err(to_member_error)
     }
 }
 
 pub mod version_monitor {
     use super::{Shared, Status, to_status};
     use crate::coordination::version_monitor;
-    pub use crate::coordination::version_monitor::watch;
+
+    pub async fn watch(here: std::sync::Arc<Shared>, raise: bool) {
+        here.shutdown
+            .token()
+            .run_until_cancelled(version_monitor::watch(&here.inner.log, &here.inner.cluster, raise))
+            .await;
+    }
 
     pub async fn update(here: &Shared, raise: bool) -> Result<(), Status> {
-        version_monitor::update(here, raise).await.map_err(to_status)
+        version_monitor::update(&here.inner.log, &here.inner.cluster, raise).await.map_err(to_status)
     }
 
     pub async fn raise(here: &Shared) -> Result<String, Status> {
-        version_monitor::raise(here).await.map_err(to_status)
+        version_monitor::raise(&here.inner.log, &here.inner.cluster).await.map_err(to_status)
     }
 }

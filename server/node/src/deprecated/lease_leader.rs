@@ -1,7 +1,7 @@
 //! Lease calls, as in earlier releases.
 
 use super::{Shared, Status, to_status};
-use crate::lessor::{self, LessorError};
+use crate::lessor::LessorError;
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse},
@@ -26,18 +26,21 @@ fn to_refusal(error: LessorError) -> Refusal {
 }
 
 pub async fn renew(member: &Shared, id: LeaseId) -> Result<i64, Refusal> {
-    lessor::renew(member, id).await.map_err(to_refusal)
+    member.inner.leases.renew(id).await.map_err(to_refusal)
 }
 
 pub async fn renew_here(member: &Shared, id: LeaseId) -> Result<i64, Refusal> {
-    lessor::renew_here(member, id).await.map_err(to_refusal)
+    member.inner.leases.renew_here(id).await.map_err(to_refusal)
 }
 
 pub async fn time_to_live(
     member: &Shared,
     request: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Refusal> {
-    lessor::time_to_live(member, request, crate::overload::ClientId::of(()))
+    member
+        .inner
+        .leases
+        .time_to_live(request, crate::overload::ClientId::of(()))
         .await
         .map(|found| found.into_response(&|| {}))
         .map_err(to_refusal)
@@ -47,7 +50,10 @@ pub async fn time_to_live_here(
     member: &Shared,
     request: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Refusal> {
-    lessor::time_to_live_here(member, request)
+    member
+        .inner
+        .leases
+        .time_to_live_here(request)
         .await
         .map(|found| found.into_response(&|| {}))
         .map_err(to_refusal)

@@ -2,10 +2,14 @@
 
 use crate::{
     Error, Unreached,
-    authz::Context,
+    authz::{Authorizer, Context},
+    autopilot::Pilot,
+    cluster_view::ClusterView,
     coordination::{membership, version_monitor},
+    database::Database,
+    health::Health,
     log::Replication,
-    shared::Shared,
+    log_client::LogClient,
 };
 use oxetcd_api::etcdserverpb::ResponseHeader;
 use oxetcd_machine::Member;
@@ -13,14 +17,21 @@ use oxetcd_peer::Peers;
 
 /// Lists and changes the members. With auth enabled, changes need the root role. They return the members after the change.
 #[derive(Clone, Copy)]
-pub struct Cluster<'a>(pub(super) &'a Shared);
+pub struct Cluster<'a> {
+    pub(crate) authorizer: &'a Authorizer,
+    pub(crate) autopilot: Option<&'a Pilot>,
+    pub(crate) cluster: &'a ClusterView,
+    pub(crate) database: &'a Database,
+    pub(crate) health: &'a Health,
+    pub(crate) log: &'a LogClient,
+}
 
 impl<'a> Cluster<'a> {
     /// Lists the members for a client, which must be authenticated.
     pub async fn list(self, context: &Context, linearizable: bool) -> Result<Vec<Member>, Error> {
-        context.require_user(self.0).await?;
+        context.require_user(self.authorizer).await?;
         if linearizable {
-            context.read_barrier(self.0).await?;
+            context.read_barrier(self.authorizer).await?;
         }
         Ok(self.members())
     }
@@ -32,14 +43,14 @@ impl<'a> Cluster<'a> {
         peer_urls: &[String],
         is_learner: bool,
     ) -> Result<(Member, Vec<Member>), Error> {
-        context.require_admin_to_propose(self.0).await?;
-        membership::add(self.0, peer_urls, is_learner).await
+        context.require_admin_to_propose(self.authorizer).await?;
+        membership::add(self.log, self.cluster, peer_urls, is_learner).await
     }
 
     /// Removes a member.
     pub async fn remove(self, context: &Context, id: u64) -> Result<Vec<Member>, Error> {
-        context.require_admin_to_propose(self.0).await?;
-        membership::remove(self.0, id).await
+        context.require_admin_to_propose(self.authorizer).await?;
+        membership::remove(self.log, self.cluster, id).await
     }
 
     /// Changes a member's peer URLs.
@@ -49,98 +60,98 @@ impl<'a> Cluster<'a> {
         id: u64,
         peer_urls: Vec<String>,
     ) -> Result<Vec<Member>, Error> {
-        context.require_admin_to_propose(self.0).await?;
-        membership::update(self.0, id, peer_urls).await
+        context.require_admin_to_propose(self.authorizer).await?;
+        membership::update(self.log, id, peer_urls).await
     }
 
     /// Makes a learner a voter. A follower forwards the request, with the caller's token, to the leader.
     pub async fn promote(self, context: &Context, id: u64) -> Result<Vec<Member>, Error> {
-        context.require_admin_to_propose(self.0).await?;
-        membership::promote(self.0, id, context.token()).await
+        context.require_admin_to_propose(self.authorizer).await?;
+        membership::promote(self.database, self.log, self.cluster, id, context.token()).await
     }
 
     /// Checks that a learner could be promoted now. Only the leader can tell; others fail with [`Error::NotLeader`].
     pub async fn check_promotable(self, id: u64) -> Result<(), Error> {
-        membership::may_promote(self.0, id).await?.then_some(()).ok_or(Error::NotLeader)
+        membership::may_promote(self.log, self.cluster, id).await?.then_some(()).ok_or(Error::NotLeader)
     }
 
     /// Raises the cluster version to the lowest version among the members.
     pub async fn raise_version(self, context: &Context) -> Result<(), Error> {
-        context.require_admin_to_propose(self.0).await?;
-        version_monitor::raise(self.0).await.map(drop)
+        context.require_admin_to_propose(self.authorizer).await?;
+        version_monitor::raise(self.log, self.cluster).await.map(drop)
     }
 
     /// Whether a downgrade is in progress, by a linearizable read.
     pub async fn is_downgrading(self) -> Result<bool, Error> {
-        self.0.read_barrier().await?;
-        Ok(self.0.machine().members().downgrade().is_some())
+        self.log.read_barrier().await?;
+        Ok(self.cluster.downgrade().is_some())
     }
 
     /// The members in this member's state, without an authorization check.
     pub fn members(self) -> Vec<Member> {
-        self.0.machine().members().list()
+        self.cluster.members()
     }
 
     /// Whether a member with this id has been removed.
     pub fn is_removed(self, id: u64) -> bool {
-        self.0.machine().members().is_removed(id)
+        self.cluster.is_removed(id)
     }
 
     /// The cluster version; `None` until the first leader has set it.
     pub fn version(self) -> Option<String> {
-        self.0.machine().members().cluster_version()
+        self.cluster.version()
     }
 
     /// The header of membership responses, which has no revision.
     pub fn header(self) -> ResponseHeader {
-        self.0.header()
+        self.log.header()
     }
 
     /// The replication progress of each member, known only to the leader; `None` after the member has stopped.
     pub async fn replication(self) -> Option<Replication> {
-        self.0.replication().await
+        self.log.replication().await
     }
 
     /// What this member tells its leader about itself, as JSON.
     #[doc(hidden)]
     pub fn report(self) -> String {
-        serde_json::to_string(&self.0.own_report()).unwrap_or_default()
+        serde_json::to_string(&self.health.own_report()).unwrap_or_default()
     }
 
     /// This member's autopilot report as JSON; `None` without autopilot, and an error once the member stops.
     #[doc(hidden)]
     pub fn autopilot_report(self) -> Option<Result<String, Error>> {
-        let pilot = self.0.autopilot.as_ref()?;
-        let report = || serde_json::to_string(&pilot.report(self.0)).unwrap_or_default();
-        Some(if self.0.candidacy.stopping.is_cancelled() { Err(Error::Stopped) } else { Ok(report()) })
+        let pilot = self.autopilot?;
+        let report = || serde_json::to_string(&pilot.report()).unwrap_or_default();
+        Some(if self.health.stopping().is_cancelled() { Err(Error::Stopped) } else { Ok(report()) })
     }
 
     /// Makes autopilot fetch the report of the process at these comma-separated peer URLs.
     #[doc(hidden)]
     pub fn autopilot_called_by(self, urls: &str) {
-        self.0.autopilot.iter().for_each(|pilot| pilot.called_by(urls));
+        self.autopilot.iter().for_each(|pilot| pilot.called_by(urls));
     }
 
     /// Whether the peers reach this member at its listed URLs. Only autopilot checks that.
     #[doc(hidden)]
     pub fn check_reached(self) -> Result<(), Unreached> {
-        self.0.autopilot.as_ref().map_or(Ok(()), |pilot| pilot.check_reached(self.0))
+        self.autopilot.map_or(Ok(()), |pilot| pilot.check_reached())
     }
 
     /// Whether this member runs with autopilot.
     #[doc(hidden)]
     pub fn has_autopilot(self) -> bool {
-        self.0.autopilot.is_some()
+        self.autopilot.is_some()
     }
 
     /// Whether this member is a learner that autopilot is going to promote.
     #[doc(hidden)]
     pub fn awaits_promotion(self) -> bool {
-        self.0.autopilot.as_ref().is_some_and(|pilot| pilot.awaits_promotion(self.0))
+        self.autopilot.is_some_and(|pilot| pilot.awaits_promotion())
     }
 
     /// The transport that serves the `/raft` routes of the peer listener.
     pub fn transport(self) -> &'a Peers {
-        &self.0.peers
+        self.cluster.transport()
     }
 }

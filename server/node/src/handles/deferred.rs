@@ -2,11 +2,12 @@
 //! counts their keys. They are sent as they are read, like any large range.
 
 use super::{
+    ReadPath,
     large_range::{self, RangeRemainder},
     read, segments,
     txn::{Encoded, EncodedTxn, Form},
 };
-use crate::{Error, overload::Client, shared::Shared};
+use crate::{Error, overload::Client};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{TxnRequest, TxnResponse};
 use oxetcd_machine::Machine;
@@ -22,8 +23,8 @@ pub(super) struct Deferred {
 
 impl Deferred {
     /// Takes the reads that may be large out of `request`.
-    pub(super) fn take(shared: &Shared, request: &mut TxnRequest) -> Option<Box<Self>> {
-        let machine = shared.machine();
+    pub(super) fn take(reads: &ReadPath, request: &mut TxnRequest) -> Option<Box<Self>> {
+        let machine = reads.machine();
         let ranges = machine.store().defer_ranges(request)?;
         Some(Box::new(Deferred { machine: machine.clone(), ranges }))
     }
@@ -31,32 +32,32 @@ impl Deferred {
     /// Runs the deferred reads, and adds their results to the transaction's response.
     pub(super) async fn complete(
         mut self: Box<Self>,
-        shared: &Arc<Shared>,
+        reads: &Arc<ReadPath>,
         mut response: TxnResponse,
         client: Client,
         form: Form,
     ) -> Result<EncodedTxn, Error> {
         if self.machine.store().revision() < response.header.as_ref().map_or(0, |header| header.revision) {
             // A snapshot replaced the machine before the transaction was applied.
-            self.machine = shared.machine().clone();
+            self.machine = reads.machine().clone();
             self.ranges.move_to(self.machine.store());
         }
-        if !shared.admission().connections.is_overdrawn() {
+        if !reads.admission().connections.is_overdrawn() {
             let mut is_done = self.ranges.try_complete(&mut response, read::inline_budget());
             if matches!(is_done, Ok(false)) {
-                let small = move |_: &Shared| {
+                let small = move |_: &ReadPath| {
                     Ok((self.ranges.try_complete(&mut response, read::small_budget()), self, response))
                 };
-                (is_done, self, response) = read::as_small_read(shared, &client, small).await?;
+                (is_done, self, response) = read::as_small_read(reads, &client, small).await?;
             }
-            if is_done.map_err(|error| failed(shared, error))? {
+            if is_done.map_err(|error| failed(reads, error))? {
                 return Ok(Encoded::whole(response));
             }
         }
         if form == Form::Message {
-            let whole = read::in_background(shared, &client, move |shared, pause| {
+            let whole = read::in_background(reads, &client, move |reads, pause| {
                 let completed = self.ranges.complete(&mut response, pause);
-                Ok(completed.map(|()| Encoded::whole(response)).map_err(|error| failed(shared, error)))
+                Ok(completed.map(|()| Encoded::whole(response)).map_err(|error| failed(reads, error)))
             });
             return whole.await?;
         }
@@ -65,7 +66,7 @@ impl Deferred {
             head.responses.clear();
         }
         let reread =
-            Reread(Arc::new(Applied { shared: shared.clone(), deferred: *self, response, client, form }));
+            Reread(Arc::new(Applied { reads: reads.clone(), deferred: *self, response, client, form }));
         let (rest, remainder) = reread.run().await?;
         Ok(Encoded { head, rest, remainder, reread: Some(reread) })
     }
@@ -75,7 +76,7 @@ impl Deferred {
 pub struct Reread(Arc<Applied>);
 
 struct Applied {
-    shared: Arc<Shared>,
+    reads: Arc<ReadPath>,
     deferred: Deferred,
     response: TxnResponse,
     client: Client,
@@ -94,7 +95,7 @@ impl Reread {
     /// When the engine fails, or the member stops.
     pub async fn run(&self) -> Result<(Vec<Bytes>, Option<RangeRemainder>), Error> {
         let applied = self.0.clone();
-        let begun = read::in_background(&self.0.shared, &self.0.client, move |shared, pause| {
+        let begun = read::in_background(&self.0.reads, &self.0.client, move |reads, pause| {
             let (Deferred { machine, ranges }, mut response) = (&applied.deferred, applied.response.clone());
             let begun = ranges.open(&mut response, pause).and_then(|readers| {
                 let segments = match applied.form {
@@ -103,9 +104,9 @@ impl Reread {
                     }
                     _ => segments::of_operations(response.responses, &mut readers.into_iter()),
                 };
-                large_range::begin(shared, applied.client.clone(), machine.clone(), segments, pause)
+                large_range::begin(reads, applied.client.clone(), machine.clone(), segments, pause)
             });
-            Ok(begun.map_err(|error| failed(shared, error)))
+            Ok(begun.map_err(|error| failed(reads, error)))
         });
         let (rest, remainder) = begun.await??;
         Ok((rest, remainder.map(RangeRemainder::of_write)))
@@ -114,6 +115,6 @@ impl Reread {
 
 /// Converts the error of a deferred read. The transaction has been applied, so an error that would look like
 /// a rejection becomes a timeout, which leaves the outcome open.
-fn failed(shared: &Shared, error: StoreError) -> Error {
-    if error.is_deterministic() { Error::Timeout } else { shared.read_failed(error) }
+fn failed(reads: &ReadPath, error: StoreError) -> Error {
+    if error.is_deterministic() { Error::Timeout } else { reads.read_failed(error) }
 }

@@ -1,6 +1,7 @@
 //! The handle for keys.
 
 use super::{
+    ReadPath, WritePath,
     deferred::Deferred,
     previous_len,
     range::{self, EncodedRange},
@@ -11,10 +12,10 @@ use super::{
 };
 use crate::{
     Error,
-    authz::Context,
+    authz::{Authorizer, Context},
+    database::Database,
     observe::spans::{self, Traced},
     overload::Client,
-    shared::Shared,
     space::quota,
 };
 use oxetcd_api::etcdserverpb::{
@@ -29,12 +30,17 @@ use std::sync::Arc;
 ///
 /// Every method fails if the request is malformed, or the caller lacks a permission on its keys.
 #[derive(Clone, Copy)]
-pub struct Keys<'a>(pub(super) &'a Arc<Shared>);
+pub struct Keys<'a> {
+    pub(crate) authorizer: &'a Authorizer,
+    pub(crate) database: &'a Database,
+    pub(crate) reads: &'a Arc<ReadPath>,
+    pub(crate) writes: &'a WritePath,
+}
 
 impl Keys<'_> {
     /// Reads a range.
     pub async fn range(self, context: &Context, request: &RangeRequest) -> Result<RangeResponse, Error> {
-        self.range_encoded(context, request).await?.decode(self.0).await
+        self.range_encoded(context, request).await?.decode(self.reads).await
     }
 
     /// Reads a range without decoding its records.
@@ -45,8 +51,8 @@ impl Keys<'_> {
     ) -> Result<EncodedRange, Error> {
         check::range(request)?;
         let _span = spans::range(context.span.as_ref(), request);
-        let execute = |caller| range::execute(self.0, request, client_of(caller, context));
-        Ok(read(self.0, context, Query::Range(request), execute).await?.0)
+        let execute = |caller| range::execute(self.reads, request, client_of(caller, context));
+        Ok(read(self.reads, context, Query::Range(request), execute).await?.0)
     }
 
     /// Reads a range in pages of one revision.
@@ -54,18 +60,26 @@ impl Keys<'_> {
         check::range_stream(request)?;
         let span = spans::range_stream(context.span.as_ref(), request);
         let open = |_| async {
-            self.0.machine().store().range_stream(request.clone()).map_err(|error| self.0.read_failed(error))
+            self.database
+                .machine()
+                .store()
+                .range_stream(request.clone())
+                .map_err(|error| self.database.read_failed(error))
         };
-        let (stream, caller) = read(self.0, context, Query::Stream(request), open).await?;
+        let (stream, caller) = read(self.reads, context, Query::Stream(request), open).await?;
         let client = Client::new(caller.as_ref(), context.client);
-        Ok(range_stream::pages(self.0.clone(), client, caller, stream, span))
+        Ok(range_stream::pages(self.reads.clone(), client, caller, stream, span))
     }
 
     /// Writes a key.
     pub async fn put(self, context: &Context, request: PutRequest) -> Result<PutResponse, Error> {
         check::put(&request)?;
         let (bytes, mut span) = (quota::of_put(&request), spans::put(context.span.as_ref(), &request));
-        response!(self.0, Put, write(self.0, context, bytes, &mut span, entry!(put: request)).await?)
+        response!(
+            self.writes,
+            Put,
+            write(self.writes, context, bytes, &mut span, entry!(put: request)).await?
+        )
     }
 
     /// Deletes a range.
@@ -98,15 +112,15 @@ impl Keys<'_> {
             // Runs the deletion as a transaction: only that form can defer reading the previous values and
             // still have the read permission checked.
             let mut txn = TxnRequest::default().and_then(request.clone());
-            if let deferred @ Some(_) = Deferred::take(self.0, &mut txn) {
+            if let deferred @ Some(_) = Deferred::take(self.reads, &mut txn) {
                 // Boxed to keep the future of every deletion small.
                 return only_deletion(
                     Box::pin(self.write_txn(context, txn, deferred, form, &mut span)).await?,
                 );
             }
         }
-        let applied = write(self.0, context, 0, &mut span, entry!(delete_range: request)).await?;
-        response!(self.0, DeleteRange, applied).map(Encoded::whole)
+        let applied = write(self.writes, context, 0, &mut span, entry!(delete_range: request)).await?;
+        response!(self.writes, DeleteRange, applied).map(Encoded::whole)
     }
 
     /// Runs a transaction. One that only reads does not enter the log.
@@ -125,17 +139,18 @@ impl Keys<'_> {
         mut request: TxnRequest,
         form: Form,
     ) -> Result<EncodedTxn, Error> {
-        check::txn(&request, self.0.limits().max_txn_ops)?;
+        check::txn(&request, self.reads.limits().max_txn_ops)?;
         let read_only = check::is_read_only(&request);
         let mut span = spans::txn(context.span.as_ref(), &request, read_only);
         if read_only {
-            let execute = |caller| txn::read(self.0, &request, client_of(caller, context), form);
+            let execute = |caller| txn::read(self.reads, &request, client_of(caller, context), form);
             // Boxed to keep the future of every transaction small.
-            let (mut response, _) = Box::pin(read(self.0, context, Query::Txn(&request), execute)).await?;
-            response.head.header = self.0.complete_header(response.head.header);
+            let (mut response, _) =
+                Box::pin(read(self.reads, context, Query::Txn(&request), execute)).await?;
+            response.head.header = self.writes.complete_header(response.head.header);
             return Ok(response);
         }
-        let deferred = Deferred::take(self.0, &mut request);
+        let deferred = Deferred::take(self.reads, &mut request);
         self.write_txn(context, request, deferred, form, &mut span).await
     }
 
@@ -147,18 +162,19 @@ impl Keys<'_> {
         form: Form,
         span: &mut Traced,
     ) -> Result<EncodedTxn, Error> {
-        let counted = self.0.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
-        let applied = write(self.0, context, quota::of_txn(&request), span, entry!(txn: request)).await?;
-        let response = response!(self.0, Txn, applied)?;
+        let counted = self.reads.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
+        let applied =
+            write(self.writes, context, quota::of_txn(&request), span, entry!(txn: request)).await?;
+        let response = response!(self.writes, Txn, applied)?;
         if let Some((prefixes, request)) = counted {
             for_each_executed_range(&request, &response, &mut |range| prefixes.read(&range.key));
         }
         match deferred {
             Some(deferred) => {
                 // The write has happened, so a token that has expired since must not fail it.
-                let caller = Box::pin(context.caller(self.0)).await.ok().flatten();
+                let caller = Box::pin(context.caller(self.authorizer)).await.ok().flatten();
                 let client = Client::new(caller.as_ref(), context.client);
-                Box::pin(deferred.complete(self.0, response, client, form)).await
+                Box::pin(deferred.complete(self.reads, response, client, form)).await
             }
             None => Ok(EncodedTxn::whole(response)),
         }
@@ -167,20 +183,20 @@ impl Keys<'_> {
     /// The size of the previous value that a put would return or write again now, in bytes.
     #[doc(hidden)]
     pub fn previous_len_of_put(self, request: &PutRequest) -> usize {
-        previous_len::of_put(self.0.machine().store(), request)
+        previous_len::of_put(self.database.machine().store(), request)
     }
 
     /// The size of the previous value that the deletion of a single key would return now, in bytes.
     #[doc(hidden)]
     pub fn previous_len_of_delete(self, request: &DeleteRangeRequest) -> usize {
-        previous_len::of_delete(self.0.machine().store(), request)
+        previous_len::of_delete(self.database.machine().store(), request)
     }
 
     /// The size of the previous values that a transaction's single-key writes would return or write again
     /// now, in bytes.
     #[doc(hidden)]
     pub fn previous_len_of_txn(self, request: &TxnRequest) -> usize {
-        previous_len::of_txn(self.0.machine().store(), request)
+        previous_len::of_txn(self.database.machine().store(), request)
     }
 
     /// Discards the history before a revision. Needs the root role.
@@ -189,13 +205,13 @@ impl Keys<'_> {
         context: &Context,
         request: CompactionRequest,
     ) -> Result<CompactionResponse, Error> {
-        context.require_admin_to_propose(self.0).await?;
+        context.require_admin_to_propose(self.authorizer).await?;
         let mut span = spans::compact(context.span.as_ref(), &request);
-        write(self.0, context, 0, &mut span, entry!(compaction: request)).await?;
+        write(self.writes, context, 0, &mut span, entry!(compaction: request)).await?;
         if request.physical {
-            self.0.compaction_finished(request.revision).await?;
+            self.database.compaction_finished(request.revision).await?;
         }
-        Ok(CompactionResponse { header: self.0.complete_header(None) })
+        Ok(CompactionResponse { header: self.writes.complete_header(None) })
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! gRPC needs a message's length first, which the index knows. [`sender`](super::sender) reads the rest as the client takes it.
 
-use super::{event_reader, read, segments::Segment, spool::Spool};
-use crate::{Error, overload::Client, shared::Shared};
+use super::{ReadPath, event_reader, read, segments::Segment, spool::Spool};
+use crate::{Error, overload::Client};
 use bytes::Bytes;
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_machine::Machine;
@@ -19,7 +19,7 @@ const MAX_PART_BYTES: usize = 1 << 20;
 pub struct RangeRemainder(pub(crate) Box<Cursor>);
 
 pub(crate) struct Cursor {
-    shared: Arc<Shared>,
+    reads: Arc<ReadPath>,
     client: Client,
     source: Source,
     /// The size of a small part.
@@ -38,29 +38,29 @@ enum Source {
 
 /// Reads the beginning of `segments`, which are of `machine`'s store. Blocks.
 pub(super) fn begin(
-    shared: &Arc<Shared>,
+    reads: &Arc<ReadPath>,
     client: Client,
     machine: Arc<Machine>,
     segments: Vec<Segment>,
     pause: &dyn Fn(),
 ) -> Result<(Vec<Bytes>, Option<RangeRemainder>), StoreError> {
-    let part_bytes = small_part_bytes(shared, &segments);
+    let part_bytes = small_part_bytes(reads, &segments);
     let is_whole = segments.iter().map(Segment::len).sum::<usize>() <= WHOLE_PARTS * part_bytes;
     let (mut segments, bytes) = (segments.into(), if is_whole { usize::MAX } else { part_bytes });
     let buffers = read_segments(&mut segments, bytes, bytes, pause)?;
     let remainder =
-        (!segments.is_empty()).then(|| RangeRemainder::new(shared, client, machine, segments.into()));
+        (!segments.is_empty()).then(|| RangeRemainder::new(reads, client, machine, segments.into()));
     Ok((buffers, remainder))
 }
 
 /// The most that [`begin`] reads of records that are up to `longest_len` bytes long.
-pub(super) fn beginning_bytes(shared: &Shared, longest_len: usize) -> usize {
-    WHOLE_PARTS * longest_len.min(MAX_PART_BYTES).max(shared.admission().memory.min_part_bytes())
+pub(super) fn beginning_bytes(reads: &ReadPath, longest_len: usize) -> usize {
+    WHOLE_PARTS * longest_len.min(MAX_PART_BYTES).max(reads.admission().memory.min_part_bytes())
 }
 
-fn small_part_bytes(shared: &Shared, segments: &[Segment]) -> usize {
+fn small_part_bytes(reads: &ReadPath, segments: &[Segment]) -> usize {
     let longest = segments.iter().map(|segment| segment.longest_len().min(MAX_PART_BYTES));
-    longest.fold(shared.admission().memory.min_part_bytes(), usize::max)
+    longest.fold(reads.admission().memory.min_part_bytes(), usize::max)
 }
 
 /// Reads at least `wanted_bytes` from the front, in parts of up to `max_bytes`.
@@ -100,19 +100,19 @@ fn read_segments(
 impl RangeRemainder {
     /// Creates a remainder that covers all of `segments`, which read from `machine`'s store.
     pub(super) fn new(
-        shared: &Arc<Shared>,
+        reads: &Arc<ReadPath>,
         client: Client,
         machine: Arc<Machine>,
         segments: Vec<Segment>,
     ) -> Self {
         let (part_bytes, large_part_bytes) = match &segments[..] {
             [Segment::Events(reader)] => (event_reader::SMALL_PART_BYTES, reader.large_part_bytes()),
-            _ => (small_part_bytes(shared, &segments), shared.admission().memory.part_bytes()),
+            _ => (small_part_bytes(reads, &segments), reads.admission().memory.part_bytes()),
         };
         CodePath::ResponseInParts.taken();
         let source = Source::Store(machine, segments.into());
         RangeRemainder(Box::new(Cursor {
-            shared: shared.clone(),
+            reads: reads.clone(),
             client,
             source,
             part_bytes,
@@ -147,7 +147,7 @@ impl RangeRemainder {
     /// Whether a compaction, or the removal of a replaced engine, waits for this reader.
     pub(super) fn holds_back_cleanup(&self) -> bool {
         let Source::Store(machine, segments) = &self.0.source else { return false };
-        segments.iter().any(Segment::holds_back_compaction) || !Arc::ptr_eq(&self.0.shared.machine(), machine)
+        segments.iter().any(Segment::holds_back_compaction) || !Arc::ptr_eq(&self.0.reads.machine(), machine)
     }
 
     /// Reads at least `wanted_bytes`, in parts of up to `max_bytes`. Returns them, and what remains.
@@ -158,7 +158,7 @@ impl RangeRemainder {
     ) -> Result<(Vec<Bytes>, Self), Error> {
         self.in_background(move |cursor, pause| match &mut cursor.source {
             Source::Store(_, segments) => read_segments(segments, wanted_bytes, max_bytes, pause)
-                .map_err(|error| cursor.shared.read_failed(error)),
+                .map_err(|error| cursor.reads.read_failed(error)),
             Source::Spool(spool) => Ok(vec![spool.read(wanted_bytes).map_err(spool_failed)?]),
         })
         .await
@@ -169,9 +169,9 @@ impl RangeRemainder {
     pub(super) async fn spool(self) -> Result<Self, Error> {
         let len = self.encoded_len();
         let spooled = self.in_background(move |cursor, pause| {
-            let Cursor { shared, part_bytes, source: Source::Store(_, segments), .. } = cursor else { return Ok(()) };
-            let dir = shared.snap_dir.as_ref().map_or_else(std::env::temp_dir, |dir| dir.path().to_owned());
-            let mut spool = match Spool::create(&dir, len, &shared.admission().spooled_bytes) {
+            let Cursor { reads, part_bytes, source: Source::Store(_, segments), .. } = cursor else { return Ok(()) };
+            let dir = reads.spool_dir();
+            let mut spool = match Spool::create(&dir, len, &reads.admission().spooled_bytes) {
                 Ok(spool) => spool,
                 Err(error) => {
                     tracing::warn!(%error, bytes = len, "cannot spool a response; compactions wait for its client");
@@ -180,7 +180,7 @@ impl RangeRemainder {
             };
             while !segments.is_empty() {
                 let part = read_segments(segments, *part_bytes, WHOLE_PARTS * MAX_PART_BYTES, pause);
-                spool.write(&part.map_err(|error| shared.read_failed(error))?).map_err(spool_failed)?;
+                spool.write(&part.map_err(|error| reads.read_failed(error))?).map_err(spool_failed)?;
             }
             CodePath::ResponseSpooled.taken();
             cursor.source = Source::Spool(spool);
@@ -193,9 +193,9 @@ impl RangeRemainder {
         mut self,
         work: impl FnOnce(&mut Cursor, &dyn Fn()) -> Result<T, Error> + Send + 'static,
     ) -> Result<(T, Self), Error> {
-        let (shared, client) = (self.0.shared.clone(), self.0.client.clone());
+        let (reads, client) = (self.0.reads.clone(), self.0.client.clone());
         let work = move |_: &_, pause: &dyn Fn()| Ok(work(&mut self.0, pause).map(|done| (done, self)));
-        read::in_background(&shared, &client, work).await?
+        read::in_background(&reads, &client, work).await?
     }
 }
 

@@ -1,17 +1,18 @@
 //! The handle for leases. Grants and revocations are replicated; renewals are served by the leader (see [`lessor`]).
 
 use super::{
-    read,
+    ReadPath, WritePath, read,
     sort_size::SMALL_BYTES,
     write::{entry, response, write},
 };
 use crate::{
     Error,
-    authz::{self, Context},
-    lessor::{self, LessorError, TimeToLive},
+    authz::{self, Authorizer, Context},
+    health::Redirection,
+    lessor::{LeaseManager, LessorError, TimeToLive},
+    log_client::LogClient,
     observe::spans,
     overload::Client,
-    shared::Shared,
     space::quota,
 };
 use oxetcd_api::{
@@ -37,7 +38,14 @@ const LISTED_KEY_BYTES: usize = 64;
 
 /// Grants, renews and revokes leases. With auth enabled, clients' requests need an authenticated user.
 #[derive(Clone, Copy)]
-pub struct Leases<'a>(pub(super) &'a Arc<Shared>);
+pub struct Leases<'a> {
+    pub(crate) authorizer: &'a Authorizer,
+    pub(crate) leases: &'a LeaseManager,
+    pub(crate) log: &'a LogClient,
+    pub(crate) reads: &'a Arc<ReadPath>,
+    pub(crate) redirection: &'a Redirection,
+    pub(crate) writes: &'a WritePath,
+}
 
 #[derive(Clone, Copy)]
 enum Access {
@@ -52,29 +60,31 @@ impl Leases<'_> {
         context: &Context,
         mut request: LeaseGrantRequest,
     ) -> Result<LeaseGrantResponse, Error> {
-        context.require_user(self.0).await?;
+        context.require_user(self.authorizer).await?;
         while request.id == 0 {
             // Clients expect positive ids.
-            request.id = self.0.next_id().cast_signed() & LeaseId::MAX;
+            request.id = self.log.next_id().cast_signed() & LeaseId::MAX;
         }
         if let Some(seen) = context.credentials.as_ref().and_then(|credentials| credentials.seen.as_ref()) {
             seen.granted_lease().get_or_init(|| request.id);
         }
         let mut span = spans::lease_grant(context.span.as_ref(), &request);
-        let applied = write(self.0, context, quota::LEASE_BYTES, &mut span, entry!(lease_grant: request));
-        response!(self.0, LeaseGrant, applied.await?)
+        let applied =
+            write(self.writes, context, quota::LEASE_BYTES, &mut span, entry!(lease_grant: request));
+        response!(self.writes, LeaseGrant, applied.await?)
     }
 
     /// Revokes a lease and deletes its keys. Needs write permission on them.
     pub async fn revoke(self, context: &Context, id: LeaseId) -> Result<LeaseRevokeResponse, Error> {
-        let caller = context.require_user(self.0).await?;
-        if caller.is_some_and(|caller| self.0.machine().auth().may_administer(&caller).is_ok()) {
+        let caller = context.require_user(self.authorizer).await?;
+        if caller.is_some_and(|caller| self.reads.machine().auth().may_administer(&caller).is_ok()) {
             // This deletes keys, and the state machine checks the age of a token only for other users.
-            context.confirm_token_with_quorum(self.0).await?;
+            context.confirm_token_with_quorum(self.authorizer).await?;
         }
         let mut span = spans::lease_revoke(context.span.as_ref(), id);
-        let applied = write(self.0, context, 0, &mut span, entry!(lease_revoke: LeaseRevokeRequest { id }));
-        response!(self.0, LeaseRevoke, applied.await?)
+        let applied =
+            write(self.writes, context, 0, &mut span, entry!(lease_revoke: LeaseRevokeRequest { id }));
+        response!(self.writes, LeaseRevoke, applied.await?)
     }
 
     /// Renews a lease. Needs write permission on its keys. The TTL of an unknown lease is 0.
@@ -82,15 +92,15 @@ impl Leases<'_> {
         let _span = spans::lease_renew(context.span.as_ref(), id);
         // An administrator's revoked JWT still renews: the stream keeps the token with which it was opened, and
         // a new password must not cost its client a lease.
-        if let Some(caller) = context.require_user(self.0).await? {
+        if let Some(caller) = context.require_user(self.authorizer).await? {
             self.check_keys(caller, id, Access::Write).await?;
         }
         // The header is read before the renewal: the lease was then alive at the header's revision, but may
         // not be at a later one.
-        let header = self.0.complete_header(None);
+        let header = self.writes.complete_header(None);
         // Tried even while this member redirects: a follower whose disk hangs still reaches the leader.
-        let renewal = pin!(lessor::renew(self.0, id));
-        let ttl = match self.0.redirection.interrupt(context.retries, renewal).await? {
+        let renewal = pin!(self.leases.renew(id));
+        let ttl = match self.redirection.interrupt(context.retries, renewal).await? {
             Err(LessorError::NotFound) => 0,
             renewed => renewed?,
         };
@@ -103,16 +113,16 @@ impl Leases<'_> {
         context: &Context,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Error> {
-        let caller = context.require_user(self.0).await?;
+        let caller = context.require_user(self.authorizer).await?;
         // Listing the keys fails if users or roles change from here on.
-        let checked_at = self.0.machine().auth().revision();
+        let checked_at = self.reads.machine().auth().revision();
         if let Some(caller) = caller.as_ref().filter(|_| request.keys) {
             self.check_keys(caller.clone(), request.id, Access::Read).await?;
         }
-        let header = self.0.complete_header(None);
+        let header = self.writes.complete_header(None);
         let client = Client::new(caller.as_ref(), context.client);
-        let query = pin!(lessor::time_to_live(self.0, request, client.id));
-        let response = match self.0.redirection.interrupt(context.retries, query).await? {
+        let query = pin!(self.leases.time_to_live(request, client.id));
+        let response = match self.redirection.interrupt(context.retries, query).await? {
             Err(LessorError::NotFound) => {
                 LeaseTimeToLiveResponse { id: request.id, ttl: -1, ..Default::default() }
             }
@@ -120,46 +130,47 @@ impl Leases<'_> {
         };
         if request.keys {
             // Since the first check, keys may have been attached, and auth enabled. The leader may also be ahead of us.
-            let reader = if caller.is_some() { caller.clone() } else { context.require_user(self.0).await? };
+            let reader =
+                if caller.is_some() { caller.clone() } else { context.require_user(self.authorizer).await? };
             if !response.keys.is_empty() {
-                context.reject_revoked_token(self.0, reader.as_ref())?;
+                context.reject_revoked_token(self.authorizer, reader.as_ref())?;
             }
-            let machine = self.0.machine();
+            let machine = self.reads.machine();
             let permissions = authz::permissions(&machine, reader);
             if permissions.admin().is_err() {
                 run_checks(&mut response.keys.iter().map(|key| permissions.read(key, &[]))).await?;
             }
         }
         let caller = caller.filter(|_| request.keys).map(|caller| Caller { revision: checked_at, ..caller });
-        authz::check_unchanged(&self.0.machine(), caller.as_ref())?;
+        authz::check_unchanged(&self.reads.machine(), caller.as_ref())?;
         Ok(LeaseTimeToLiveResponse { header, ..response })
     }
 
     /// Lists all leases. Needs read permission on their keys.
     pub async fn list(self, context: &Context) -> Result<LeaseLeasesResponse, Error> {
-        let caller = context.require_user(self.0).await?;
-        let (client, machine) = (Client::new(caller.as_ref(), context.client), self.0.machine());
-        let is_revoked = context.reject_revoked_token(self.0, caller.as_ref()).is_err();
+        let caller = context.require_user(self.authorizer).await?;
+        let (client, machine) = (Client::new(caller.as_ref(), context.client), self.reads.machine());
+        let is_revoked = context.reject_revoked_token(self.authorizer, caller.as_ref()).is_err();
         let reader = caller.filter(|caller| is_revoked || machine.auth().may_administer(caller).is_err());
         let items = {
             let book = machine.leases().lock();
             book.len() + if reader.is_some() { book.attached_len() } else { 0 }
         };
         let leases =
-            self.sized(&client, items, move |shared, pause| readable_leases(shared, reader, pause)).await??;
-        Ok(LeaseLeasesResponse { header: self.0.complete_header(None), leases })
+            self.sized(&client, items, move |reads, pause| readable_leases(reads, reader, pause)).await??;
+        Ok(LeaseLeasesResponse { header: self.writes.complete_header(None), leases })
     }
 
     /// The memory that listing the keys of a lease takes; zero if it needs no reservation.
     #[doc(hidden)]
     pub async fn sort_bytes_of_keys(self, context: &Context, id: LeaseId) -> Result<usize, Error> {
-        let caller = context.require_user(self.0).await?;
+        let caller = context.require_user(self.authorizer).await?;
         let client = Client::new(caller.as_ref(), context.client);
         // Checked first, so that an unauthorized caller cannot occupy a thread or reserve memory.
         if let Some(caller) = caller {
             self.check_keys(caller, id, Access::Read).await?;
         }
-        let Some(keys) = self.0.machine().leases().lock().keys_of(id) else { return Ok(0) };
+        let Some(keys) = self.reads.machine().leases().lock().keys_of(id) else { return Ok(0) };
         let measured = self.sized(&client, keys.len(), move |_, pause| {
             let mut bytes = 0;
             for (done, key) in (1..).zip(keys.iter()) {
@@ -176,8 +187,8 @@ impl Leases<'_> {
     /// The memory that [`Leases::list`] takes; zero if it needs no reservation.
     #[doc(hidden)]
     pub async fn sort_bytes_of_list(self, context: &Context) -> Result<usize, Error> {
-        context.require_user(self.0).await?;
-        Ok(zero_if_small(self.0.machine().leases().lock().len() * LISTED_LEASE_BYTES))
+        context.require_user(self.authorizer).await?;
+        Ok(zero_if_small(self.reads.machine().leases().lock().len() * LISTED_LEASE_BYTES))
     }
 
     /// How long a follower is kept waiting for a forwarded request, before it is told to try again.
@@ -186,12 +197,12 @@ impl Leases<'_> {
     /// election. The whole request timeout would be too long: an official follower turns to a successor only after our answer.
     #[doc(hidden)]
     pub fn forwarded_timeout(self) -> Duration {
-        (4 * self.0.leadership().election).max(Duration::from_secs(1))
+        (4 * self.log.leadership().election).max(Duration::from_secs(1))
     }
 
     /// Serves a renewal that a follower has authorized and forwarded. Returns the TTL in seconds.
     pub async fn forwarded_keep_alive(self, id: LeaseId) -> Result<i64, Error> {
-        Ok(lessor::renew_here(self.0, id).await?)
+        Ok(self.leases.renew_here(id).await?)
     }
 
     /// Serves a TTL query that a follower has authorized and forwarded. The response has no header.
@@ -200,7 +211,7 @@ impl Leases<'_> {
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, Error> {
         self.with_keys(
-            lessor::time_to_live_here(self.0, request).await?,
+            self.leases.time_to_live_here(request).await?,
             &Client::named(("lease", request.id), Remote::Unix),
         )
         .await
@@ -216,18 +227,18 @@ impl Leases<'_> {
         self,
         client: &Client,
         items: usize,
-        work: impl FnOnce(&Shared, &dyn Fn()) -> T + Send + 'static,
+        work: impl FnOnce(&ReadPath, &dyn Fn()) -> T + Send + 'static,
     ) -> Result<T, Error> {
         if items <= INLINE_ITEMS {
-            return Ok(work(self.0, &|| {}));
+            return Ok(work(self.reads, &|| {}));
         }
-        read::in_background(self.0, client, |shared, pause| Ok(work(shared, pause))).await
+        read::in_background(self.reads, client, |reads, pause| Ok(work(reads, pause))).await
     }
 
     /// Checks the caller's access to the keys of a lease. The check runs on the async worker, so that a
     /// renewal never queues behind long reads.
     async fn check_keys(self, caller: Caller, id: LeaseId, access: Access) -> Result<(), AuthError> {
-        let machine = self.0.machine();
+        let machine = self.reads.machine();
         let permissions = authz::permissions(&machine, Some(caller));
         if permissions.admin().is_ok() {
             return Ok(());
@@ -259,11 +270,11 @@ fn zero_if_small(bytes: usize) -> usize {
 
 /// All leases, if `reader` may read their keys. `None` is a caller that may read everything.
 fn readable_leases(
-    shared: &Shared,
+    reads: &ReadPath,
     reader: Option<Caller>,
     pause: &dyn Fn(),
 ) -> Result<Vec<LeaseStatus>, AuthError> {
-    let machine = shared.machine();
+    let machine = reads.machine();
     let leases = machine.leases().lock().snapshot();
     let ids = leases.ids(pause);
     if reader.is_some() {

@@ -1,17 +1,20 @@
 //! The handle for operations on one member.
 
 use super::{
+    WritePath,
     snapshot::{self, SnapshotStream},
     write::{entry, response, write},
 };
 use crate::{
     Error,
-    authz::Context,
+    authz::{Authorizer, Context},
+    cluster_view::ClusterView,
     coordination::{downgrade, transfer},
+    database::{Database, OpenView},
+    health::Health,
+    integrity::Integrity,
+    log_client::LogClient,
     overload::background,
-    shared::OpenView,
-    shared::Shared,
-    space::defrag,
 };
 use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DowngradeInfo, DowngradeRequest, DowngradeResponse,
@@ -19,6 +22,7 @@ use oxetcd_api::etcdserverpb::{
     downgrade_request::DowngradeAction,
 };
 use oxetcd_machine::Downgrade;
+use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::HashPair;
 use std::{io, sync::Arc, time::Instant};
 use tokio::sync::Semaphore;
@@ -33,27 +37,39 @@ static FILE_CHECKS: Semaphore = Semaphore::const_new(4);
 /// Operations on this member. With auth enabled, methods that take a [`Context`] need the root role unless they say
 /// otherwise; those that take none are for probes and other members, and check nothing.
 #[derive(Clone, Copy)]
-pub struct Maintenance<'a>(pub(super) &'a Arc<Shared>);
+pub struct Maintenance<'a> {
+    pub(crate) authorizer: &'a Authorizer,
+    pub(crate) cluster: &'a Arc<ClusterView>,
+    pub(crate) database: &'a Arc<Database>,
+    pub(crate) health: &'a Health,
+    pub(crate) integrity: &'a Integrity,
+    pub(crate) log: &'a Arc<LogClient>,
+    pub(crate) metrics: &'a Metrics,
+    pub(crate) writes: &'a WritePath,
+}
 
 impl Maintenance<'_> {
     /// Lists, raises or clears alarms. Any user may list them.
     pub async fn alarm(self, context: &Context, request: AlarmRequest) -> Result<AlarmResponse, Error> {
-        context.require_user(self.0).await?;
+        context.require_user(self.authorizer).await?;
         if request.action() != AlarmAction::Get {
-            context.require_admin_to_propose(self.0).await?;
+            context.require_admin_to_propose(self.authorizer).await?;
         }
-        response!(self.0, Alarm, write(self.0, context, 0, &mut None, entry!(alarm: request)).await?)
+        response!(
+            self.writes,
+            Alarm,
+            write(self.writes, context, 0, &mut None, entry!(alarm: request)).await?
+        )
     }
 
     /// Returns this member's status to any user.
     pub async fn status(self, context: &Context) -> Result<StatusResponse, Error> {
-        context.require_user(self.0).await?;
-        let (progress, size) = (self.0.progress(), self.0.size());
-        let Downgrade { target_version, enabled } =
-            self.0.machine().members().downgrade().unwrap_or_default();
+        context.require_user(self.authorizer).await?;
+        let (progress, size) = (self.log.progress(), self.database.size());
+        let Downgrade { target_version, enabled } = self.cluster.downgrade().unwrap_or_default();
         let no_leader = (progress.leader == 0).then(|| Error::NoLeader.to_string());
         Ok(StatusResponse {
-            header: self.0.complete_header(None),
+            header: self.writes.complete_header(None),
             version: oxetcd_config::VERSION.to_owned(),
             db_size: size.total_bytes as i64,
             db_size_in_use: size.in_use_bytes as i64,
@@ -62,46 +78,47 @@ impl Maintenance<'_> {
             raft_term: progress.term,
             raft_applied_index: progress.applied,
             errors: no_leader.into_iter().chain(self.alarms().iter().map(alarm_text)).collect(),
-            is_learner: self.0.is_learner(),
+            is_learner: self.cluster.is_learner(),
             storage_version: self.storage_version()?.unwrap_or_default(),
-            db_size_quota: self.0.limits().quota_bytes.map_or(DEFAULT_QUOTA_BYTES, |quota| quota as i64),
+            db_size_quota: self.log.limits().quota_bytes.map_or(DEFAULT_QUOTA_BYTES, |quota| quota as i64),
             downgrade_info: Some(DowngradeInfo { enabled, target_version }),
         })
     }
 
     /// Returns free pages to the file system.
     pub async fn defragment(self, context: &Context) -> Result<(), Error> {
-        context.require_admin(self.0).await?;
-        if !self.0.has_own_records() {
+        context.require_admin(self.authorizer).await?;
+        if !self.database.has_own_records() {
             return Err(Error::Unsupported(
                 "there is nothing to defragment: the external database's vacuum frees space",
             ));
         }
-        self.blocking(|shared| Ok(defrag::run(shared)?)).await
+        self.blocking(|database| Ok(database.defragment()?)).await
     }
 
     /// Hashes the whole database.
     pub async fn hash(self, context: &Context) -> Result<HashResponse, Error> {
-        context.require_admin(self.0).await?;
+        context.require_admin(self.authorizer).await?;
         let began = Instant::now();
-        let hash = self.blocking(move |shared| {
-            let _reader = shared.snapshot_readers.clone();
-            let hash = shared.machine().store().hash().map_err(|error| shared.read_failed(error))?;
-            shared.metrics().mvcc.hash.observe(began.elapsed().as_secs_f64());
+        let durations = self.metrics.mvcc.hash.clone();
+        let hash = self.blocking(move |database| {
+            let _reader = database.long_reader();
+            let hash = database.machine().store().hash().map_err(|error| database.read_failed(error))?;
+            durations.observe(began.elapsed().as_secs_f64());
             Ok(hash)
         });
-        Ok(HashResponse { hash: hash.await?, header: self.0.complete_header(None) })
+        Ok(HashResponse { hash: hash.await?, header: self.writes.complete_header(None) })
     }
 
     /// Hashes the keys up to `revision`; 0 is the current revision.
     pub async fn hash_kv(self, context: &Context, revision: i64) -> Result<HashKvResponse, Error> {
-        context.require_admin(self.0).await?;
+        context.require_admin(self.authorizer).await?;
         let began = Instant::now();
-        let (HashPair { etcd: hash, .. }, revision) = self.0.hash_in_background(revision).await?;
-        self.0.note_client_hash(hash.revision);
-        self.0.metrics().mvcc.hash_rev.observe(began.elapsed().as_secs_f64());
+        let (HashPair { etcd: hash, .. }, revision) = self.integrity.hash_in_background(revision).await?;
+        self.integrity.note_client_hash(hash.revision);
+        self.metrics.mvcc.hash_rev.observe(began.elapsed().as_secs_f64());
         Ok(HashKvResponse {
-            header: Some(ResponseHeader { revision, ..self.0.header() }),
+            header: Some(ResponseHeader { revision, ..self.log.header() }),
             hash: hash.hash,
             compact_revision: hash.compact_revision,
             hash_revision: hash.revision,
@@ -110,24 +127,24 @@ impl Maintenance<'_> {
 
     /// Streams the database as a bbolt file, followed by its SHA-256.
     pub async fn snapshot(self, context: &Context) -> Result<SnapshotStream, Error> {
-        context.require_admin(self.0).await?;
-        snapshot::stream(self.blocking(|shared| Ok(OpenView::guarded(shared)?)).await?)
+        context.require_admin(self.authorizer).await?;
+        snapshot::stream(self.blocking(|database| Ok(OpenView::guarded(database)?)).await?)
     }
 
     /// Transfers leadership to the voter `target`. This member must be the leader.
     pub async fn move_leader(self, context: &Context, target: u64) -> Result<(), Error> {
-        context.require_admin(self.0).await?;
-        if self.0.progress().leader != self.0.member_id {
+        context.require_admin(self.authorizer).await?;
+        if self.log.progress().leader != self.log.member_id() {
             return Err(Error::NotLeader);
         }
-        if self.0.machine().members().get(target).is_none_or(|member| member.is_learner) {
+        if self.cluster.member(target).is_none_or(|member| member.is_learner) {
             return Err(Error::BadLeaderTransferee);
         }
-        self.0.candidacy.request_move(self.0.progress().term);
-        if target == self.0.member_id {
+        self.health.request_move(self.log.progress().term);
+        if target == self.log.member_id() {
             return Ok(());
         }
-        transfer(self.0, target, self.0.limits().request_timeout).await
+        transfer(self.log, target, self.log.limits().request_timeout).await
     }
 
     /// Validates, enables or cancels a downgrade.
@@ -136,39 +153,41 @@ impl Maintenance<'_> {
         context: &Context,
         request: DowngradeRequest,
     ) -> Result<DowngradeResponse, Error> {
-        context.require_admin_to_propose(self.0).await?;
-        if !self.0.log.admits_etcd() {
+        context.require_admin_to_propose(self.authorizer).await?;
+        if !self.log.admits_etcd() {
             return Err(Error::Unsupported(
                 "no older etcd runs on an external database: restore a snapshot instead",
             ));
         }
         let version = match DowngradeAction::try_from(request.action).map_err(|_| Error::UnknownMethod)? {
-            DowngradeAction::Validate => downgrade::validate(self.0, &request.version).await?,
-            DowngradeAction::Enable => downgrade::enable(self.0, &request.version).await?,
-            DowngradeAction::Cancel => downgrade::cancel(self.0).await,
+            DowngradeAction::Validate => {
+                downgrade::validate(self.log, self.cluster, &request.version).await?
+            }
+            DowngradeAction::Enable => downgrade::enable(self.log, self.cluster, &request.version).await?,
+            DowngradeAction::Cancel => downgrade::cancel(self.log, self.cluster).await,
         };
-        Ok(DowngradeResponse { header: self.0.complete_header(None), version })
+        Ok(DowngradeResponse { header: self.writes.complete_header(None), version })
     }
 
     /// The active alarms in this member's state.
     pub fn alarms(self) -> Vec<AlarmMember> {
-        self.0.machine().alarms().list(None)
+        self.database.machine().alarms().list(None)
     }
 
     /// The version of the database's layout.
     pub fn storage_version(self) -> Result<Option<String>, Error> {
-        Ok(self.0.machine().members().storage_version())
+        Ok(self.database.machine().members().storage_version())
     }
 
     /// The revision that a restore bumped the store to, if any.
     pub fn bump_revision(self) -> Option<i64> {
-        self.0.machine().store().bump_revision()
+        self.database.machine().store().bump_revision()
     }
 
     /// Whether this member tells its hash to a peer's gate, or else to a leader's periodic check.
     #[doc(hidden)]
     pub fn tells_hash(&self, is_for_gate: bool) -> bool {
-        self.0.tells_hash(is_for_gate)
+        self.integrity.tells_hash(is_for_gate)
     }
 
     /// The hashes that members compare, up to `revision`, and the current revision.
@@ -176,27 +195,27 @@ impl Maintenance<'_> {
         if !self.tells_hash(true) {
             return Err(Error::Corrupt);
         }
-        self.0.note_hash_request(revision);
-        self.0.hash_in_background(revision).await
+        self.integrity.note_hash_request(revision);
+        self.integrity.hash_in_background(revision).await
     }
 
     /// Checks that the store can be read, and with `linearizable` that the log and a quorum respond. The future can
     /// be dropped while the disk hangs.
     pub async fn check_health(self, linearizable: bool) -> Result<(), Error> {
         if linearizable {
-            if self.0.is_detached() {
+            if self.log.is_detached() {
                 return Err(Error::DatastoreUnavailable);
             }
-            let barrier = tokio::time::timeout(self.0.limits().request_timeout, self.0.log_barrier());
+            let barrier = tokio::time::timeout(self.log.limits().request_timeout, self.log.log_barrier());
             barrier.await.map_err(|_| Error::Timeout)??;
         }
         let permit = HEALTH_READS.acquire().await.map_err(|_| Error::Stopped)?;
-        let shared = self.0.clone();
+        let database = self.database.clone();
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             let request =
                 RangeRequest { key: vec![0].into(), limit: 1, keys_only: true, ..Default::default() };
-            Ok(shared.machine().store().range(&request).map(drop)?)
+            Ok(database.machine().store().range(&request).map(drop)?)
         });
         read.await.map_err(|_| Error::Stopped)?
     }
@@ -205,11 +224,11 @@ impl Maintenance<'_> {
     #[doc(hidden)]
     pub async fn check_files(self) -> io::Result<()> {
         let permit = FILE_CHECKS.acquire().await.map_err(io::Error::other)?;
-        let shared = self.0.clone();
+        let database = self.database.clone();
         let check = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            shared.check_files()?;
-            shared.machine().buffer().engine().check_files().map_err(io::Error::other)
+            database.check_files()?;
+            database.machine().buffer().engine().check_files().map_err(io::Error::other)
         });
         check.await?
     }
@@ -217,10 +236,10 @@ impl Maintenance<'_> {
     /// Runs `work` on a background thread. It continues if the caller is cancelled, so it must record its own metrics.
     async fn blocking<T: Send + 'static>(
         self,
-        work: impl FnOnce(&Shared) -> Result<T, Error> + Send + 'static,
+        work: impl FnOnce(&Database) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let shared = self.0.clone();
-        background::run(move || work(&shared)).await.unwrap_or(Err(Error::Stopped))
+        let database = self.database.clone();
+        background::run(move || work(&database)).await.unwrap_or(Err(Error::Stopped))
     }
 }
 

@@ -1,11 +1,12 @@
 //! Executes a range. Records are stored in wire format, so they reach the socket without being decoded.
 
 use super::{
+    ReadPath,
     large_range::{self, RangeRemainder},
     read::{self, Outcome},
     segments,
 };
-use crate::{Error, overload::Client, shared::Shared};
+use crate::{Error, overload::Client};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use oxetcd_mvcc::{Budget, PageEnd, RangeResult, Store};
@@ -30,45 +31,45 @@ pub struct EncodedRange {
 impl Outcome for EncodedRange {}
 
 impl EncodedRange {
-    fn complete(shared: &Shared, RangeResult { revision, count, more, kvs }: RangeResult) -> Self {
-        let header = ResponseHeader { revision, ..shared.header() };
+    fn complete(reads: &ReadPath, RangeResult { revision, count, more, kvs }: RangeResult) -> Self {
+        let header = ResponseHeader { revision, ..reads.header() };
         EncodedRange { header, kvs: kvs.into_chunks(), remainder: None, more, count }
     }
 
-    pub(super) async fn decode(self, shared: &Shared) -> Result<RangeResponse, Error> {
+    pub(super) async fn decode(self, reads: &ReadPath) -> Result<RangeResponse, Error> {
         let EncodedRange { header, mut kvs, remainder, more, count } = self;
         if let Some(remainder) = remainder {
             kvs.extend(remainder.read(usize::MAX, usize::MAX).await?.0);
         }
         let response = RangeResponse::decode(Bytes::from(kvs.concat()));
         let response =
-            response.map_err(|error| shared.read_failed(oxetcd_mvcc::Error::Corrupt(error.to_string())))?;
+            response.map_err(|error| reads.read_failed(oxetcd_mvcc::Error::Corrupt(error.to_string())))?;
         Ok(RangeResponse { header: Some(header), more, count, ..response })
     }
 }
 
 /// Reads a range here if that takes little work, and otherwise on a background thread when it is `client`'s turn.
 pub(super) async fn execute(
-    shared: &Arc<Shared>,
+    reads: &Arc<ReadPath>,
     request: &RangeRequest,
     client: impl Fn() -> Client,
 ) -> Result<EncodedRange, Error> {
     // One record is no larger than the request that wrote it.
     let budget =
         if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { read::short_budget() };
-    if let Some(result) = read::unless_long(shared, &client, request, budget, Store::try_range).await? {
-        return Ok(EncodedRange::complete(shared, result));
+    if let Some(result) = read::unless_long(reads, &client, request, budget, Store::try_range).await? {
+        return Ok(EncodedRange::complete(reads, result));
     }
     let (request, client) = (request.clone(), client());
     let own = client.clone();
-    let large = read::in_background(shared, &client, move |shared, pause| {
-        let machine = shared.machine().clone();
+    let large = read::in_background(reads, &client, move |reads, pause| {
+        let machine = reads.machine().clone();
         let reader = machine.store().open_range(&request, pause)?;
         let PageEnd { revision, count, more } = reader.totals();
         let segments = vec![segments::of_records(reader)];
-        let (kvs, remainder) = large_range::begin(shared, own, machine, segments, pause)?;
+        let (kvs, remainder) = large_range::begin(reads, own, machine, segments, pause)?;
         Ok(EncodedRange {
-            header: ResponseHeader { revision, ..shared.header() },
+            header: ResponseHeader { revision, ..reads.header() },
             kvs,
             remainder,
             more,

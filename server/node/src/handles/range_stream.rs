@@ -6,8 +6,11 @@
 //! A stream lasts as long as its reader takes, so permissions are checked again for each page: after any change to users
 //! or roles, the stream fails and must be requested again.
 
-use super::read::{self, Outcome};
-use crate::{Error, authz, observe::spans::Traced, overload::Client, shared::Shared};
+use super::{
+    ReadPath,
+    read::{self, Outcome},
+};
+use crate::{Error, authz, observe::spans::Traced, overload::Client};
 use futures::{StreamExt, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{RangeResponse, RangeStreamResponse, ResponseHeader};
 use oxetcd_auth::Caller;
@@ -22,7 +25,7 @@ pub type RangePages = BoxStream<'static, Result<RangeStreamResponse, Error>>;
 impl Outcome for RangeStream {}
 
 struct Pager {
-    shared: Arc<Shared>,
+    reads: Arc<ReadPath>,
     client: Client,
     caller: Option<Caller>,
     stream: RangeStream,
@@ -33,14 +36,14 @@ struct Pager {
 
 /// Pages through `stream`, which `caller` is authorized to read.
 pub(super) fn pages(
-    shared: Arc<Shared>,
+    reads: Arc<ReadPath>,
     client: Client,
     caller: Option<Caller>,
     stream: RangeStream,
     span: Traced,
 ) -> RangePages {
-    let stream = stream.with_page_bytes(shared.limits().max_request_bytes);
-    let pager = Pager { shared, client, caller, stream, keys: FIRST_PAGE_KEYS, _span: span };
+    let stream = stream.with_page_bytes(reads.limits().max_request_bytes);
+    let pager = Pager { reads, client, caller, stream, keys: FIRST_PAGE_KEYS, _span: span };
     futures::stream::try_unfold(pager, Pager::step).boxed()
 }
 
@@ -52,13 +55,14 @@ impl Pager {
         if let Some(page) = self.stream.try_next_page(self.keys, read::inline_budget()).transpose() {
             return self.answer(page, began);
         }
-        let (shared, client) = (self.shared.clone(), self.client.clone());
-        let small = move |_: &Shared| Ok((self.stream.try_next_page(self.keys, read::small_budget()), self));
-        let (page, mut pager) = read::as_small_read(&shared, &client, small).await?;
+        let (reads, client) = (self.reads.clone(), self.client.clone());
+        let small =
+            move |_: &ReadPath| Ok((self.stream.try_next_page(self.keys, read::small_budget()), self));
+        let (page, mut pager) = read::as_small_read(&reads, &client, small).await?;
         if let Some(page) = page.transpose() {
             return pager.answer(page, began);
         }
-        read::in_background(&shared, &client, move |_, pause| {
+        read::in_background(&reads, &client, move |_, pause| {
             let page = pager.stream.next_page_with_pauses(pager.keys, pause);
             Ok(pager.answer(page, began))
         })
@@ -70,25 +74,25 @@ impl Pager {
         page: oxetcd_mvcc::Result<Option<RangePage>>,
         began: Instant,
     ) -> Result<Option<(RangeStreamResponse, Self)>, Error> {
-        let page = page.map_err(|error| self.shared.read_failed(error));
+        let page = page.map_err(|error| self.reads.read_failed(error));
         if !matches!(page, Ok(None)) {
-            self.shared.metrics().server.ranged(page.is_ok(), began.elapsed());
+            self.reads.metrics().server.ranged(page.is_ok(), began.elapsed());
         }
         let page = page?;
-        authz::check_unchanged(&self.shared.machine(), self.caller.as_ref())?;
+        authz::check_unchanged(&self.reads.machine(), self.caller.as_ref())?;
         page.map(|page| Ok((self.response(page)?, self))).transpose()
     }
 
     fn response(&mut self, page: RangePage) -> Result<RangeStreamResponse, Error> {
-        let target = self.shared.limits().max_request_bytes;
+        let target = self.reads.limits().max_request_bytes;
         let size = page.kvs.encoded_len();
         if size < target / 2 {
             self.keys = self.keys.saturating_mul(2);
         }
-        let kvs = page.kvs.decode().map_err(|error| self.shared.read_failed(error))?;
+        let kvs = page.kvs.decode().map_err(|error| self.reads.read_failed(error))?;
         let mut response = RangeResponse { kvs, ..Default::default() };
         if let Some(end) = page.end {
-            response.header = Some(ResponseHeader { revision: end.revision, ..self.shared.header() });
+            response.header = Some(ResponseHeader { revision: end.revision, ..self.reads.header() });
             (response.more, response.count) = (end.more, end.count);
         }
         Ok(RangeStreamResponse { range_response: Some(response) })

@@ -6,22 +6,27 @@
 
 use crate::{
     Error,
-    authz::{self, Context},
+    authz::{self, Authorizer, Context},
+    cluster_view::ClusterView,
+    database::Database,
+    log_client::{LogClient, RequestLimits},
     observe::describe,
-    overload::{Client, background},
-    shared::Shared,
+    overload::{Admission, Client, background},
 };
+use arc_swap::Guard;
 use oxetcd_admission::Turn;
 use oxetcd_api::etcdserverpb::{
-    RangeRequest, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
+    RangeRequest, ResponseHeader, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
 use oxetcd_auth::Caller;
 use oxetcd_limits::{CodePath, Limit};
-use oxetcd_metrics::Op;
+use oxetcd_machine::Machine;
+use oxetcd_metrics::{Metrics, Op};
 use oxetcd_mvcc::{Budget, Store, check};
 use prost::Message;
 use std::{
     cell::RefCell,
+    path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -46,6 +51,60 @@ pub(super) fn small_budget() -> Budget {
     short_budget().fetching_at_most(SMALL_RECORDS)
 }
 
+/// What a read of keys needs. A read that continues on another thread, or as a stream, holds a reference to it.
+pub(crate) struct ReadPath {
+    database: Arc<Database>,
+    log: Arc<LogClient>,
+    cluster: Arc<ClusterView>,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+    metrics: Arc<Metrics>,
+}
+
+impl ReadPath {
+    pub(crate) fn new(
+        database: Arc<Database>,
+        log: Arc<LogClient>,
+        cluster: Arc<ClusterView>,
+        authorizer: Arc<Authorizer>,
+        admission: Arc<Admission>,
+        metrics: Arc<Metrics>,
+    ) -> Self {
+        ReadPath { database, log, cluster, authorizer, admission, metrics }
+    }
+
+    pub(super) fn machine(&self) -> Guard<Arc<Machine>> {
+        self.database.machine()
+    }
+
+    /// See [`Database::read_failed`].
+    pub(super) fn read_failed(&self, error: oxetcd_mvcc::Error) -> Error {
+        self.database.read_failed(error)
+    }
+
+    /// The directory for the files of responses that are too large to keep in memory.
+    pub(super) fn spool_dir(&self) -> PathBuf {
+        self.database.dir().map_or_else(std::env::temp_dir, PathBuf::from)
+    }
+
+    /// A response header without a revision.
+    pub(super) fn header(&self) -> ResponseHeader {
+        self.log.header()
+    }
+
+    pub(super) fn limits(&self) -> &RequestLimits {
+        self.log.limits()
+    }
+
+    pub(super) fn admission(&self) -> &Admission {
+        &self.admission
+    }
+
+    pub(super) fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+}
+
 /// A valid request that only reads keys.
 #[derive(Clone, Copy)]
 pub(super) enum Query<'a> {
@@ -67,70 +126,70 @@ pub(super) trait Outcome {
 /// between batches, with no lock held. That function lets other reads run, and ends `work` if the caller was
 /// cancelled.
 pub(super) async fn in_background<T: Send + 'static>(
-    shared: &Arc<Shared>,
+    reads: &Arc<ReadPath>,
     client: &Client,
-    work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
+    work: impl FnOnce(&Arc<ReadPath>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
-    in_turn(shared, shared.admission().thread_for(client).await, work).await
+    in_turn(reads, reads.admission().thread_for(client).await, work).await
 }
 
 /// As [`in_background`], for a caller that has its turn.
 pub(super) async fn in_turn<T: Send + 'static>(
-    shared: &Arc<Shared>,
+    reads: &Arc<ReadPath>,
     turn: Turn,
-    work: impl FnOnce(&Arc<Shared>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
+    work: impl FnOnce(&Arc<ReadPath>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
     CodePath::LongRead.taken();
-    let (turn, shared) = (RefCell::new(turn), shared.clone());
+    let (turn, reads) = (RefCell::new(turn), reads.clone());
     let done = background::cancellable(move |end_if_cancelled| {
         let pause = || {
             end_if_cancelled();
             turn.borrow_mut().yield_if_due();
         };
-        work(&shared, &pause).map_err(|error| shared.read_failed(error))
+        work(&reads, &pause).map_err(|error| reads.read_failed(error))
     });
     done.await.ok_or(Error::Stopped)?
 }
 
 /// Runs `work`, which fetches at most [`SMALL_RECORDS`], on a background thread. It queues only behind other small reads.
 pub(super) async fn as_small_read<T: Send + 'static>(
-    shared: &Arc<Shared>,
+    reads: &Arc<ReadPath>,
     client: &Client,
-    work: impl FnOnce(&Shared) -> oxetcd_mvcc::Result<T> + Send + 'static,
+    work: impl FnOnce(&ReadPath) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
-    let turn = shared.admission().small_read_thread_for(client).await;
-    let shared = shared.clone();
+    let turn = reads.admission().small_read_thread_for(client).await;
+    let reads = reads.clone();
     let done = background::offload(move || {
         // The work outlives a cancelled caller, and so must its turn.
         let _turn = turn;
-        work(&shared).map_err(|error| shared.read_failed(error))
+        work(&reads).map_err(|error| reads.read_failed(error))
     });
     done.await?
 }
 
 /// Tries `read` within `budget`: on this worker, or as a small read if it needs the disk. `None` if it is long.
 pub(super) async fn unless_long<R: Clone + Send + 'static, T: Send + 'static>(
-    shared: &Arc<Shared>,
+    reads: &Arc<ReadPath>,
     client: impl FnOnce() -> Client,
     request: &R,
     budget: Budget,
     read: fn(&Store, &R, Budget) -> oxetcd_mvcc::Result<Option<T>>,
 ) -> Result<Option<T>, Error> {
-    if let Some(done) = oxetcd_storage::without_blocking(|| read(shared.machine().store(), request, budget)) {
-        return done.map_err(|error| shared.read_failed(error));
+    if let Some(done) = oxetcd_storage::without_blocking(|| read(reads.machine().store(), request, budget)) {
+        return done.map_err(|error| reads.read_failed(error));
     }
     // Boxed to keep the future of every read small.
     Box::pin(async move {
         let request = request.clone();
         let budget = budget.fetching_at_most(SMALL_RECORDS);
-        as_small_read(shared, &client(), move |shared| read(shared.machine().store(), &request, budget)).await
+        as_small_read(reads, &client(), move |reads| read(reads.machine().store(), &request, budget)).await
     })
     .await
 }
 
 /// Runs `execute` once the caller may see the result of `query`, and returns the caller with it.
 pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
-    shared: &Shared,
+    reads: &ReadPath,
     context: &Context,
     query: Query<'_>,
     execute: impl FnOnce(Option<Caller>) -> F,
@@ -138,27 +197,27 @@ pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
     let began = Instant::now();
     let result = async {
         if !query.is_serializable() {
-            if shared.is_learner() {
+            if reads.cluster.is_learner() {
                 return Err(Error::NotSupportedForLearner);
             }
-            context.read_barrier(shared).await?;
+            context.read_barrier(&reads.authorizer).await?;
         }
-        let caller = context.caller(shared).await?;
-        query.authorize(shared, caller.clone())?;
+        let caller = context.caller(&reads.authorizer).await?;
+        query.authorize(reads, caller.clone())?;
         #[cfg(feature = "failpoints")]
         background::failpoint("afterReadPermissionCheck").await;
         let executing = Instant::now();
         let result = execute(caller.clone()).await;
-        authz::check_unchanged(&shared.machine(), caller.as_ref())?;
-        if caller.is_none() && shared.machine().auth().is_enabled() {
+        authz::check_unchanged(&reads.machine(), caller.as_ref())?;
+        if caller.is_none() && reads.machine().auth().is_enabled() {
             // Authentication was enabled meanwhile, so the result may hold keys that were never public.
-            query.authorize(shared, Box::pin(context.caller(shared)).await?)?;
+            query.authorize(reads, Box::pin(context.caller(&reads.authorizer)).await?)?;
         }
-        query.count(shared, result.as_ref().ok(), executing);
+        query.count(reads, result.as_ref().ok(), executing);
         Ok((result?, caller))
     }
     .await;
-    query.record_duration(shared, result.is_ok(), began.elapsed());
+    query.record_duration(reads, result.is_ok(), began.elapsed());
     result
 }
 
@@ -170,8 +229,8 @@ impl Query<'_> {
         }
     }
 
-    fn authorize(self, shared: &Shared, caller: Option<Caller>) -> Result<(), Error> {
-        let machine = shared.machine();
+    fn authorize(self, reads: &ReadPath, caller: Option<Caller>) -> Result<(), Error> {
+        let machine = reads.machine();
         let permissions = authz::permissions(&machine, caller);
         Ok(match self {
             Query::Range(range) | Query::Stream(range) => permissions.range(range),
@@ -179,8 +238,8 @@ impl Query<'_> {
         }?)
     }
 
-    fn count(self, shared: &Shared, outcome: Option<&impl Outcome>, executing: Instant) {
-        let (metrics, mut ranges) = (shared.metrics(), 0);
+    fn count(self, reads: &ReadPath, outcome: Option<&impl Outcome>, executing: Instant) {
+        let (metrics, mut ranges) = (reads.metrics(), 0);
         let mut count = |range: &RangeRequest| {
             ranges += 1;
             if let Some(prefixes) = metrics.prefixes.get() {
@@ -208,8 +267,8 @@ impl Query<'_> {
         }
     }
 
-    fn record_duration(self, shared: &Shared, success: bool, took: Duration) {
-        let (server, expected) = (&shared.metrics().server, shared.limits().warn_apply);
+    fn record_duration(self, reads: &ReadPath, success: bool, took: Duration) {
+        let (server, expected) = (&reads.metrics().server, reads.limits().warn_apply);
         let op = match self {
             Query::Range(_) => Op::Range,
             Query::Txn(_) => Op::ReadonlyTxn,

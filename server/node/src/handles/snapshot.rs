@@ -4,7 +4,7 @@
 //! order. At the end comes the SHA-256 of all its bytes. Writers are not delayed.
 
 use super::sender::UNREAD_TIMEOUT;
-use crate::{Error, overload::background, shared::OpenView};
+use crate::{Error, database::OpenView, overload::background};
 use futures::Stream;
 use oxetcd_api::etcdserverpb::SnapshotResponse;
 use oxetcd_datadir::ExportFailure;

@@ -1,12 +1,11 @@
 //! The memory that the sorts of a request will take, so that its call can reserve that before it runs. A write is measured before
 //! it is proposed, and so is never refused once it is committed.
 
-use super::{Keys, large_range, read};
+use super::{Keys, ReadPath, large_range, read};
 use crate::{
     Error,
     authz::{self, Context},
     overload::Client,
-    shared::Shared,
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, request_op::Request};
 use oxetcd_mvcc::{Budget, SortSize, check};
@@ -39,7 +38,7 @@ impl Keys<'_> {
             let mut ranges = Vec::new();
             collect_sorted(branch, &mut ranges);
             if !ranges.is_empty() {
-                check::txn(request, self.0.limits().max_txn_ops)?;
+                check::txn(request, self.reads.limits().max_txn_ops)?;
             }
             // The sorts run in sequence, so each one's peak adds only to what the earlier ones keep.
             let mut kept_bytes = 0;
@@ -55,36 +54,37 @@ impl Keys<'_> {
     }
 
     async fn measure_sort(self, context: &Context, request: &RangeRequest) -> Result<SortSize, Error> {
-        let size = self.0.machine().store().try_sort_size(request, MEASURING);
+        let size = self.reads.machine().store().try_sort_size(request, MEASURING);
         if size.is_some_and(|size| size.peak_bytes < SMALL_BYTES) || check::range(request).is_err() {
             return Ok(SortSize::default());
         }
         // An unauthorized caller must not occupy a thread, reserve memory or learn the size. The error is
         // left to the request itself, which unlike this check waits for recent auth changes.
-        let Ok(caller) = context.caller(self.0).await else { return Ok(SortSize::default()) };
-        if authz::permissions(&self.0.machine(), caller.clone()).range(request).is_err() {
+        let Ok(caller) = context.caller(self.authorizer).await else { return Ok(SortSize::default()) };
+        if authz::permissions(&self.reads.machine(), caller.clone()).range(request).is_err() {
             return Ok(SortSize::default());
         }
         let client = Client::new(caller.as_ref(), context.client);
         let request = request.clone();
-        let measure = move |shared: &Arc<Shared>, pause: &dyn Fn()| {
-            Ok(shared.machine().store().sort_size(&request, pause))
+        let measure = move |reads: &Arc<ReadPath>, pause: &dyn Fn()| {
+            Ok(reads.machine().store().sort_size(&request, pause))
         };
         let mut size = match size {
             Some(size) => size,
-            None => read::in_background(self.0, &client, measure).await?,
+            None => read::in_background(self.reads, &client, measure).await?,
         };
         if size.peak_bytes < SMALL_BYTES {
             return Ok(SortSize::default());
         }
         // Includes the beginning of the response, which then takes over the reservation without waiting
         // again.
-        size.peak_bytes += size.unread_bytes.min(large_range::beginning_bytes(self.0, size.longest_bytes));
+        size.peak_bytes +=
+            size.unread_bytes.min(large_range::beginning_bytes(self.reads, size.longest_bytes));
         Ok(size)
     }
 
     fn check_sort(self, bytes: usize) -> Result<usize, Error> {
-        let limit_bytes = self.0.admission().memory.max_sort_bytes();
+        let limit_bytes = self.reads.admission().memory.max_sort_bytes();
         if bytes > limit_bytes { Err(Error::SortTooLarge { bytes, limit_bytes }) } else { Ok(bytes) }
     }
 }

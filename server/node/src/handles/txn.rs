@@ -1,12 +1,13 @@
 //! Executes read-only transactions, and defines the partly encoded response of all transactions.
 
 use super::{
+    ReadPath,
     deferred::Reread,
     large_range::{self, RangeRemainder},
     read::{self, Outcome},
     segments,
 };
-use crate::{Error, overload::Client, shared::Shared};
+use crate::{Error, overload::Client};
 use oxetcd_api::etcdserverpb::{ResponseHeader, TxnRequest, TxnResponse};
 use oxetcd_mvcc::{Store, TxnReader};
 use std::sync::Arc;
@@ -51,26 +52,26 @@ pub(super) enum Form {
 
 /// Serves a transaction that only reads: here if that takes little work, and otherwise when it is `client`'s turn.
 pub(super) async fn read(
-    shared: &Arc<Shared>,
+    reads: &Arc<ReadPath>,
     request: &TxnRequest,
     client: impl Fn() -> Client,
     form: Form,
 ) -> Result<EncodedTxn, Error> {
     if let Some(response) =
-        read::unless_long(shared, &client, request, read::short_budget(), Store::try_read_txn).await?
+        read::unless_long(reads, &client, request, read::short_budget(), Store::try_read_txn).await?
     {
         return Ok(EncodedTxn::whole(response));
     }
     let (request, client) = (request.clone(), client());
     let own = client.clone();
-    let large = read::in_background(shared, &client, move |shared, pause| {
-        let machine = shared.machine().clone();
+    let large = read::in_background(reads, &client, move |reads, pause| {
+        let machine = reads.machine().clone();
         if form == Form::Message {
             return machine.store().read_txn_with_pauses(&request, pause).map(EncodedTxn::whole);
         }
         let TxnReader { revision, succeeded, ranges, .. } = machine.store().open_read_txn(&request, pause)?;
         let segments = ranges.into_iter().flat_map(segments::of_range).collect();
-        let (rest, remainder) = large_range::begin(shared, own, machine, segments, pause)?;
+        let (rest, remainder) = large_range::begin(reads, own, machine, segments, pause)?;
         let head = TxnResponse { header: header(revision), succeeded, responses: Vec::new() };
         Ok(EncodedTxn { head, rest, remainder, reread: None })
     });

@@ -4,13 +4,13 @@
 //! here first, so that only hashes are proposed. Revoked tokens are rejected here too.
 
 use super::{
-    regrant,
+    WritePath, regrant,
     write::{entry, response, write},
 };
 use crate::{
     Error,
-    authz::{self, Context},
-    shared::{Retries, Shared},
+    authz::{Authorizer, Context},
+    health::Retries,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use oxetcd_api::{
@@ -24,7 +24,10 @@ use oxetcd_machine::Response;
 /// Authenticates users, and manages users and roles. With auth enabled, management needs the root role; a user may also
 /// read its own record and its own roles.
 #[derive(Clone, Copy)]
-pub struct Users<'a>(pub(super) &'a Shared);
+pub struct Users<'a> {
+    pub(crate) authorizer: &'a Authorizer,
+    pub(crate) writes: &'a WritePath,
+}
 
 /// Methods that propose their request unchanged. Each row names the field of the log entry and, if the response has more
 /// than a header, the state machine's response and the field that it fills.
@@ -34,7 +37,7 @@ macro_rules! proposed {
         pub async fn $method(self, context: &Context, request: pb::$request) -> Result<pb::$response, Error> {
             let _applied = self.propose(context, entry!($field: request)).await?;
             $(let Response::$kind($name) = _applied else { return Err(Error::UnexpectedResponse) };)?
-            Ok(pb::$response { header: self.0.complete_header(None) $(, $name)? })
+            Ok(pb::$response { header: self.writes.complete_header(None) $(, $name)? })
         })*
     };
 }
@@ -73,9 +76,9 @@ impl Users<'_> {
         request: pb::AuthStatusRequest,
     ) -> Result<pb::AuthStatusResponse, Error> {
         response!(
-            self.0,
+            self.writes,
             AuthStatus,
-            write(self.0, context, 0, &mut None, entry!(auth_status: request)).await?
+            write(self.writes, context, 0, &mut None, entry!(auth_status: request)).await?
         )
     }
 
@@ -87,7 +90,7 @@ impl Users<'_> {
     ) -> Result<pb::AuthRoleAddResponse, Error> {
         check_length("role", &request.name)?;
         self.propose(context, entry!(auth_role_add: request)).await?;
-        Ok(pb::AuthRoleAddResponse { header: self.0.complete_header(None) })
+        Ok(pb::AuthRoleAddResponse { header: self.writes.complete_header(None) })
     }
 
     /// Grants a permission to a role. Fails if the role would keep a right on the same range that the grant omits.
@@ -98,14 +101,14 @@ impl Users<'_> {
     ) -> Result<pb::AuthRoleGrantPermissionResponse, Error> {
         // Refused before it is proposed, because official members would apply the entry.
         if let Some(grant) = request.perm.as_ref().filter(|grant| grant.perm_type != Type::Readwrite as i32) {
-            context.read_barrier(self.0).await?;
-            if self.0.machine().auth().would_keep_right(&request.name, grant) {
-                context.require_admin(self.0).await?;
+            context.read_barrier(self.authorizer).await?;
+            if self.authorizer.machine().auth().would_keep_right(&request.name, grant) {
+                context.require_admin(self.authorizer).await?;
                 return Err(Error::PermissionKept(regrant::advice(&request.name, grant)));
             }
         }
         self.propose(context, entry!(auth_role_grant_permission: request)).await?;
-        Ok(pb::AuthRoleGrantPermissionResponse { header: self.0.complete_header(None) })
+        Ok(pb::AuthRoleGrantPermissionResponse { header: self.writes.complete_header(None) })
     }
 
     /// Adds a user.
@@ -120,7 +123,7 @@ impl Users<'_> {
             request.hashed_password = self.hash(context, password).await?;
         }
         self.propose(context, entry!(auth_user_add: request)).await?;
-        Ok(pb::AuthUserAddResponse { header: self.0.complete_header(None) })
+        Ok(pb::AuthUserAddResponse { header: self.writes.complete_header(None) })
     }
 
     /// Changes a user's password and invalidates its tokens.
@@ -133,7 +136,7 @@ impl Users<'_> {
             request.hashed_password = self.hash(context, std::mem::take(&mut request.password)).await?;
         }
         self.propose(context, entry!(auth_user_change_password: request)).await?;
-        Ok(pb::AuthUserChangePasswordResponse { header: self.0.complete_header(None) })
+        Ok(pb::AuthUserChangePasswordResponse { header: self.writes.complete_header(None) })
     }
 
     /// Verifies a password and issues a token.
@@ -151,10 +154,10 @@ impl Users<'_> {
     ) -> Result<pb::AuthenticateResponse, Error> {
         // clientv3 logs in before it reopens a stream of renewals, so a long hold could cost a lease.
         let anonymous = Context::default().with_retries(context.retries != Retries::Never);
-        anonymous.read_barrier(self.0).await?;
-        let logins = self.0.logins();
+        anonymous.read_barrier(self.authorizer).await?;
+        let logins = self.authorizer.logins();
         loop {
-            let (hash, verified_at) = self.0.machine().auth().password_of(name)?;
+            let (hash, verified_at) = self.authorizer.machine().auth().password_of(name)?;
             if !logins.passwords().verify(name, password, hash).await? {
                 tracing::warn!("user-name" = name, "invalid authentication was requested");
                 return Err(AuthError::Failed.into());
@@ -167,50 +170,50 @@ impl Users<'_> {
                 simple_token: logins.letters(),
                 ..Default::default()
             };
-            let applied = write(self.0, &anonymous, 0, &mut None, entry!(authenticate: login)).await?;
+            let applied = write(self.writes, &anonymous, 0, &mut None, entry!(authenticate: login)).await?;
             let Response::Login { token, revision } = applied else { return Err(Error::UnexpectedResponse) };
             // If the auth revision has moved, the password may have changed, so it is verified again.
             if revision == verified_at {
                 let token = logins.issue(name, token, revision)?;
-                return Ok(pb::AuthenticateResponse { header: self.0.complete_header(None), token });
+                return Ok(pb::AuthenticateResponse { header: self.writes.complete_header(None), token });
             }
         }
     }
 
     /// Whether auth is enabled in this member's state.
     pub fn is_enabled(self) -> bool {
-        self.0.machine().auth().is_enabled()
+        self.authorizer.machine().auth().is_enabled()
     }
 
     /// Whether this user was added with `--no-password`, in this member's state.
     #[doc(hidden)]
     pub fn is_passwordless(self, name: &str) -> bool {
-        self.0.machine().auth().is_passwordless(name)
+        self.authorizer.machine().auth().is_passwordless(name)
     }
 
     /// Fails unless the caller has the root role or auth is disabled. For operations outside the member.
     pub async fn require_admin(self, context: &Context) -> Result<(), Error> {
-        context.require_admin(self.0).await
+        context.require_admin(self.authorizer).await
     }
 
     /// The authenticated user; `None` for an anonymous caller, and while auth is disabled.
     pub async fn identify(self, context: &Context) -> Result<Option<Caller>, Error> {
-        context.caller(self.0).await
+        context.caller(self.authorizer).await
     }
 
     /// The user with this name and password. No token is issued.
     pub async fn identify_by_password(self, name: &str, password: &str) -> Option<Caller> {
-        authz::identify_by_password(self.0, name, password).await
+        self.authorizer.identify_by_password(name, password).await
     }
 
     /// Whether `user` has the root role.
     pub fn is_admin(self, user: &Caller) -> bool {
-        self.0.machine().auth().may_administer(user).is_ok()
+        self.authorizer.machine().auth().may_administer(user).is_ok()
     }
 
     /// Whether `user` may write `key`.
     pub fn may_write(self, user: &Caller, key: &[u8]) -> bool {
-        self.0.machine().auth().may_write(user, key, &[]).is_ok()
+        self.authorizer.machine().auth().may_write(user, key, &[]).is_ok()
     }
 
     /// Proposes a request on users or roles, unless the caller's token is revoked.
@@ -219,14 +222,14 @@ impl Users<'_> {
         context: &Context,
         entry: impl FnOnce() -> pb::InternalRaftRequest,
     ) -> Result<Response, Error> {
-        context.confirm_token_with_quorum(self.0).await?;
-        write(self.0, context, 0, &mut None, entry).await
+        context.confirm_token_with_quorum(self.authorizer).await?;
+        write(self.writes, context, 0, &mut None, entry).await
     }
 
     /// Hashes a password, but only for a caller that may set one, because hashing is expensive.
     async fn hash(self, context: &Context, password: String) -> Result<String, Error> {
-        context.require_admin(self.0).await?;
-        Ok(STANDARD.encode(self.0.logins().passwords().hash_new(password).await?))
+        context.require_admin(self.authorizer).await?;
+        Ok(STANDARD.encode(self.authorizer.logins().passwords().hash_new(password).await?))
     }
 }
 

@@ -2,13 +2,12 @@
 
 use super::v2_readers;
 use crate::{
-    Error,
-    overload::background,
-    shared::{Shared, unix_nanos},
-    space::quota,
+    Error, authn::Logins, clock::unix_nanos, cluster_view::ClusterView, database::Database,
+    log_client::LogClient, overload::background, space::quota,
 };
 use oxetcd_api::{etcdserverpb::Request, limits};
 use oxetcd_machine::Response;
+use oxetcd_metrics::Metrics;
 use oxetcd_v2::{Event, Sink, Stats, Tree, V2Error, Watch, WatchId};
 use std::{sync::Arc, time::Duration};
 
@@ -20,12 +19,18 @@ const MAX_LOCK_WAIT: Duration = Duration::from_micros(500);
 /// The v2 store, by its full paths. It authorizes nothing: v2 keeps its users in this very store, so the protocol
 /// checks them.
 #[derive(Clone, Copy)]
-pub struct V2<'a>(pub(super) &'a Shared);
+pub struct V2<'a> {
+    pub(crate) cluster: &'a ClusterView,
+    pub(crate) database: &'a Database,
+    pub(crate) log: &'a LogClient,
+    pub(crate) logins: &'a Logins,
+    pub(crate) metrics: &'a Metrics,
+}
 
 impl V2<'_> {
     /// Reads a node from this member's state.
     pub fn get(self, path: &str, recursive: bool) -> Result<Event, V2Error> {
-        self.0.machine().v2().lock().get(path, recursive, unix_nanos())
+        self.database.machine().v2().lock().get(path, recursive, unix_nanos())
     }
 
     /// As [`V2::get`], and converts the result with `encode`. For a large response both run on a background thread.
@@ -35,7 +40,7 @@ impl V2<'_> {
         recursive: bool,
         encode: impl FnOnce(Event) -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let machine = Arc::clone(&self.0.machine());
+        let machine = Arc::clone(&self.database.machine());
         // The wait is bounded, because a large write may hold the lock.
         let small = machine.v2().try_lock_for(MAX_LOCK_WAIT).and_then(|mut tree| {
             (!tree.get_exceeds(path, recursive, INLINE_BYTES))
@@ -57,22 +62,22 @@ impl V2<'_> {
 
     /// Waits until this member has applied all acknowledged writes, which makes a following read linearizable.
     pub async fn sync(self) -> Result<(), Error> {
-        self.with_timeout(self.0.read_barrier()).await
+        self.with_timeout(self.log.read_barrier()).await
     }
 
     /// Proposes a write, and resolves when this member has applied it.
     pub async fn write(self, request: Request) -> Result<Arc<Event>, Error> {
-        v2_readers::check(self.0).await?;
+        v2_readers::check(self.database, self.log, self.cluster).await?;
         if ["PUT", "POST"].contains(&request.method()) {
             let added_bytes = (request.path().len() + request.val().len()) as u64;
-            if self.0.machine().v2().lock().bytes() + added_bytes > limits::V2_TREE_BYTES {
+            if self.database.machine().v2().lock().bytes() + added_bytes > limits::V2_TREE_BYTES {
                 return Err(Error::V2StoreFull);
             }
             // The history on disk keeps both the new and the previous value.
-            quota::check(self.0, 2 * added_bytes).await?;
+            quota::check(self.database, self.log, self.metrics, 2 * added_bytes).await?;
         }
         let is_first = self.check_first_write(&request).await?;
-        let proposal = self.0.submit_v2(request, None)?;
+        let proposal = self.log.submit_v2(request, None)?;
         // Before the response: the entry may commit although the client has gone, or its request times out.
         if is_first {
             tracing::warn!(
@@ -91,11 +96,11 @@ impl V2<'_> {
     /// etcd 3.6 and later crash on any v2 entry, also one that changed nothing. A failed write is only a read, so a read
     /// barrier makes its answer linearizable.
     async fn check_first_write(self, request: &Request) -> Result<bool, Error> {
-        if !self.0.log.admits_etcd() || self.0.machine().v2().lock().is_in_use() {
+        if !self.log.admits_etcd() || self.database.machine().v2().lock().is_in_use() {
             return Ok(false);
         }
         self.sync().await?;
-        let machine = self.0.machine();
+        let machine = self.database.machine();
         let mut tree = machine.v2().lock();
         tree.check_first_write(request).map_err(Error::V2)?;
         Ok(!tree.is_in_use())
@@ -103,7 +108,7 @@ impl V2<'_> {
 
     /// Sends the events that `request` waits for to `sink`.
     pub fn watch(self, request: &Request, sink: Box<dyn Sink>) -> Result<Watch, V2Error> {
-        self.0.metrics().store.watch_requests.inc();
+        self.metrics.store.watch_requests.inc();
         self.with_watchers(|tree| {
             tree.watch(request.path(), request.recursive(), request.stream(), request.since(), sink)
         })
@@ -117,9 +122,9 @@ impl V2<'_> {
     /// Runs `change` on the tree that has the watchers. A snapshot may replace a tree while its lock is awaited.
     fn with_watchers<T>(self, change: impl FnOnce(&mut Tree) -> T) -> T {
         loop {
-            let machine = self.0.machine();
+            let machine = self.database.machine();
             let mut tree = machine.v2().lock();
-            if Arc::ptr_eq(&machine, &self.0.machine()) {
+            if Arc::ptr_eq(&machine, &self.database.machine()) {
                 return change(&mut tree);
             }
         }
@@ -127,21 +132,21 @@ impl V2<'_> {
 
     /// The store's operation counters.
     pub fn stats(self) -> Stats {
-        self.0.machine().v2().lock().stats()
+        self.database.machine().v2().lock().stats()
     }
 
     /// Hashes a v2 user's password, off the async workers.
     pub async fn hash_password(self, password: String) -> Result<String, Error> {
-        self.0.logins().passwords().hash_new(password).await
+        self.logins.passwords().hash_new(password).await
     }
 
     /// Whether `password` matches `hash`, which is stored for the v2 user `name`.
     pub async fn verify_password(self, name: &str, password: &str, hash: Vec<u8>) -> Result<bool, Error> {
         // The prefix separates the cached results from those of a v3 user with the same name.
-        self.0.logins().passwords().verify(&format!("v2\0{name}"), password, hash).await
+        self.logins.passwords().verify(&format!("v2\0{name}"), password, hash).await
     }
 
     async fn with_timeout<T>(self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        tokio::time::timeout(self.0.limits().request_timeout, work).await.unwrap_or(Err(Error::Timeout))
+        tokio::time::timeout(self.log.limits().request_timeout, work).await.unwrap_or(Err(Error::Timeout))
     }
 }

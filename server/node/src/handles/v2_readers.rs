@@ -7,8 +7,10 @@
 
 use crate::{
     Error,
+    cluster_view::ClusterView,
+    database::Database,
+    log_client::LogClient,
     peer::{PeerRequest, routes::V2_SUPPORTED},
-    shared::Shared,
 };
 use futures::future::join_all;
 use http::StatusCode;
@@ -21,23 +23,23 @@ const UNSUPPORTED_SINCE: (u64, u64) = (3, 6);
 const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Fails if some member might be unable to apply a v2 write.
-pub(super) async fn check(shared: &Shared) -> Result<(), Error> {
+pub(super) async fn check(database: &Database, log: &LogClient, cluster: &ClusterView) -> Result<(), Error> {
     let (mut others, in_use, needs_support) = {
-        let machine = shared.machine();
+        let machine = database.machine();
         let members = machine.members().list();
         let store = machine.v2().lock();
         (members, store.is_in_use(), store.needs_v2_support())
     };
-    if needs_support || !shared.log.admits_etcd() {
+    if needs_support || !log.admits_etcd() {
         return Ok(());
     }
-    others.retain(|other| other.id != shared.member_id);
+    others.retain(|other| other.id != log.member_id());
     if in_use {
-        let unable = others.iter().find(|other| shared.reads_v2(other.id) == Some(false));
+        let unable = others.iter().find(|other| cluster.reads_v2(other.id) == Some(false));
         return unable.map_or(Ok(()), |unable| Err(Error::V2Unsupported(name(unable))));
     }
     let queries = others.iter().map(|other| async move {
-        match supports_v2(shared, other.id).await.or_else(|| shared.reads_v2(other.id)) {
+        match supports_v2(log, cluster, other.id).await.or_else(|| cluster.reads_v2(other.id)) {
             // The member has never started. It is checked at its first start, like one that is added later.
             None if other.client_urls.is_empty() => Ok(()),
             Some(true) => Ok(()),
@@ -54,13 +56,13 @@ fn name(member: &Member) -> String {
 }
 
 /// `None` if the member does not respond.
-async fn supports_v2(shared: &Shared, id: u64) -> Option<bool> {
-    let timeout = shared.leadership().election.max(MIN_TIMEOUT);
-    let supported = shared.ask(id, PeerRequest::get(V2_SUPPORTED).within(timeout)).await.ok()?;
+async fn supports_v2(log: &LogClient, cluster: &ClusterView, id: u64) -> Option<bool> {
+    let timeout = log.leadership().election.max(MIN_TIMEOUT);
+    let supported = cluster.ask(id, PeerRequest::get(V2_SUPPORTED).within(timeout)).await.ok()?;
     if supported.status == StatusCode::OK {
         return Some(true);
     }
-    let version = shared.ask(id, PeerRequest::get("/version").within(timeout)).await.ok()?;
+    let version = cluster.ask(id, PeerRequest::get("/version").within(timeout)).await.ok()?;
     let version: serde_json::Value = serde_json::from_slice(&version.body).ok()?;
     version_parts(version["etcdserver"].as_str()?).map(|version| version < UNSUPPORTED_SINCE)
 }

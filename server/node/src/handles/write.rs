@@ -2,40 +2,73 @@
 
 use crate::{
     Error,
-    authz::{AsUser, Context},
+    authz::{AsUser, Authorizer, Context},
+    database::Database,
+    health::{Redirection, Retries},
+    log_client::LogClient,
     observe::spans::Traced,
-    shared::{Retries, Shared},
     space::quota,
 };
-use oxetcd_api::etcdserverpb::InternalRaftRequest;
+use oxetcd_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
 use oxetcd_machine::Response;
+use oxetcd_metrics::Metrics;
+use std::sync::Arc;
+
+/// What a request needs to be proposed on behalf of its caller.
+pub(crate) struct WritePath {
+    database: Arc<Database>,
+    log: Arc<LogClient>,
+    authorizer: Arc<Authorizer>,
+    redirection: Arc<Redirection>,
+    metrics: Arc<Metrics>,
+}
+
+impl WritePath {
+    pub(crate) fn new(
+        database: Arc<Database>,
+        log: Arc<LogClient>,
+        authorizer: Arc<Authorizer>,
+        redirection: Arc<Redirection>,
+        metrics: Arc<Metrics>,
+    ) -> Self {
+        WritePath { database, log, authorizer, redirection, metrics }
+    }
+
+    /// Completes a header from the state machine. If it has no revision, it gets the current one.
+    pub(super) fn complete_header(&self, header: Option<ResponseHeader>) -> Option<ResponseHeader> {
+        let revision = header.map_or(0, |header| header.revision);
+        let revision = if revision == 0 { self.database.machine().store().revision() } else { revision };
+        Some(ResponseHeader { revision, ..self.log.header() })
+    }
+}
 
 /// Proposes `entry` on behalf of the caller, and resolves when this member has applied it. Permissions are checked
 /// then, so that all members agree. `quota_bytes` is what it adds to the store, by etcd's estimate.
 ///
 /// The entry is built late because it is large, and would otherwise be part of the future.
 pub(super) async fn write(
-    shared: &Shared,
+    writes: &WritePath,
     context: &Context,
     quota_bytes: u64,
     span: &mut Traced,
     entry: impl FnOnce() -> InternalRaftRequest,
 ) -> Result<Response, Error> {
-    shared.redirection.admit(context.retries).await?;
-    quota::check(shared, quota_bytes).await?;
-    let caller = context.caller(shared).await?;
-    let mut proposal = shared.submit(entry().by(caller))?;
+    let WritePath { database, log, authorizer, redirection, metrics } = writes;
+    redirection.admit(context.retries).await?;
+    quota::check(database, log, metrics, quota_bytes).await?;
+    let caller = context.caller(authorizer).await?;
+    let mut proposal = log.submit(entry().by(caller))?;
     // A cancelled call frees its memory, but its entry stays in the log. So on cancellation the entry is
     // charged to the account, until it is applied or times out.
     let cancelled = scopeguard::guard((proposal.id, proposal.entry_bytes), |(id, bytes)| {
-        context.account.iter().for_each(|account| shared.waiters.keep(id, account.charge(bytes)));
+        context.account.iter().for_each(|account| log.waiters().keep(id, account.charge(bytes)));
     });
     let mut event = |name| span.iter_mut().for_each(|span| span.event(name));
     event("Send raft proposal");
     let response = loop {
-        match shared.redirection.interrupt(context.retries, &mut proposal).await {
+        match redirection.interrupt(context.retries, &mut proposal).await {
             Ok(response) => break response,
-            Err(error) if shared.waiters.withdraw(proposal.id) => break Err(error),
+            Err(error) if log.waiters().withdraw(proposal.id) => break Err(error),
             // It was sent, so a repetition could apply it twice. It may yet return to the queue.
             Err(_) => {}
         }
@@ -43,7 +76,7 @@ pub(super) async fn write(
     let (id, _) = scopeguard::ScopeGuard::into_inner(cancelled);
     event("Receive raft result");
     match response {
-        Err(_) if context.retries != Retries::Never && shared.waiters.was_withdrawn(id) => {
+        Err(_) if context.retries != Retries::Never && log.waiters().was_withdrawn(id) => {
             Err(Error::Withdrawn)
         }
         response => response,
@@ -59,10 +92,10 @@ macro_rules! entry {
 
 /// The message in the variant `$kind` of the state machine's response, with a complete header.
 macro_rules! response {
-    ($shared:expr, $kind:ident, $response:expr) => {
+    ($writes:expr, $kind:ident, $response:expr) => {
         match $response {
             oxetcd_machine::Response::$kind(mut response) => {
-                response.header = $shared.complete_header(response.header);
+                response.header = $writes.complete_header(response.header);
                 Ok(response)
             }
             _ => Err($crate::Error::UnexpectedResponse),

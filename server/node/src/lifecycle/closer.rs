@@ -1,6 +1,6 @@
 //! Releases a member's threads and files without an async runtime.
 
-use crate::shared::Shared;
+use crate::startup::Components;
 use parking_lot::Mutex;
 use std::{
     sync::Arc,
@@ -26,26 +26,27 @@ impl Threads {
 
 /// Ends a member at any point, without losing an acknowledged write.
 pub struct Closer {
-    pub(super) shared: Arc<Shared>,
+    pub(super) member: Arc<Components>,
     pub(super) threads: Threads,
 }
 
 impl Closer {
     /// Asks the member's threads to stop. Does not block.
     pub fn request_stop(&self) {
-        self.shared.stop_loops();
+        self.member.log.backend().stop();
     }
 
     /// Joins the threads, calls `end_tasks`, which must drop the member's tasks and every [`Node`](crate::Node), and waits
     /// up to `timeout` for the engine's last user. Returns whether the engine is closed.
     pub fn close(self, end_tasks: impl FnOnce(), timeout: Duration) -> bool {
         self.request_stop();
-        let Closer { shared, threads } = self;
+        let Closer { member, threads } = self;
         threads.join();
-        shared.shutdown.stop();
-        shared.peers.stop();
-        let mut buffer = shared.machine().buffer().clone();
-        drop(shared);
+        member.tasks.shutdown().stop();
+        member.cluster.transport().stop();
+        let mut buffer = member.database.machine().buffer().clone();
+        // The buffer is released with the last holder of the database, which closes its directory first.
+        drop(member);
         end_tasks();
         let began = Instant::now();
         // Threads that catch up watchers, send snapshots or read large ranges end by themselves now.

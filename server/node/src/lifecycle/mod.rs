@@ -9,6 +9,11 @@
 //!
 //! To stop: [`RunningNode::transfer_leadership`], drain the clients, [`RunningNode::stop`], close the peer listeners,
 //! [`RunningNode::finish`], and last [`Closer::close`].
+//!
+//! The threads stop in the order in which entries flow, so that each finishes the work of the one before it. The
+//! log's thread closes its sink, which ends the apply loop. That ends the commit loop, after a last commit, and
+//! the compaction loop. Only then are the tasks cancelled and the transport stopped, because the last proposals
+//! need both.
 
 mod checks;
 mod closer;

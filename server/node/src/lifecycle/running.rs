@@ -5,17 +5,17 @@ use crate::{
     FatalError, Node,
     bootstrap::{StopExport, datastore},
     coordination::{
-        contact,
-        corruption::{check_joined, check_start, restore_bump_marker},
-        downgrade,
-        enrol::enrol,
-        hand_over_before_stopping, lenient_peers,
-        publish::publish,
+        contact, downgrade, enrol::enrol, hand_over_before_stopping, lenient_peers, publish::publish,
         version_monitor,
     },
-    shared::Shared,
-    startup::Started,
-    workers::{Watching, archiving, finish_downgrade_snapshot, write_leases_down},
+    integrity::{check_joined, check_start, restore_bump_marker},
+    startup::{Components, Started},
+    tasks::monitor,
+    workers::{
+        Watching,
+        archiving::{self, Archive, MemberSource},
+        finish_downgrade_snapshot, write_leases_down,
+    },
 };
 use oxetcd_config::Config;
 use std::{
@@ -39,7 +39,8 @@ const LINGER: Duration = Duration::from_millis(200);
 
 /// Controls a running member. Dropping it does not stop the member; its [`Closer`] does.
 pub struct RunningNode {
-    shared: Arc<Shared>,
+    member: Arc<Components>,
+    archive: Option<Archive>,
     config: Config,
     threads: Threads,
     /// `None` on an external database.
@@ -60,10 +61,11 @@ impl RunningNode {
         committed: u64,
         config: Config,
     ) -> Self {
-        let Started { shared, threads, watching } = started;
+        let Started { member, archive, threads, watching } = started;
         let threads = Threads::new(threads);
         RunningNode {
-            shared,
+            member,
+            archive,
             config,
             threads,
             stop_export,
@@ -77,20 +79,20 @@ impl RunningNode {
 
     /// The member's API.
     pub fn node(&self) -> Node {
-        Node(self.shared.clone())
+        Node(self.member.clone())
     }
 
     /// The handle that releases the member's threads and files, whether or not it was stopped in order.
     pub fn closer(&self) -> Closer {
-        Closer { shared: self.shared.clone(), threads: self.threads.clone() }
+        Closer { member: self.member.clone(), threads: self.threads.clone() }
     }
 
     /// Waits until the entries that were committed before startup are applied, which needs no quorum. After a crash, the last
     /// writes and membership changes are only in the log.
     #[doc(hidden)]
     pub async fn replay_log(&self) {
-        let shared = &self.shared;
-        shared.shutdown.token().run_until_cancelled(shared.when_applied(self.committed)).await;
+        let Components { log, tasks, .. } = &*self.member;
+        tasks.shutdown().token().run_until_cancelled(log.when_applied(self.committed)).await;
     }
 
     /// Compares this member's data with its peers' and publishes its client URLs. Waits for a quorum indefinitely.
@@ -98,34 +100,43 @@ impl RunningNode {
     /// # Errors
     /// When its data differ from the majority's, or the member fails.
     pub async fn join_cluster(&self) -> Result<(), FatalError> {
-        let (shared, config) = (&self.shared, &self.config);
-        if !shared.log.has_quorum_rule() {
-            enrol(shared, &config.member.name, datastore::peer_urls(config)).await?;
+        let Components { database, log, cluster, integrity, tasks, .. } = &*self.member;
+        let shutdown = tasks.shutdown();
+        let config = &self.config;
+        if !log.has_quorum_rule() {
+            enrol(log, cluster, shutdown, &config.member.name, datastore::peer_urls(config)).await?;
         }
         self.replay_log().await;
-        let check = check_start(shared).await?;
+        let check = check_start(integrity).await?;
         let client_urls: Vec<String> =
             config.cluster.advertise_client.iter().map(ToString::to_string).collect();
-        publish(shared, &config.member.name, &client_urls).await?;
+        publish(database, log, cluster, shutdown, &config.member.name, &client_urls).await?;
         self.has_joined.store(!self.is_removed(), Ordering::Relaxed);
-        crate::autopilot::joined(config, shared).await?;
+        crate::autopilot::joined(config, cluster, shutdown).await?;
         let raise = config.cluster.raise_version;
         // A cluster's first leader sets the cluster version before it serves.
-        if let Err(error) = version_monitor::update(shared, raise).await {
+        if let Err(error) = version_monitor::update(log, cluster, raise).await {
             tracing::warn!(%error, "the cluster has no version yet");
         }
-        shared.monitor("cluster-version", move |shared| version_monitor::watch(shared, raise));
-        if shared.has_own_records() {
-            shared.monitor("bump-marker", restore_bump_marker);
+        monitor!(tasks, "cluster-version", [log, cluster], version_monitor::watch(&log, &cluster, raise));
+        if database.has_own_records() {
+            monitor!(tasks, "bump-marker", [database, cluster], restore_bump_marker(database, &cluster));
         }
-        if shared.log.admits_etcd() {
-            shared.monitor("lenient-peers", lenient_peers::watch);
+        if log.admits_etcd() {
+            monitor!(tasks, "lenient-peers", [database, cluster], lenient_peers::watch(&database, &cluster));
         }
-        shared.monitor("contact", contact::watch);
+        monitor!(tasks, "contact", [cluster], contact::watch(&cluster));
         let interval = config.cluster.downgrade_check_time;
-        shared.monitor("downgrade", move |shared| downgrade::watch(shared, interval));
-        check_joined(shared, check).await?;
-        archiving::start(shared).await
+        monitor!(tasks, "downgrade", [log, cluster], downgrade::watch(&log, &cluster, interval));
+        check_joined(integrity, check).await?;
+        let Some(archive) = &self.archive else { return Ok(()) };
+        let source = MemberSource {
+            database: database.clone(),
+            log: log.clone(),
+            cluster: cluster.clone(),
+            shutdown: shutdown.clone(),
+        };
+        archiving::start(archive, source, tasks).await
     }
 
     /// Makes a panic in `work` stop the member. The caller spawns the result.
@@ -135,29 +146,30 @@ impl RunningNode {
         name: &'static str,
         work: F,
     ) -> impl Future<Output = ()> + use<F> {
-        self.shared.tasks.clone().fail_on_panic(name, work)
+        self.member.tasks.clone().fail_on_panic(name, work)
     }
 
     /// Whether this member was removed from the cluster.
     pub fn is_removed(&self) -> bool {
-        self.shared.shutdown.is_removed()
+        self.member.tasks.shutdown().is_removed()
     }
 
     /// Resolves when the member must stop: after a fatal error, or shortly after its removal from the cluster. A removed
     /// member cancels `clients` first, and fails its pending proposals.
     pub async fn failed(&self, clients: &CancellationToken) {
-        let shared = &self.shared;
+        let Components { log, tasks, .. } = &*self.member;
+        let shutdown = tasks.shutdown();
         let removed = async {
-            shared.shutdown.removed().cancelled().await;
+            shutdown.removed().cancelled().await;
             let deadline = tokio::time::Instant::now() + LEAVE_AFTER;
             // The client that requested the removal here gets its response first.
-            let _ = tokio::time::timeout_at(deadline, shared.when_applied(shared.progress().committed)).await;
+            let _ = tokio::time::timeout_at(deadline, log.when_applied(log.progress().committed)).await;
             clients.cancel();
-            shared.fail_proposals();
+            log.waiters().close();
             tokio::time::sleep_until(deadline + self.time_to_vote()).await;
         };
         tokio::select! {
-            () = shared.shutdown.token().cancelled_owned() => {}
+            () = shutdown.token().cancelled_owned() => {}
             () = removed => {}
         }
     }
@@ -165,37 +177,40 @@ impl RunningNode {
     /// How much longer a removed member runs if it has started as one, and left a single voter. A crash may have kept the commit of
     /// the removal from that voter, which then needs this member's vote.
     fn time_to_vote(&self) -> Duration {
-        let voters =
-            self.shared.machine().members().list().iter().filter(|member| !member.is_learner).count();
+        let voters = self.member.cluster.voters().len();
         let may_be_needed =
-            voters == 1 && !self.has_joined.load(Ordering::Relaxed) && self.shared.log.has_quorum_rule();
+            voters == 1 && !self.has_joined.load(Ordering::Relaxed) && self.member.log.has_quorum_rule();
         if may_be_needed { self.config.raft.election_timeout() * VOTING_TIMEOUTS } else { Duration::ZERO }
     }
 
     /// If this member leads, transfers leadership to another voter. A failure is only logged.
     pub async fn transfer_leadership(&mut self) {
-        self.shared.candidacy.stopping.cancel();
-        self.transferred_at = hand_over_before_stopping(&self.shared, self.transfer_timeout()).await;
+        self.member.health.stopping().cancel();
+        self.transferred_at =
+            hand_over_before_stopping(&self.member.log, &self.member.cluster, self.transfer_timeout()).await;
     }
 
     /// Checkpoints the leases, stops the log, and waits until all applied entries are in the engine.
     pub async fn stop(&mut self) {
-        let shared = &self.shared;
+        let Components { database, log, cluster, leases, tasks, metrics, .. } = &*self.member;
+        let shutdown = tasks.shutdown();
         if let Some(transferred_at) = self.transferred_at {
             // Until they learn of the new leader, followers still forward their proposals here.
             tokio::time::sleep_until((transferred_at + LINGER).into()).await;
         }
-        write_leases_down(shared, self.transfer_timeout()).await;
-        finish_downgrade_snapshot(shared).await;
-        shared.stop_loops();
+        write_leases_down(leases, log, self.transfer_timeout()).await;
+        finish_downgrade_snapshot(database, log, shutdown).await;
+        log.backend().stop();
         let threads = self.threads.clone();
         self.panic = spawn_blocking(move || threads.join()).await.err().map(Into::into);
-        archiving::finish(shared).await;
-        let metrics = shared.metrics.clone();
+        if let Some(archive) = self.archive.clone() {
+            archiving::finish(archive, database).await;
+        }
+        let metrics = metrics.clone();
         // Stopping the tracer may block on the trace collector.
         let _ = spawn_blocking(move || metrics.traces.stop()).await;
-        shared.shutdown.stop();
-        shared.peers.stop();
+        shutdown.stop();
+        cluster.transport().stop();
     }
 
     /// After [`RunningNode::stop`]: unless the member had failed, exports the database for the official etcd.
@@ -203,12 +218,12 @@ impl RunningNode {
     /// # Errors
     /// With the cause, if the member had failed.
     pub async fn finish(&mut self) -> Result<(), FatalError> {
-        let shutdown = &self.shared.shutdown;
+        let shutdown = self.member.tasks.shutdown();
         if self.panic.is_none()
             && shutdown.failure().is_none()
             && let Some(export) = self.stop_export.clone()
         {
-            let machine = self.shared.machine.load_full();
+            let machine = self.member.database.owned_machine();
             let write =
                 move || export.write_if_feasible(machine.buffer(), || machine.store().indexed_bytes());
             self.panic = spawn_blocking(write).await.err().map(Into::into);

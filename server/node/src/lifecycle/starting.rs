@@ -12,7 +12,7 @@ use crate::{
     observe::transport::{count_refusals, count_reloads},
     overload::MemoryBudget,
     peer::PeerClient,
-    startup::{Running, Started, boot_options, lease_config, run, run_on_datastore},
+    startup::{boot_options, lease_config, run, run_on_datastore},
     tls::Secure,
 };
 use oxetcd_config::{ClusterState, Config};
@@ -170,9 +170,8 @@ impl OpenedNode {
         let committed = if let Data::Files(booted) = &self.data { booted.node.commit() } else { 0 };
         let (started, stop_export) = match self.data {
             Data::Files(booted) => {
-                let Running { shared, threads, watching, stop_export } =
-                    run(&config, *booted, metrics, tls.dialer)?;
-                (Started { shared, threads, watching }, Some(stop_export))
+                let (started, stop_export) = run(&config, *booted, metrics, tls.dialer)?;
+                (started, Some(stop_export))
             }
             Data::Datastore(loaded) => (run_on_datastore(&config, *loaded, metrics, tls.dialer)?, None),
         };

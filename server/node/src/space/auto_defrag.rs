@@ -4,7 +4,7 @@
 //! all copying at once, each waits for one turn per member with a lower id. That needs no messages and no common
 //! clock. Turns may still overlap on slow disks, which costs only latency, because defragmentation is online.
 
-use crate::{overload::background, shared::Shared, space::defrag};
+use crate::{cluster_view::ClusterView, database::Database, overload::background};
 use oxetcd_config::AutoDefragConfig;
 use oxetcd_storage::Size;
 use std::{sync::Arc, time::Duration};
@@ -69,26 +69,26 @@ fn unused_bytes(size: Size) -> u64 {
 }
 
 /// Defragments whenever that is due. Returns only when the member stops.
-pub(crate) async fn monitor(shared: Arc<Shared>, config: AutoDefragConfig) {
+pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, config: AutoDefragConfig) {
     let mut policy = Policy::new(config);
     loop {
         sleep(CHECK_INTERVAL).await;
-        if !policy.is_due(shared.size()) {
+        if !policy.is_due(database.size()) {
             continue;
         }
         // A compaction that is still running frees more.
-        let revision = shared.machine().store().compacted();
-        if shared.compaction_finished(revision).await.is_err() {
+        let revision = database.machine().store().compacted();
+        if database.compaction_finished(revision).await.is_err() {
             return;
         }
-        sleep(time_until_turn(&shared)).await;
+        sleep(time_until_turn(database, cluster)).await;
         // Writes may have reused the space meanwhile, or an operator may have begun a defragmentation.
-        if !policy.is_due(shared.size()) || shared.defragmenting.is_locked() {
+        if !policy.is_due(database.size()) || database.is_defragmenting() {
             continue;
         }
-        let member = shared.clone();
-        let has_succeeded = background::run(move || defragment(&member)).await == Some(true);
-        let pause = if has_succeeded { policy.succeeded(shared.size()) } else { policy.failed() };
+        let owned = database.clone();
+        let has_succeeded = background::run(move || defragment(&owned)).await == Some(true);
+        let pause = if has_succeeded { policy.succeeded(database.size()) } else { policy.failed() };
         if !has_succeeded {
             tracing::warn!("retry-after" = ?pause, "postponed the automatic defragmentation");
         }
@@ -96,21 +96,21 @@ pub(crate) async fn monitor(shared: Arc<Shared>, config: AutoDefragConfig) {
     }
 }
 
-fn time_until_turn(shared: &Shared) -> Duration {
-    let members = shared.machine().members().list();
-    let earlier_members = members.iter().filter(|member| member.id < shared.member_id).count();
-    let turn = TURN_MIN + Duration::from_secs(shared.size().in_use_bytes / COPY_BYTES_PER_SECOND);
+fn time_until_turn(database: &Database, cluster: &ClusterView) -> Duration {
+    let members = cluster.members();
+    let earlier_members = members.iter().filter(|member| member.id < cluster.member_id()).count();
+    let turn = TURN_MIN + Duration::from_secs(database.size().in_use_bytes / COPY_BYTES_PER_SECOND);
     turn * earlier_members as u32
 }
 
 /// Defragments if the disk has room, and returns whether that has succeeded. The cause of a failure is logged.
-fn defragment(shared: &Shared) -> bool {
-    let Size { total_bytes, in_use_bytes } = shared.size();
-    let engine = shared.machine().buffer().engine().name();
+fn defragment(database: &Database) -> bool {
+    let Size { total_bytes, in_use_bytes } = database.size();
+    let engine = database.machine().buffer().engine().name();
     let needed_bytes = oxetcd_datadir::record_footprint(engine, in_use_bytes)
         + oxetcd_datadir::reserve_bytes(engine, total_bytes)
-        + defrag::SPARE_BYTES;
-    if let Some(free_bytes) = shared.free_disk_bytes().filter(|free| *free < needed_bytes) {
+        + super::SPARE_BYTES;
+    if let Some(free_bytes) = database.free_disk_bytes().filter(|free| *free < needed_bytes) {
         tracing::warn!(free_bytes, needed_bytes, "the disk is too full for an automatic defragmentation");
         return false;
     }
@@ -119,7 +119,7 @@ fn defragment(shared: &Shared) -> bool {
         in_use_bytes,
         "enough of the database is unused for an automatic defragmentation"
     );
-    defrag::run(shared).is_ok()
+    database.defragment().is_ok()
 }
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 //! alarm is active, requests that grow the store are rejected; deletes and compactions still work.
 //! Members differ in size and may differ in quota, so each also checks after puts that entered at another member.
 
-use crate::{Error, shared::Shared};
+use crate::{Error, database::Database, log_client::LogClient};
 use oxetcd_api::etcdserverpb::{
     AlarmRequest, AlarmType, InternalRaftRequest, PutRequest, RequestOp, TxnRequest,
     alarm_request::AlarmAction, request_op::Request,
 };
-use oxetcd_metrics::Refused;
-use std::{sync::Arc, time::Duration};
+use oxetcd_metrics::{Metrics, Refused};
+use std::time::Duration;
 
 /// The estimated size of a lease, in bytes.
 pub const LEASE_BYTES: u64 = 64;
@@ -41,25 +41,30 @@ pub fn of_txn(txn: &TxnRequest) -> u64 {
 ///
 /// # Errors
 /// If the quota would be exceeded.
-pub(crate) async fn check(shared: &Shared, cost_bytes: u64) -> Result<(), Error> {
-    let Some(quota) = shared.limits().quota_bytes else { return Ok(()) };
-    if cost_bytes == 0 || shared.size().in_use_bytes + cost_bytes < quota {
+pub(crate) async fn check(
+    database: &Database,
+    log: &LogClient,
+    metrics: &Metrics,
+    cost_bytes: u64,
+) -> Result<(), Error> {
+    let Some(quota) = log.limits().quota_bytes else { return Ok(()) };
+    if cost_bytes == 0 || database.size().in_use_bytes + cost_bytes < quota {
         return Ok(());
     }
-    if !shared.machine().alarms().no_space() {
+    if !database.machine().alarms().no_space() {
         // Boxed to keep the future of every write small.
-        Box::pin(raise(shared)).await;
+        Box::pin(raise(log)).await;
     }
-    shared.metrics().queues.refuse(Refused::Quota);
+    metrics.queues.refuse(Refused::Quota);
     Err(Error::NoSpace)
 }
 
 /// Warns if the disk would be full before the quota is. NOSPACE only refuses puts, while a full disk stops the member.
-pub(crate) fn warn_if_beyond_disk(shared: &Shared, quota_bytes: u64) {
-    let engine = shared.machine().buffer().engine().name();
+pub(crate) fn warn_if_beyond_disk(database: &Database, quota_bytes: u64) {
+    let engine = database.machine().buffer().engine().name();
     // On `memory`, it is the write-ahead log that fills the disk, whatever the quota.
-    let Some(free_bytes) = shared.free_disk_bytes().filter(|_| engine != "memory") else { return };
-    let database_bytes = shared.size().total_bytes;
+    let Some(free_bytes) = database.free_disk_bytes().filter(|_| engine != "memory") else { return };
+    let database_bytes = database.size().total_bytes;
     let reserve_bytes = oxetcd_datadir::reserve_bytes(engine, quota_bytes);
     if quota_bytes > database_bytes.saturating_add(free_bytes).saturating_sub(reserve_bytes) {
         tracing::warn!(
@@ -74,8 +79,8 @@ pub(crate) fn warn_if_beyond_disk(shared: &Shared, quota_bytes: u64) {
 
 /// Raises the alarm whenever applied puts leave this member over its quota. Without puts it does not, so that an alarm
 /// that was disarmed stays so, as in etcd.
-pub(crate) async fn monitor(shared: Arc<Shared>, quota_bytes: u64) {
-    let put_bytes = || shared.machine().store().put_bytes();
+pub(crate) async fn monitor(database: &Database, log: &LogClient, quota_bytes: u64) {
+    let put_bytes = || database.machine().store().put_bytes();
     // The count at the last two checks: the size shows a put only after the next commit.
     let mut earlier = [put_bytes(); 2];
     loop {
@@ -83,34 +88,34 @@ pub(crate) async fn monitor(shared: Arc<Shared>, quota_bytes: u64) {
         let now = put_bytes();
         let has_grown = now != earlier[0];
         earlier = [earlier[1], now];
-        if shared.machine().alarms().no_space() {
+        if database.machine().alarms().no_space() {
             earlier = [now; 2];
-        } else if has_grown && stays_full(&shared, quota_bytes).await {
-            raise(&shared).await;
+        } else if has_grown && stays_full(database, log, quota_bytes).await {
+            raise(log).await;
         }
     }
 }
 
 /// Whether this member is over its quota even when it has caught up and finished its compactions.
 /// Its size until then says nothing: it replays puts faster than it compacts them.
-async fn stays_full(shared: &Shared, quota_bytes: u64) -> bool {
-    if shared.size().in_use_bytes < quota_bytes {
+async fn stays_full(database: &Database, log: &LogClient, quota_bytes: u64) -> bool {
+    if database.size().in_use_bytes < quota_bytes {
         return false;
     }
-    let compacted = || shared.machine().store().compacted();
+    let compacted = || database.machine().store().compacted();
     let mut previous_bytes = u64::MAX;
     loop {
-        while shared.read_barrier().await.is_err() {
+        while log.read_barrier().await.is_err() {
             tokio::time::sleep(MONITOR_INTERVAL).await;
         }
         let revision = compacted();
-        if shared.compaction_finished(revision).await.is_err() {
+        if database.compaction_finished(revision).await.is_err() {
             return false;
         }
-        let bytes = shared.size().in_use_bytes;
+        let bytes = database.size().in_use_bytes;
         // A compaction that has arrived meanwhile gets its turn, as long as compactions gain on the puts.
         if bytes < quota_bytes || compacted() == revision || bytes >= previous_bytes {
-            return bytes >= quota_bytes && !shared.machine().alarms().no_space();
+            return bytes >= quota_bytes && !database.machine().alarms().no_space();
         }
         previous_bytes = bytes;
     }
@@ -121,17 +126,37 @@ pub(crate) fn has_room(in_use_bytes: u64, quota_bytes: u64) -> bool {
     in_use_bytes < quota_bytes - quota_bytes / FREE_PART
 }
 
+/// Defragments if the member still has no room in its quota. A compaction that deletes scattered records
+/// leaves their pages in use.
+pub(crate) fn defragment_if_still_full(database: &Database, quota_bytes: u64) {
+    let in_use_bytes = database.size().in_use_bytes;
+    if has_room(in_use_bytes, quota_bytes) {
+        return;
+    }
+    let needed_bytes = in_use_bytes + super::SPARE_BYTES;
+    if let Some(free_bytes) = database.free_disk_bytes().filter(|free| *free < needed_bytes) {
+        return tracing::warn!(
+            free_bytes,
+            needed_bytes,
+            "still out of quota after a compaction, and the disk is too full for an automatic defragmentation"
+        );
+    }
+    tracing::info!(in_use_bytes, "still out of quota after a compaction");
+    // A failure is logged, and the alarm stays.
+    let _ = database.defragment();
+}
+
 /// Raises the NOSPACE alarm for this member.
-async fn raise(shared: &Shared) {
+async fn raise(log: &LogClient) {
     let alarm = AlarmRequest {
-        member_id: shared.header().member_id,
+        member_id: log.member_id(),
         action: AlarmAction::Activate as i32,
         alarm: AlarmType::Nospace as i32,
     };
     let request = InternalRaftRequest { alarm: Some(alarm), ..Default::default() };
-    let raised = match shared.submit(request) {
+    let raised = match log.submit(request) {
         // Without a leader that may take long; the refusal does not depend on it.
-        Ok(proposal) => match tokio::time::timeout(shared.limits().request_timeout, proposal).await {
+        Ok(proposal) => match tokio::time::timeout(log.limits().request_timeout, proposal).await {
             Ok(answer) => answer.map(drop),
             Err(_) => Err(Error::Timeout),
         },

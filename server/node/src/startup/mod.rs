@@ -1,34 +1,36 @@
-//! Assembles a member: its shared state, its log and its workers.
+//! Assembles a member: its components, its log and its workers.
 
+mod components;
 #[cfg(test)]
 pub(crate) mod tests;
 mod with_datastore;
 mod with_raft;
 
+pub(crate) use components::Components;
 pub(crate) use with_datastore::run_on_datastore;
 pub(crate) use with_raft::run;
 
 use crate::{
     FatalError,
     authn::Logins,
-    bootstrap::{BootOptions, HeldDir, StopExport},
-    coordination::corruption::CorruptionCheck,
-    leader::Leadership,
+    bootstrap::{BootOptions, HeldDir},
+    clock::Clock,
+    database::Database,
+    integrity::check_periodically,
     log::{
-        Committed, Log, Sink,
+        Log, Sink,
         raft::{Inbox, MemberHost},
     },
-    overload::{Admission, MemoryBudget},
-    peer::{Dialer, PeerClient},
-    shared::{Candidacy, Clock, Hashing, Pilot, Redirection, RequestIds, RequestLimits, Shared, Shutdown},
-    tasks::{self, Tasks},
+    peer::Dialer,
+    space::{auto_defrag, quota},
+    tasks::{self, monitor},
     workers::{
-        ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Install, LeaseLoop,
-        StoreHistory, Watching, check_self, sample, watch_database, watch_disk, watch_leader,
+        ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Handover, Install,
+        LeaseLoop, StoreHistory, Watching,
+        archiving::{self, Archive},
+        check_self, sample, watch_database, watch_leader,
     },
 };
-use arc_swap::ArcSwap;
-use crossbeam_channel::Sender;
 use oxetcd_config::Config;
 use oxetcd_datadir::{EngineOptions, index_cache::IndexCache};
 use oxetcd_lease::LeaseConfig;
@@ -36,25 +38,7 @@ use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_peer::PeerHost;
-use oxetcd_storage::Size;
-use parking_lot::Mutex;
-use std::{
-    sync::{Arc, atomic::Ordering},
-    thread::JoinHandle,
-    time::Duration,
-};
-
-/// A member whose loops run, and which serves no clients yet.
-pub struct Running {
-    /// The shared state.
-    pub shared: Arc<Shared>,
-    /// The loops, which end after [`Shared::stop_loops`].
-    pub threads: Vec<JoinHandle<()>>,
-    /// The watch hub.
-    pub watching: Watching,
-    /// Writes etcd's database at a clean stop.
-    pub stop_export: StopExport,
-}
+use std::{sync::Arc, thread::JoinHandle, time::Duration};
 
 /// The boot options that follow from the configuration.
 pub fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptions {
@@ -86,7 +70,7 @@ pub(crate) fn lease_config(config: &Config) -> LeaseConfig {
 /// Wraps the transport's host, so that a log other than raft can receive the peers' messages.
 type WrapHost = Box<dyn FnOnce(MemberHost) -> Arc<dyn PeerHost>>;
 
-/// The components of a member.
+/// What differs between a member with raft and a member on an external database.
 struct Parts {
     member_id: u64,
     cluster_id: u64,
@@ -98,90 +82,18 @@ struct Parts {
     /// Receives the raft messages of peers. With another log it is closed.
     peer_inbox: Inbox,
     peer_host: WrapHost,
-    install: Install,
     snap_dir: Option<HeldDir>,
     gate: Option<Arc<crate::log::raft::PeerGate>>,
-    /// See [`Shared::alone_at`].
+    /// After a forced start, the index of the entry that removes the last other member.
     alone_at: Option<u64>,
     metrics: Arc<Metrics>,
     dialer: Dialer,
 }
 
-/// Builds the shared state, and returns it with the installer, which belongs to the apply loop.
-fn share(
-    config: &Config,
-    parts: Parts,
-    apply_queue: Sender<Option<Committed>>,
-) -> Result<(Arc<Shared>, Install), FatalError> {
-    let Parts { member_id, cluster_id, machine, log, install, snap_dir, metrics, dialer, .. } = parts;
-    let applied = machine.applied()?.index;
-    let compacted = machine.store().compacted();
-    let logins = Logins::from_config(config)?;
-    logins.replaced(machine.auth().revision());
-    let archiver = crate::workers::archiving::open(config, &metrics, &machine)?;
-    let memory = MemoryBudget::of(config);
-    machine.store().set_part_bytes(memory.part_bytes());
-    let shutdown = Shutdown::default();
-    let shared = Arc::new_cyclic(|weak| Shared {
-        peers: with_raft::transport(
-            config,
-            (member_id, cluster_id),
-            weak,
-            (parts.peer_inbox, parts.peer_host),
-            memory,
-            &metrics,
-            &dialer,
-        ),
-        gate: parts.gate,
-        alone_at: parts.alone_at,
-        member_id,
-        cluster_id,
-        clock: Clock::start(),
-        ids: RequestIds::new(member_id),
-        limits: limits(config, &*log),
-        log,
-        apply_queue,
-        waiters: Default::default(),
-        applied_waits: Default::default(),
-        position: Default::default(),
-        leadership: Leadership::new(config.raft.election_timeout()),
-        candidacy: Candidacy::new(config),
-        redirection: Redirection::new(config.raft.election_timeout()),
-        term_poll: Default::default(),
-        peer_client: PeerClient::on_this_runtime(dialer.clone()),
-        tasks: Tasks::new(shutdown.clone(), metrics.server.monitor_panics.clone()),
-        shutdown,
-        logins,
-        archiver,
-        autopilot: Pilot::new(config),
-        hashing: Hashing::new(config),
-        hub: Default::default(),
-        lessor: Default::default(),
-        checkpoints_leases: config.features.lease_checkpoints(),
-        admission: Arc::new(Admission::new(memory, &metrics)),
-        downgrade_saved: Default::default(),
-        metrics,
-        size: Mutex::new(Size::default()),
-        is_size_stale: Default::default(),
-        committing: Default::default(),
-        held_back: Default::default(),
-        has_defragmented: Default::default(),
-        snapshot_readers: Default::default(),
-        defragmenting: Mutex::default(),
-        snap_dir,
-        compacted: tokio::sync::watch::Sender::new(compacted),
-        machine: ArcSwap::from_pointee(machine),
-    });
-    set_initial_metrics(&shared, config);
-    shared.position.applied.store(applied, Ordering::Release);
-    shared.applied_waits.reached(applied);
-    shared.sync_peers();
-    Ok((shared, install))
-}
-
 /// A member whose loops run.
 pub(crate) struct Started {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) member: Arc<Components>,
+    pub(crate) archive: Option<Archive>,
     pub(crate) threads: Vec<JoinHandle<()>>,
     pub(crate) watching: Watching,
 }
@@ -190,123 +102,155 @@ pub(crate) struct Started {
 fn start<L: FnOnce() + Send + 'static>(
     config: &Config,
     mut parts: Parts,
-    prepare_log: impl FnOnce(&Arc<Shared>) -> (&'static str, L),
+    install: Install,
+    prepare_log: impl FnOnce(&Components) -> (&'static str, L),
 ) -> Result<Started, FatalError> {
     let (apply_queue, committed) = crossbeam_channel::unbounded();
     let compaction = parts.compaction.take();
     let index_cache = parts.index_cache.take();
-    let (shared, install) = share(config, parts, apply_queue)?;
-    let watching = Watching::start(&shared.tasks, Arc::new(history(&shared)))?;
-    let limits = CommitLimits { interval: config.storage.batch_interval, ops: config.storage.batch_limit };
-    let (commits, commit) = CommitLoop::start(shared.clone(), limits)?;
-    let (compactions, compact) = CompactLoop::start(&shared, config, index_cache)?;
-    if let Some(compaction) = compaction {
-        compactions.run(&shared.machine.load(), compaction);
-    }
+    // Settings that can be wrong are checked before the transport dials any peer.
+    let logins = Logins::from_config(config)?;
+    let archive = archiving::open(config, &parts.metrics, &parts.machine)?;
+    let clock = Clock::start();
+    let mut member = Components::assemble(config, parts, logins, clock, apply_queue)?;
+    let watching = Watching::start(&member.tasks, Arc::new(history(&member.database)))?;
     let hub = watching.hub().clone();
-    hub.set_memory_limit(shared.admission.memory.events_bytes());
-    shared.hub.get_or_init(|| Arc::downgrade(&hub));
-    sample(&shared, &hub);
-    let notified = shared.progress().applied;
-    let apply = ApplyLoop { shared: shared.clone(), committed, commits, compactions, install, hub, notified };
-    let apply = apply.start()?;
-    let (name, run_log) = prepare_log(&shared);
+    hub.set_memory_limit(member.admission.memory.events_bytes());
+    member.hub = Arc::downgrade(&hub);
+    let member = Arc::new(member);
+    let Components { database, log, admission, sink, tasks, metrics, .. } = &*member;
+    let limits = CommitLimits { interval: config.storage.batch_interval, ops: config.storage.batch_limit };
+    let (commits, commit) = CommitLoop::start(database.clone(), log.clone(), sink.clone(), tasks, limits)?;
+    let (compactions, compact) = CompactLoop::start(
+        database,
+        member.integrity.clone(),
+        tasks,
+        metrics.clone(),
+        *log.limits(),
+        config,
+        index_cache,
+    )?;
+    if let Some(compaction) = compaction {
+        compactions.run(&database.machine(), compaction);
+    }
+    sample(metrics, database, log, admission, &hub);
+    let apply = ApplyLoop {
+        database: database.clone(),
+        log: log.clone(),
+        cluster: member.cluster.clone(),
+        logins: member.authorizer.logins().clone(),
+        archiver: archive.as_ref().map(|archive| archive.archiver.clone()),
+        metrics: metrics.clone(),
+        clock,
+        write_buffer_bytes: admission.memory.write_buffer_bytes(),
+        committed,
+        commits,
+        compactions,
+        install,
+        hub,
+        notified: log.applied(),
+    };
+    let apply = apply.start(tasks)?;
+    let (name, run_log) = prepare_log(&member);
     // Also after a panic, or without a thread: the member could not stop otherwise.
-    let closing = scopeguard::guard(shared.clone(), |shared| shared.close());
-    let log = shared.tasks.essential_thread(name, move || {
+    let closing = scopeguard::guard(sink.clone(), |sink| sink.close());
+    let log = tasks.essential_thread(name, move || {
         let _closing = closing;
         run_log();
     })?;
-    spawn_tasks(config, &shared);
-    Ok(Started { shared, threads: vec![log, apply, commit, compact], watching })
+    spawn_tasks(config, &member, clock);
+    spawn_monitors(config, &member);
+    Ok(Started { member, archive, threads: vec![log, apply, commit, compact], watching })
 }
 
-fn history(shared: &Arc<Shared>) -> StoreHistory {
-    let (reader, stopper) = (shared.clone(), shared.clone());
+fn history(database: &Arc<Database>) -> StoreHistory {
+    let (reader, stopper) = (database.clone(), database.clone());
     StoreHistory {
-        machine: Box::new(move || reader.machine.load_full()),
+        machine: Box::new(move || reader.owned_machine()),
         fail: Box::new(move |error| stopper.check_read(&error)),
     }
 }
 
-/// Spawns the background tasks.
-fn spawn_tasks(config: &Config, shared: &Arc<Shared>) {
-    let tasks = &shared.tasks;
-    tasks.essential("lease-expiry", LeaseLoop { shared: shared.clone() }.run());
-    tasks.essential("timeouts", watch_leader(shared.clone()));
-    tasks.essential("logins", maintain_logins(shared.clone()));
-    let (admission, hub) = (shared.admission.clone(), shared.hub.get().cloned().unwrap_or_default());
+/// Spawns the background tasks whose panic stops the member.
+fn spawn_tasks(config: &Config, member: &Components, clock: Clock) {
+    let Components { database, log, cluster, tasks, metrics, .. } = member;
+    let leases = LeaseLoop { leases: member.leases.clone(), log: log.clone(), metrics: metrics.clone() };
+    tasks.essential("lease-expiry", leases.run());
+    tasks.essential("timeouts", watch_leader(log.clone(), cluster.clone(), metrics.clone()));
+    tasks.essential("logins", maintain_logins(member.authorizer.logins().clone(), clock, metrics.clone()));
+    let admission = member.admission.clone();
+    let hub = member.hub.clone();
     tasks.essential("memory-admission", async move { admission.close_stalled(hub).await });
-    if let Some(compact) = AutoCompact::new(shared.clone(), config.storage.auto_compaction) {
+    if let Some(compact) = AutoCompact::new(database.clone(), log.clone(), config.storage.auto_compaction) {
         tasks.essential("auto-compaction", compact.run());
     }
-    spawn_monitors(config, shared);
 }
 
-fn spawn_monitors(config: &Config, shared: &Arc<Shared>) {
+fn spawn_monitors(config: &Config, member: &Components) {
+    let Components { database, log, cluster, health, tasks, metrics, .. } = member;
+    let handover = Handover {
+        log: log.clone(),
+        cluster: cluster.clone(),
+        health: health.clone(),
+        metrics: metrics.clone(),
+        has_autopilot: member.autopilot.is_some(),
+    };
     // Where members share their records, the log makes a leader that cannot store them step down.
-    let may_hand_over = config.features.enabled("SlowDiskHandover") && shared.has_own_records();
-    shared.monitor("hung-database", move |shared| watch_database(shared, may_hand_over));
-    if shared.log.has_own_disk() {
-        let own = config.clone();
-        shared.monitor("slow-disk", move |shared| watch_disk(shared, own.clone()));
+    let may_hand_over = config.features.enabled("SlowDiskHandover") && database.has_own_records();
+    monitor!(
+        tasks,
+        "hung-database",
+        [database, log, handover],
+        watch_database(&database, &log, &handover, may_hand_over)
+    );
+    if log.backend().has_own_disk() {
+        monitor!(tasks, "slow-disk", [handover, config], handover.watch_disk(config));
         let may_redirect = config.features.enabled("RedirectClients");
-        shared.monitor("redirection", move |shared| check_self(shared, may_redirect));
+        monitor!(
+            tasks,
+            "redirection",
+            [log, cluster, health, metrics],
+            check_self(&log, &cluster, &health, &metrics, may_redirect)
+        );
     }
-    shared.monitor("autopilot", crate::autopilot::run);
+    if let Some(pilot) = &member.autopilot {
+        monitor!(tasks, "autopilot", [pilot], pilot.run());
+    }
+    let integrity = &member.integrity;
     let interval = config.storage.corrupt_check_time;
     let compacted_interval =
         config.features.enabled("CompactHashCheck").then_some(config.storage.compact_hash_check_time);
-    shared.monitor("corruption-check", move |member| {
-        CorruptionCheck { member, interval, compacted_interval }.run()
-    });
-    if let Some(thresholds) = config.extensions().auto_defrag().filter(|_| shared.has_own_records()) {
-        shared.monitor("auto-defrag", move |shared| crate::space::auto_defrag::monitor(shared, thresholds));
+    monitor!(
+        tasks,
+        "corruption-check",
+        [integrity],
+        check_periodically(&integrity, interval, compacted_interval)
+    );
+    if let Some(thresholds) = config.extensions().auto_defrag().filter(|_| database.has_own_records()) {
+        monitor!(
+            tasks,
+            "auto-defrag",
+            [database, cluster],
+            auto_defrag::monitor(&database, &cluster, thresholds)
+        );
     }
     if let Some(quota_bytes) = config.storage.quota_bytes {
-        crate::space::quota::warn_if_beyond_disk(shared, quota_bytes);
-        shared.monitor("quota", move |shared| crate::space::quota::monitor(shared, quota_bytes));
+        quota::warn_if_beyond_disk(database, quota_bytes);
+        monitor!(tasks, "quota", [database, log], quota::monitor(&database, &log, quota_bytes));
         if config.storage.auto_disarm_nospace {
-            shared.monitor("auto-disarm", move |member| AutoDisarm { member, quota_bytes }.run());
+            monitor!(tasks, "auto-disarm", [database, log], AutoDisarm { database, log, quota_bytes }.run());
         }
     }
 }
 
 /// Expires tokens and reloads JWT keys. Never returns.
-async fn maintain_logins(shared: Arc<Shared>) {
+async fn maintain_logins(logins: Arc<Logins>, clock: Clock, metrics: Arc<Metrics>) {
     let mut timer = tokio::time::interval(Duration::from_secs(1));
     timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     loop {
         timer.tick().await;
-        let member = shared.clone();
-        tasks::blocking(move || member.logins.tidy(member.clock.now_ms(), &member.metrics.queues)).await;
-    }
-}
-
-fn limits(config: &Config, log: &dyn Log) -> RequestLimits {
-    RequestLimits {
-        max_request_bytes: config.limits.max_request_bytes,
-        max_txn_ops: config.limits.max_txn_ops,
-        request_timeout: config.raft.request_timeout(),
-        strict_reconfig_check: config.cluster.strict_reconfig_check && log.has_quorum_rule(),
-        quota_bytes: config.storage.quota_bytes,
-        watch_progress_interval_ms: config.limits.watch_progress_interval.as_millis() as u64,
-        warn_apply: config.limits.warning_apply,
-        warn_request: config.limits.warning_unary_request,
-    }
-}
-
-/// Takes the first measurements, and sets the metrics that never change.
-fn set_initial_metrics(shared: &Shared, config: &Config) {
-    shared.meter(&shared.machine.load());
-    shared.measure();
-    shared.update_role();
-    shared.check_membership();
-    let server = &shared.metrics.server;
-    server.identify(shared.member_id, oxetcd_config::VERSION);
-    shared.metrics.queues.identify_engine(shared.machine.load().buffer().engine().name());
-    server.quota_bytes.set(config.storage.quota_bytes.map_or(-1, |bytes| bytes as i64));
-    for (gate, on) in config.features.list() {
-        server.set_feature(gate.name, gate.stage.name(), on);
+        let logins = logins.clone();
+        let metrics = metrics.clone();
+        tasks::blocking(move || logins.tidy(clock.now_ms(), &metrics.queues)).await;
     }
 }

@@ -4,6 +4,7 @@ use super::{Parts, Started, start};
 use crate::{
     Context, Error, FatalError, Node,
     bootstrap::HeldDir,
+    clock::Clock,
     log::{
         Committed, DecidedChange, Entry, Event, Log, Payload, ReadWaiter, Replication, Sink, Stopped,
         raft::Inbox,
@@ -167,14 +168,14 @@ async fn no_proposal_is_withdrawn_from_a_log_that_does_not_mark_them() -> Outcom
     with_member(async |node, log| {
         log.drops_large.store(true, Ordering::Relaxed);
         let put = Some(PutRequest::new("key", vec![0; 2000]));
-        let proposal = node.0.submit(InternalRaftRequest { put, ..Default::default() })?;
-        assert!(node.0.waiters.has(proposal.id) && !node.0.waiters.withdraw(proposal.id));
+        let proposal = node.0.log.submit(InternalRaftRequest { put, ..Default::default() })?;
+        assert!(node.0.log.waiters().has(proposal.id) && !node.0.log.waiters().withdraw(proposal.id));
         Ok(())
     })
     .await
 }
 
-/// A stop takes the engine's release for the end of all files, whichever thread held the shared state last.
+/// A stop takes the engine's release for the end of all files, whichever thread held the database last.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn the_directory_is_closed_before_the_engine_is_released() -> Outcome {
@@ -191,7 +192,14 @@ async fn the_directory_is_closed_before_the_engine_is_released() -> Outcome {
     // The buffer drops its observer when it is released.
     buffer.observe_commits(move |_| _ = std::hint::black_box(&probe));
     let parts = parts(&config, buffer, Arc::default())?;
-    let member = super::share(&config, parts, crossbeam_channel::unbounded().0)?;
+    let logins = super::Logins::from_config(&config)?;
+    let member = super::Components::assemble(
+        &config,
+        parts,
+        logins,
+        Clock::start(),
+        crossbeam_channel::unbounded().0,
+    )?;
     assert!(is_open());
     drop(member);
     assert_eq!(was_open_at_release.try_recv(), Ok(false));
@@ -212,7 +220,6 @@ fn parts(
         index_cache: None,
         peer_inbox: Inbox::new().0,
         peer_host: Box::new(|host| Arc::new(host)),
-        install: Box::new(|_, _| unreachable!("this log sends no snapshots")),
         gate: None,
         alone_at: None,
         snap_dir: Some(HeldDir::open(&config.member.data_dir)?),
@@ -229,27 +236,28 @@ pub(crate) async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Out
     let log = Arc::new(MemoryLog::default());
     let parts = parts(&config, buffer, log.clone())?;
     let (running, stopped) = std::sync::mpsc::channel::<()>();
-    let Started { shared, threads, watching: _watching } =
-        start(&config, parts, |_| ("log", move || _ = stopped.recv()))?;
-    let sink: Arc<dyn Sink> = shared.clone();
+    let install = Box::new(|_: &_, _: &_, _: &_| unreachable!("this log sends no snapshots"));
+    let Started { member, threads, watching: _watching, .. } =
+        start(&config, parts, install, |_| ("log", move || _ = stopped.recv()))?;
+    let sink: Arc<dyn Sink> = member.sink.clone();
     log.sink.get_or_init(|| Arc::downgrade(&sink));
     sink.report(Event::Term(TERM));
     sink.report(Event::Leader { leader: ID, term: TERM });
-    shared.submit_change(MemberChange::Add(Member { id: ID, ..Member::default() }))?.await?;
+    member.log.submit_change(MemberChange::Add(Member { id: ID, ..Member::default() }))?.await?;
     assert!(log.append(Payload::Data(Bytes::new())).is_ok());
 
-    let node = Node(shared.clone());
+    let node = Node(member.clone());
     tokio::time::timeout(Duration::from_secs(60), test(&node, &log)).await??;
 
-    shared.stop_loops();
+    member.log.backend().stop();
     drop(running);
     for thread in threads {
         assert!(thread.join().is_ok());
     }
-    assert!(shared.shutdown.failure().is_none());
+    assert!(member.tasks.shutdown().failure().is_none());
     let put = PutRequest { key: "key".into(), ..PutRequest::default() };
     assert!(matches!(node.keys().put(&Context::trusted(), put).await, Err(Error::Stopped)));
-    shared.shutdown.stop();
+    member.tasks.shutdown().stop();
     Ok(())
 }
 

@@ -5,7 +5,6 @@ use crate::{
     FatalError,
     bootstrap::datastore::{Loaded, peer_urls},
     log::{
-        Sink,
         datastore::{Calls, DatastoreHost, DatastoreLog, LogLoop, Membership},
         raft::Inbox,
     },
@@ -35,8 +34,6 @@ pub(crate) fn run_on_datastore(
         index_cache: None,
         peer_inbox: Inbox::new().0,
         peer_host: Box::new(|member| Arc::new(DatastoreHost { member, mailbox, engine: registry })),
-        // This log delivers no snapshots.
-        install: Box::new(|_, _| Err(FatalError::Stopped)),
         snap_dir: None,
         gate: None,
         alone_at: None,
@@ -44,12 +41,14 @@ pub(crate) fn run_on_datastore(
         dialer,
     };
     let raft = &config.raft;
-    start(config, parts, |shared| {
+    // This log delivers no snapshots.
+    let install = Box::new(|_: &_, _: &_, _: &_| Err(FatalError::Stopped));
+    start(config, parts, install, |member| {
         let settings = datastore::Config {
             member: Leader { id, peer_urls: peer_urls(config), timeout_ms: raft.election_ms },
             heartbeat: Duration::from_millis(raft.heartbeat_ms),
             request_timeout: raft.request_timeout(),
-            applied: shared.applied(),
+            applied: member.log.applied(),
             seed: rand::random(),
         };
         // The apply loop and the commit loop may be waiting for the engine, which only the log loop closes otherwise.
@@ -58,10 +57,10 @@ pub(crate) fn run_on_datastore(
             id,
             replica: Replica::with_session(settings, engine.session()),
             membership,
-            calls: Calls::new(store, shared.metrics.clone(), raft.request_timeout()),
+            calls: Calls::new(store, member.metrics.clone(), raft.request_timeout()),
             engine,
-            peers: shared.peers.clone(),
-            sink: shared.clone(),
+            peers: member.cluster.transport().clone(),
+            sink: member.sink.clone(),
             election_timeout: raft.election_timeout(),
             member_timeout: config.datastore().member_timeout,
         };

@@ -1,19 +1,23 @@
 //! Assembles a member whose log is raft.
 
-use super::{Parts, Running, Started, WrapHost, lease_config, start};
+use super::{Parts, Started, WrapHost, lease_config, start};
 use crate::{
     FatalError,
-    bootstrap::{Booted, markers},
-    coordination::{corruption::admit_peers, data_loss::listen_if_alone},
-    log::raft::{
-        BacklogLimit, Inbox, MemberHost, PeerGate, PurgeStatus, RaftLog, RaftLoop, ReadsUpTo, Snapshotter,
-        WalSpace,
+    bootstrap::{Booted, StopExport, markers},
+    coordination::data_loss::listen_if_alone,
+    integrity::admit_peers,
+    log::{
+        Sink,
+        raft::{
+            BacklogLimit, Inbox, MemberHost, PeerGate, PurgeStatus, RaftLog, RaftLoop, ReadsUpTo,
+            Snapshotter, WalSpace,
+        },
     },
+    log_client::LogClient,
     overload::MemoryBudget,
     peer::Dialer,
     protocol::snapshots::Snapshots,
-    shared::Shared,
-    workers::SnapshotInstall,
+    workers::{Install, SnapshotInstall},
 };
 use oxetcd_config::Config;
 use oxetcd_consensus::{
@@ -33,13 +37,13 @@ use std::{
     time::Duration,
 };
 
-/// Starts the loops of a booted member.
+/// Starts the loops of a booted member. Also returns what writes etcd's database at a clean stop.
 pub(crate) fn run(
     config: &Config,
     mut booted: Booted,
     metrics: Arc<Metrics>,
     dialer: Dialer,
-) -> Result<Running, FatalError> {
+) -> Result<(Started, StopExport), FatalError> {
     let old_export = OldExport::find(&booted.home, &**booted.machine.buffer().engine())?;
     booted.stop_export.access = old_export.as_ref().map(OldExport::access);
     let (inbox, inputs) = Inbox::new();
@@ -49,8 +53,8 @@ pub(crate) fn run(
     let host_gate = Some(gate.clone());
     listen_if_alone(config, &mut booted)?;
     let schedule = snapshot_schedule(config, &booted);
-    let (snapshots, snapshot_wanted) = (Arc::new(booted.snapshots), Arc::new(AtomicBool::new(false)));
-    let logged_bytes = Arc::new(AtomicU64::new(booted.entries.bytes_after(booted.snapshot_index)));
+    let (snapshots, snapshot_wanted) = (Arc::new(booted.snapshots.store), Arc::new(AtomicBool::new(false)));
+    let logged_bytes = Arc::new(AtomicU64::new(booted.wal.entries.bytes_after(booted.snapshots.index)));
     let snapshotter = Snapshotter {
         store: snapshots.clone(),
         snapshots: Mutex::new(schedule),
@@ -59,8 +63,14 @@ pub(crate) fn run(
         database_purge: PurgeStatus::new("snap.db"),
         metrics: metrics.clone(),
     };
-    let mut install =
-        SnapshotInstall { home: booted.home, dir: booted.engine_dir, leases: lease_config(config) };
+    let mut installer = SnapshotInstall {
+        home: booted.home,
+        dir: booted.engine_dir,
+        leases: lease_config(config),
+        part_bytes: MemoryBudget::of(config).part_bytes(),
+    };
+    let install: Install =
+        Box::new(move |database, cluster, snapshot| installer.restore(database, cluster, snapshot));
     let parts = Parts {
         member_id: booted.member_id,
         cluster_id: booted.cluster_id,
@@ -70,48 +80,49 @@ pub(crate) fn run(
         log: Arc::new(RaftLog { inbox: inbox.clone(), snapshotter }),
         peer_inbox: inbox,
         peer_host: Box::new(|host| Arc::new(MemberHost { gate: host_gate, ..host })),
-        install: Box::new(move |shared, snapshot| install.restore(shared, snapshot)),
         snap_dir: Some(snap_dir),
         gate: Some(gate.clone()),
         alone_at: booted.is_forced.then(|| booted.node.commit()),
         metrics,
         dialer,
     };
-    let Started { shared, threads, watching } = start(config, parts, |shared| {
+    let started = start(config, parts, install, |member| {
         // This is the last moment before entries are applied, so a start that was refused earlier leaves `db` for etcd.
-        if let Some(export) = old_export.filter(|_| shared.check_files().is_ok()) {
+        if let Some(export) = old_export.filter(|_| member.database.check_files().is_ok()) {
             export.remove();
         }
         // A joining member's log does not name its peers yet.
-        booted.remotes.iter().for_each(|member| shared.peers.add(member.id, &member.peer_urls));
-        admit_peers(shared, gate.clone(), booted.node.commit(), senders);
+        for remote in &booted.remotes {
+            member.cluster.transport().add(remote.id, &remote.peer_urls);
+        }
+        admit_peers(&member.integrity, gate.clone(), booted.node.commit(), senders);
         let raft = RaftLoop {
-            replica: replica(config, booted.node, booted.start, shared),
-            wal: booted.wal,
+            replica: replica(config, booted.node, booted.start, &member.log, member.admission.memory),
+            wal: booted.wal.writer,
             snapshots,
-            peers: shared.peers.clone(),
+            peers: member.cluster.transport().clone(),
             gate,
             has_met_unlisted_peer: stored.has(Refusal::UnlistedPeer),
             inbox: inputs,
-            sink: shared.clone(),
+            sink: member.sink.clone(),
             snapshot_wanted,
-            metrics: shared.metrics.clone(),
+            metrics: member.metrics.clone(),
             logged_bytes,
             snapshot_purge: PurgeStatus::new("snap"),
-            space: WalSpace::new(booted.wal_dir, booted.entries, config.raft.max_wals as usize),
+            space: WalSpace::new(booted.wal.dir, booted.wal.entries, config.raft.max_wals as usize),
             max_snapshots: config.raft.max_snapshots as usize,
             max_learners: config.cluster.max_learners,
         };
         ("raft", move || raft.run())
     })?;
-    Ok(Running { shared, threads, watching, stop_export: booted.stop_export })
+    Ok((started, booted.stop_export))
 }
 
 fn snapshot_schedule(config: &Config, booted: &Booted) -> Snapshots {
     Snapshots {
-        index: booted.snapshot_index,
+        index: booted.snapshots.index,
         interval: config.raft.snapshot_count,
-        is_outdated: booted.is_snapshot_outdated,
+        is_outdated: booted.snapshots.is_outdated,
         is_engine_volatile: booted.home.is_volatile(),
     }
 }
@@ -120,7 +131,7 @@ fn snapshot_schedule(config: &Config, booted: &Booted) -> Snapshots {
 pub(super) fn transport(
     config: &Config,
     (id, cluster_id): (u64, u64),
-    shared: &Weak<Shared>,
+    sink: Weak<dyn Sink>,
     (inbox, wrap_host): (Inbox, WrapHost),
     memory: MemoryBudget,
     metrics: &Arc<Metrics>,
@@ -129,15 +140,7 @@ pub(super) fn transport(
     let urls = config.cluster.advertise_peer.iter().map(ToString::to_string).collect();
     let snap_dir = config.member.data_dir.join("member").join("snap");
     let backlog = BacklogLimit::new(memory.follower_backlog_bytes());
-    let host = MemberHost {
-        sink: Weak::<Shared>::clone(shared),
-        inbox,
-        gate: None,
-        id,
-        snap_dir,
-        metrics: metrics.clone(),
-        backlog,
-    };
+    let host = MemberHost { sink, inbox, gate: None, id, snap_dir, metrics: metrics.clone(), backlog };
     let mut options = PeerConfig::new(id, cluster_id, urls, oxetcd_config::VERSION);
     options.dial_timeout = Duration::from_secs(1) + config.raft.election_timeout();
     options.read_timeout = config.raft.read_timeout;
@@ -146,15 +149,21 @@ pub(super) fn transport(
     Peers::new(options, wrap_host(host), tokio::runtime::Handle::current())
 }
 
-fn replica(config: &Config, node: Node, start: Start, shared: &Shared) -> Replica<ReadsUpTo> {
+fn replica(
+    config: &Config,
+    node: Node,
+    start: Start,
+    log: &LogClient,
+    memory: MemoryBudget,
+) -> Replica<ReadsUpTo> {
     let raft = &config.raft;
     let config = ReplicaConfig {
         tick: Duration::from_millis(raft.heartbeat_ms),
         start,
         early_election: raft.initial_election_tick_advance.then(|| raft.election_ticks()),
         read_timeout: raft.request_timeout(),
-        first_read_id: shared.ids.next(),
+        first_read_id: log.next_id(),
         catchup_entries: raft.snapshot_catchup_entries,
     };
-    Replica::new(node, config).with_log_limit(shared.admission.memory.log_bytes())
+    Replica::new(node, config).with_log_limit(memory.log_bytes())
 }

@@ -43,6 +43,10 @@ impl Tasks {
         Tasks { shutdown, monitor_panics }
     }
 
+    pub(crate) fn shutdown(&self) -> &Shutdown {
+        &self.shutdown
+    }
+
     /// Runs `work` until it returns or the member stops. A panic stops the member.
     pub(crate) fn essential(&self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(self.shutdown.token().run_until_cancelled_owned(self.clone().fail_on_panic(name, work)));
@@ -94,6 +98,18 @@ impl Tasks {
         }));
     }
 }
+
+/// Starts a [monitor](Tasks::monitor). Each run awaits `$run` with its own clones of the listed variables.
+macro_rules! monitor {
+    ($tasks:expr, $name:expr, [$($used:ident),+], $run:expr) => {{
+        $(let $used = $used.clone();)+
+        $tasks.monitor($name, move || {
+            $(let $used = $used.clone();)+
+            async move { $run.await }
+        });
+    }};
+}
+pub(crate) use monitor;
 
 /// Runs `work` in a task of its own. After a panic it runs `on_panic`, which must tell whoever waits for the work.
 pub(crate) fn job<T: Send + 'static>(

@@ -9,21 +9,27 @@ use super::{
 };
 use crate::{
     FatalError,
+    authn::Logins,
+    clock::Clock,
+    cluster_view::ClusterView,
+    database::{Database, is_unavailable},
     log::{Committed, DecidedChange, Entry, Payload, Snapshot},
+    log_client::LogClient,
     protocol::apply::{self, ApplyHost, TurnObserver},
-    shared::{Shared, damage::is_unavailable},
+    tasks::{Shutdown, Tasks},
 };
 use bytes::Bytes;
 use crossbeam_channel::Receiver;
-use oxetcd_archive::Batch;
+use oxetcd_archive::{Archiver, Batch};
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_machine::{AuthChange, Effects, Failure, Kind, Machine, Outcome, meta::Applied};
+use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Durability;
 use oxetcd_watch::Hub;
 use std::{
     io,
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     thread::JoinHandle,
     time::{Duration, Instant},
 };
@@ -43,11 +49,20 @@ const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
 const NOTIFY_AFTER: u64 = 256;
 
 /// Replaces the member's state machine by that of a snapshot. Returns a compaction that was in progress in it.
-pub(crate) type Install = Box<dyn FnMut(&Shared, &Snapshot) -> Result<Option<Compaction>, FatalError> + Send>;
+pub(crate) type Install =
+    Box<dyn FnMut(&Database, &ClusterView, &Snapshot) -> Result<Option<Compaction>, FatalError> + Send>;
 
 /// The apply loop; see the module's header.
 pub(crate) struct ApplyLoop {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) database: Arc<Database>,
+    pub(crate) log: Arc<LogClient>,
+    pub(crate) cluster: Arc<ClusterView>,
+    pub(crate) logins: Arc<Logins>,
+    pub(crate) archiver: Option<Arc<Archiver>>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) clock: Clock,
+    /// The size of the write buffer above which applying waits for the engine.
+    pub(crate) write_buffer_bytes: usize,
     pub(crate) committed: Receiver<Option<Committed>>,
     pub(crate) commits: CommitLoop,
     pub(crate) compactions: CompactLoop,
@@ -58,23 +73,23 @@ pub(crate) struct ApplyLoop {
 
 impl ApplyLoop {
     /// Starts the thread, which runs until the log closes its sink, or until the member fails.
-    pub(crate) fn start(self) -> io::Result<JoinHandle<()>> {
-        let closing = scopeguard::guard(self.shared.clone(), |shared| shared.applied_waits.close());
-        self.shared.tasks.clone().essential_thread("apply", move || {
+    pub(crate) fn start(self, tasks: &Tasks) -> io::Result<JoinHandle<()>> {
+        let closing = scopeguard::guard(self.log.clone(), |log| log.applied_waits().close());
+        let shutdown = tasks.shutdown().clone();
+        tasks.essential_thread("apply", move || {
             let _closing = closing;
-            self.run();
+            self.run(&shutdown);
         })
     }
 
-    fn run(mut self) {
-        let shared = self.shared.clone();
+    fn run(mut self, shutdown: &Shutdown) {
         let mut alarms = AlarmLog::default();
-        alarms.update(shared.machine().alarms());
+        alarms.update(self.database.machine().alarms());
         while let Ok(Some(committed)) = self.committed.recv() {
             let done = match committed {
                 Committed::Entries(entries) => self.apply(entries),
                 Committed::Snapshot(snapshot) => {
-                    let running = self.shared.metrics.server.snapshot_apply_in_progress.clone();
+                    let running = self.metrics.server.snapshot_apply_in_progress.clone();
                     running.set(1);
                     let restored = self.restore(&snapshot);
                     running.set(0);
@@ -84,11 +99,11 @@ impl ApplyLoop {
             if let Err(error) = done {
                 // A remote engine gives up only when the member stops, and has reported its own failure.
                 if !matches!(&error, FatalError::Machine(Failure::Store(error)) if is_unavailable(error)) {
-                    self.shared.shutdown.fail(error);
+                    shutdown.fail(error);
                 }
                 break;
             }
-            alarms.update(shared.machine().alarms());
+            alarms.update(self.database.machine().alarms());
         }
     }
 
@@ -104,7 +119,7 @@ impl ApplyLoop {
                 self.throttle()?;
             }
         }
-        self.shared.position.unapplied_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        self.log.note_applied_bytes(bytes);
         Ok(())
     }
 
@@ -113,46 +128,46 @@ impl ApplyLoop {
             Payload::Data(data) => Some(data.clone()),
             Payload::Change(_) => None,
         });
-        Ok(self.shared.machine().prefetch(requests, &|id| self.shared.waiters.has(id))?)
+        Ok(self.database.machine().prefetch(requests, &|id| self.log.waiters().has(id))?)
     }
 
     /// Replaces this member's state by a snapshot from the leader.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), FatalError> {
-        let shared = &self.shared;
         if !apply::needs_snapshot(self, snapshot.index) {
             return Ok(());
         }
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyBeforeOpenSnapshot");
-        shared.archiver.iter().for_each(|(archiver, _)| archiver.skip());
-        let compaction = (self.install)(shared, snapshot)?;
+        if let Some(archiver) = &self.archiver {
+            archiver.skip();
+        }
+        let compaction = (self.install)(&self.database, &self.cluster, snapshot)?;
         tracing::info!("applySnapshot: opened snapshot backend");
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyAfterOpenSnapshot");
-        let machine = shared.machine.load_full();
-        shared.measure();
-        let compacted = machine.store().compacted();
-        shared.compacted.send_if_modified(|done| std::mem::replace(done, compacted.max(*done)) < compacted);
+        let machine = self.database.owned_machine();
+        self.database.measure();
+        self.database.note_compacted(machine.store().compacted());
         apply::publish_snapshot(self, &machine, compaction)?;
         let applied = self.applied();
         tracing::info!(index = applied, revision = machine.store().revision(), "restored snapshot");
-        shared.update_role();
-        shared.sync_peers();
-        shared.check_membership();
+        self.cluster.update_role();
+        self.cluster.sync_peers();
+        self.cluster.check_membership();
         tracing::info!("incoming-leader-snapshot-index" = snapshot.index, "applied snapshot");
         self.notified = applied;
-        self.shared.log.applied(applied);
+        self.log.backend().applied(applied);
         Ok(())
     }
 
     /// Applies some of `entries`.
     fn turn(&mut self, entries: &mut impl ExactSizeIterator<Item = Entry>) -> Result<(), FatalError> {
-        let (shared, machine) = (&*self.shared, self.shared.machine.load());
+        let machine = self.database.machine();
         apply::turn(self, &machine, entries, || Observer {
-            shared,
+            cluster: &self.cluster,
             machine: &machine,
-            archived: shared.archiver.as_ref().map(|(archiver, _)| archiver.batch(&machine)),
-            meter: ApplyMeter::new(&shared.metrics, machine.store(), shared.limits.warn_apply),
+            archived: self.archiver.as_ref().map(|archiver| archiver.batch(&machine)),
+            meter: ApplyMeter::new(&self.metrics, machine.store(), self.log.limits().warn_apply),
             full_at: machine.store().put_bytes() + Limit::TurnBytes.cap(TURN_BYTES),
             has_changed_members: false,
         })?;
@@ -163,21 +178,21 @@ impl ApplyLoop {
     fn notify_log(&mut self, applied: u64) {
         if applied >= self.notified + Limit::NotifyEntries.cap(NOTIFY_AFTER) {
             self.notified = applied;
-            self.shared.log.applied(applied);
+            self.log.backend().applied(applied);
         }
     }
 
     /// Wakes the commit loop when the batch is full, and waits for it when the engine cannot keep up at all.
     fn throttle(&self) -> Result<(), FatalError> {
-        let machine = self.shared.machine.load();
+        let machine = self.database.machine();
         let pending = machine.buffer().pending();
         self.commits.look(pending.ops);
         let is_remote = machine.buffer().engine().remote().is_some();
-        let limit_bytes = self.shared.admission.memory.write_buffer_bytes();
+        let limit_bytes = self.write_buffer_bytes;
         if pending.bytes > if is_remote { limit_bytes.min(REMOTE_PENDING_LIMIT_BYTES) } else { limit_bytes } {
             CodePath::ApplyThrottled.taken();
-            self.shared.metrics.queues.apply_held_back.inc();
-            self.shared.held_back.during(|| machine.buffer().commit(Durability::Synced))?;
+            self.metrics.queues.apply_held_back.inc();
+            self.database.held_back().during(|| machine.buffer().commit(Durability::Synced))?;
         }
         Ok(())
     }
@@ -185,7 +200,7 @@ impl ApplyLoop {
 
 impl ApplyHost for ApplyLoop {
     fn now_ms(&self) -> u64 {
-        self.shared.clock.now_ms()
+        self.clock.now_ms()
     }
 
     fn hub(&self) -> &Hub {
@@ -193,19 +208,19 @@ impl ApplyHost for ApplyLoop {
     }
 
     fn applied(&self) -> u64 {
-        self.shared.position.applied.load(Ordering::Relaxed)
+        self.log.applied()
     }
 
     fn set_applied(&self, index: u64) {
-        self.shared.position.applied.store(index, Ordering::Release);
+        self.log.set_applied(index);
     }
 
     fn release_reads(&self, index: u64) {
-        self.shared.applied_waits.reached(index);
+        self.log.applied_waits().reached(index);
     }
 
     fn is_awaited(&self, id: u64) -> bool {
-        self.shared.waiters.has(id)
+        self.log.waiters().has(id)
     }
 
     fn compact(&self, machine: &Arc<Machine>, compaction: Compaction) {
@@ -214,24 +229,24 @@ impl ApplyHost for ApplyLoop {
 
     fn update_logins(&self, change: Option<AuthChange>, revision: u64) {
         match change {
-            Some(change) => self.shared.logins.applied(change, revision, self.now_ms()),
-            None => self.shared.logins.replaced(revision),
+            Some(change) => self.logins.applied(change, revision, self.now_ms()),
+            None => self.logins.replaced(revision),
         }
     }
 
     fn respond_to_changes(&self, outcomes: Vec<(u64, Outcome)>) {
-        self.shared.check_membership();
+        self.cluster.check_membership();
         for (id, outcome) in outcomes {
-            self.shared.waiters.answer(id, outcome);
+            self.log.waiters().answer(id, outcome);
         }
     }
 
     fn respond(&self, outcomes: Vec<(u64, Kind, Outcome)>) {
         let now = Instant::now();
         for (id, kind, outcome) in outcomes {
-            if let Some(since) = self.shared.waiters.answer(id, outcome) {
+            if let Some(since) = self.log.waiters().answer(id, outcome) {
                 let took = now.saturating_duration_since(since);
-                self.shared.metrics.server.requested(apply_meter::op(kind), true, took);
+                self.metrics.server.requested(apply_meter::op(kind), true, took);
             }
         }
     }
@@ -239,7 +254,7 @@ impl ApplyHost for ApplyLoop {
 
 /// Measures and archives one turn, and ends it when it has grown large or slow.
 struct Observer<'a> {
-    shared: &'a Shared,
+    cluster: &'a ClusterView,
     machine: &'a Machine,
     archived: Option<Batch<'a>>,
     meter: ApplyMeter<'a>,
@@ -269,7 +284,7 @@ impl TurnObserver for Observer<'_> {
 
     fn finish(self) {
         if self.has_changed_members {
-            self.shared.update_role();
+            self.cluster.update_role();
         }
         if let Some(batch) = self.archived {
             batch.finish();

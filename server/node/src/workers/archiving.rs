@@ -2,10 +2,12 @@
 
 use crate::{
     FatalError, SettingError,
+    cluster_view::ClusterView,
     coordination::publish::publish,
+    database::{Database, OpenView},
+    log_client::LogClient,
     overload::background,
-    shared::{OpenView, Shared},
-    tasks,
+    tasks::{self, Shutdown, Tasks},
 };
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_archive::{Archiver, Error, KeyError, Options, Recipients, Source, Store, View};
@@ -41,12 +43,20 @@ pub(crate) fn settings(config: &Config) -> Result<Option<Settings>, SettingError
     Ok(Some(Settings { store: Store::open(&archive.url)?, options, unreadable }))
 }
 
-/// The member's archiver with its metrics, and the file that keeps its entries while the member is stopped.
+/// The archive of a running member.
+#[derive(Clone)]
+pub(crate) struct Archive {
+    pub(crate) archiver: Arc<Archiver>,
+    /// The file that keeps the entries that are not uploaded yet, while the member is stopped.
+    tail_file: PathBuf,
+}
+
+/// Opens the archive that the configuration names, if any, and registers its metrics.
 pub(crate) fn open(
     config: &Config,
     metrics: &Metrics,
     machine: &Machine,
-) -> Result<Option<(Arc<Archiver>, PathBuf)>, SettingError> {
+) -> Result<Option<Archive>, SettingError> {
     let tail_file = config.member.data_dir.join("member/snap/archive.tail");
     let Some(Settings { store, options, unreadable }) = settings(config)? else {
         // Archiving is off. A leftover tail file holds clients' values, and nothing else would remove it.
@@ -70,35 +80,34 @@ pub(crate) fn open(
         archive.failures.inc_by(status.failures.saturating_sub(archive.failures.get()));
         archive.losses.inc_by(status.losses.saturating_sub(archive.losses.get()));
     });
-    Ok(Some((archiver, tail_file)))
+    Ok(Some(Archive { archiver, tail_file }))
 }
 
 /// Starts uploading, until the member stops.
-pub(crate) async fn start(shared: &Arc<Shared>) -> Result<(), FatalError> {
-    let Some((archiver, _)) = shared.archiver.clone() else { return Ok(()) };
-    let (abort, member) = (AbortOnDrop(archiver.clone()), Arc::new(Member(shared.clone())));
-    spawn_blocking(move || archiver.start(member)).await?.map_err(SettingError::from)?;
-    shared.tasks.essential("archive", std::future::pending().map(|()| drop(abort)));
+pub(crate) async fn start(archive: &Archive, source: MemberSource, tasks: &Tasks) -> Result<(), FatalError> {
+    let archiver = archive.archiver.clone();
+    let abort = AbortOnDrop(archiver.clone());
+    spawn_blocking(move || archiver.start(Arc::new(source))).await?.map_err(SettingError::from)?;
+    tasks.essential("archive", std::future::pending().map(|()| drop(abort)));
     Ok(())
 }
 
 /// Uploads the remaining entries, and saves those that could not be uploaded in the tail file. Call it after
 /// the apply loop has ended.
-pub(crate) async fn finish(shared: &Shared) {
-    if let Some((archiver, tail_file)) = shared.archiver.clone() {
-        let (machine, has_own_records) = (shared.machine.load_full(), shared.has_own_records());
-        let finish = move || {
-            archiver.finish();
-            // A member on a database starts from the state there, not from where it stopped.
-            if has_own_records {
-                archiver.save(&tail_file, &machine);
-            }
-        };
-        let _ = tasks::job("archive-stop", tasks::blocking(finish), async {}).await;
-    }
+pub(crate) async fn finish(Archive { archiver, tail_file }: Archive, database: &Database) {
+    let machine = database.owned_machine();
+    let has_own_records = database.has_own_records();
+    let finish = move || {
+        archiver.finish();
+        // A member on a database starts from the state there, not from where it stopped.
+        if has_own_records {
+            archiver.save(&tail_file, &machine);
+        }
+    };
+    let _ = tasks::job("archive-stop", tasks::blocking(finish), async {}).await;
 }
 
-/// Ends the uploader, which holds the member's state, also if the runtime is dropped first.
+/// Ends the uploader, which holds the member's database, also if the runtime is dropped first.
 struct AbortOnDrop(Arc<Archiver>);
 
 impl Drop for AbortOnDrop {
@@ -107,48 +116,55 @@ impl Drop for AbortOnDrop {
     }
 }
 
-struct Member(Arc<Shared>);
+/// The member, as its archiver sees it.
+#[derive(Clone)]
+pub(crate) struct MemberSource {
+    pub(crate) database: Arc<Database>,
+    pub(crate) log: Arc<LogClient>,
+    pub(crate) cluster: Arc<ClusterView>,
+    pub(crate) shutdown: Shutdown,
+}
 
-impl Source for Member {
+impl Source for MemberSource {
     fn cluster_id(&self) -> u64 {
-        self.0.cluster_id
+        self.cluster.cluster_id()
     }
 
     fn is_leader(&self) -> bool {
-        self.0.leadership.seen().leader == self.0.member_id
+        self.log.leadership().seen().leader == self.log.member_id()
     }
 
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>> {
-        let shared = self.0.clone();
+        let log = self.log.clone();
         // A sole member of raft is never behind, which also holds after its log has stopped.
-        let is_sole = shared.log.has_quorum_rule()
-            && shared.machine().members().list().iter().all(|member| member.id == shared.member_id);
+        let is_sole =
+            log.has_quorum_rule() && self.cluster.members().iter().all(|member| member.id == log.member_id());
         async move {
             if !is_sole {
-                shared.read_barrier().await.ok()?;
+                log.read_barrier().await.ok()?;
             }
-            Some(shared.progress().applied)
+            Some(log.progress().applied)
         }
         .boxed()
     }
 
     fn announce(&self) -> BoxFuture<'static, ()> {
-        let shared = self.0.clone();
+        let MemberSource { database, log, cluster, shutdown } = self.clone();
         async move {
-            let own = shared.machine().members().get(shared.member_id);
+            let own = cluster.member(log.member_id());
             if let Some(own) = own {
-                let _ = publish(&shared, &own.name, &own.client_urls).await;
+                let _ = publish(&database, &log, &cluster, &shutdown, &own.name, &own.client_urls).await;
             }
         }
         .boxed()
     }
 
     fn machine(&self) -> Arc<Machine> {
-        self.0.machine.load_full()
+        self.database.owned_machine()
     }
 
     fn view(&self) -> oxetcd_storage::Result<View> {
-        Ok(Box::new(OpenView::guarded(&self.0)?))
+        Ok(Box::new(OpenView::guarded(&self.database)?))
     }
 
     fn spawn_background(&self, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {

@@ -1,36 +1,34 @@
 //! The auto-compaction task: proposes a compaction when the schedule says that one is due.
 
 use super::CompactionSchedule;
-use crate::{Error, shared::Shared};
+use crate::{Error, database::Database, log_client::LogClient};
 use oxetcd_api::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use oxetcd_config::AutoCompaction;
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Instant,
-};
+use std::{sync::Arc, time::Instant};
 
 /// The task; see the module's header.
 pub(crate) struct AutoCompact {
-    shared: Arc<Shared>,
+    database: Arc<Database>,
+    log: Arc<LogClient>,
     schedule: CompactionSchedule,
     began: Instant,
 }
 
 impl AutoCompact {
     /// The task for `policy`; `None` if auto-compaction is off.
-    pub(crate) fn new(shared: Arc<Shared>, policy: AutoCompaction) -> Option<Self> {
+    pub(crate) fn new(database: Arc<Database>, log: Arc<LogClient>, policy: AutoCompaction) -> Option<Self> {
         let began = Instant::now();
         let schedule =
-            CompactionSchedule::new(policy, began.elapsed(), shared.machine.load().store().revision())?;
-        Some(AutoCompact { shared, schedule, began })
+            CompactionSchedule::new(policy, began.elapsed(), database.machine().store().revision())?;
+        Some(AutoCompact { database, log, schedule, began })
     }
 
     /// Never returns.
     pub(crate) async fn run(mut self) {
         loop {
             tokio::time::sleep(self.schedule.interval()).await;
-            let leads = self.shared.position.leader.load(Ordering::Relaxed) == self.shared.member_id;
-            let current = self.shared.machine.load().store().revision();
+            let leads = self.log.progress().leader == self.log.member_id();
+            let current = self.database.machine().store().revision();
             if let Some(revision) = self.schedule.due(self.began.elapsed(), current, leads) {
                 self.compact(revision).await;
             }
@@ -55,7 +53,7 @@ impl AutoCompact {
     async fn propose(&self, revision: i64) -> Result<(), Error> {
         let compaction = Some(CompactionRequest { revision, ..Default::default() });
         let request = InternalRaftRequest { compaction, ..Default::default() };
-        match self.shared.submit(request)?.await {
+        match self.log.submit(request)?.await {
             // Another compaction got there first.
             Err(Error::Compacted) => Ok(()),
             done => done.map(drop),

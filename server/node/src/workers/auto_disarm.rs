@@ -4,7 +4,7 @@
 //! use, so deleting and compacting free space without a defragmentation. Each member knows only its own size, and so
 //! disarms only its own alarm. The leader also disarms the alarms of removed members, as no other member will.
 
-use crate::{Error, shared::Shared, space::quota::has_room};
+use crate::{Error, database::Database, log_client::LogClient, space::quota::has_room};
 use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
@@ -15,7 +15,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The task; see the module's header.
 pub(crate) struct AutoDisarm {
-    pub(crate) member: Arc<Shared>,
+    pub(crate) database: Arc<Database>,
+    pub(crate) log: Arc<LogClient>,
     pub(crate) quota_bytes: u64,
 }
 
@@ -40,12 +41,12 @@ impl AutoDisarm {
 
     /// The alarms that this member may disarm now.
     fn due(&self) -> Vec<AlarmMember> {
-        if !self.member.machine().alarms().no_space() {
+        if !self.database.machine().alarms().no_space() {
             return Vec::new();
         }
-        let in_use_bytes = self.member.size().in_use_bytes;
-        let (me, leader) = (self.member.header().member_id, self.member.progress().leader);
-        let machine = self.member.machine();
+        let in_use_bytes = self.database.size().in_use_bytes;
+        let (me, leader) = (self.log.member_id(), self.log.progress().leader);
+        let machine = self.database.machine();
         let mut alarms = machine.alarms().list(Some(AlarmType::Nospace));
         alarms.retain(|alarm| {
             let is_gone = || machine.members().get(alarm.member_id).is_none();
@@ -65,9 +66,9 @@ impl AutoDisarm {
             alarm: alarm.alarm,
         };
         let request = InternalRaftRequest { alarm: Some(alarm), ..Default::default() };
-        let answer = self.member.submit(request)?;
+        let answer = self.log.submit(request)?;
         // Without a leader this times out; the next check retries.
-        let in_time = tokio::time::timeout(self.member.limits().request_timeout, answer).await;
+        let in_time = tokio::time::timeout(self.log.limits().request_timeout, answer).await;
         in_time.map_err(|_| Error::Timeout)?.map(drop)
     }
 }

@@ -2,12 +2,18 @@
 //!
 //! It runs every batch interval, or as soon as the batch is full. After each commit the log may take a checkpoint.
 
-use crate::{FatalError, shared::Shared};
+use crate::{
+    FatalError,
+    database::Database,
+    log::Sink,
+    log_client::LogClient,
+    tasks::{Shutdown, Tasks},
+};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use oxetcd_machine::meta::version_parts;
 use oxetcd_storage::Durability;
 use std::{
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     thread::JoinHandle,
     time::{Duration, Instant},
 };
@@ -28,7 +34,10 @@ pub(crate) struct CommitLoop {
 }
 
 struct Worker {
-    shared: Arc<Shared>,
+    database: Arc<Database>,
+    log: Arc<LogClient>,
+    sink: Arc<dyn Sink>,
+    shutdown: Shutdown,
     limits: CommitLimits,
 }
 
@@ -38,12 +47,15 @@ impl CommitLoop {
     /// # Errors
     /// When no thread can be started.
     pub(crate) fn start(
-        shared: Arc<Shared>,
+        database: Arc<Database>,
+        log: Arc<LogClient>,
+        sink: Arc<dyn Sink>,
+        tasks: &Tasks,
         limits: CommitLimits,
     ) -> std::io::Result<(CommitLoop, JoinHandle<()>)> {
         let (wake, wakes) = bounded(1);
-        let worker = Worker { shared: shared.clone(), limits };
-        let thread = shared.tasks.essential_thread("commit", move || worker.run(&wakes))?;
+        let worker = Worker { database, log, sink, shutdown: tasks.shutdown().clone(), limits };
+        let thread = tasks.essential_thread("commit", move || worker.run(&wakes))?;
         Ok((CommitLoop { wake, limit_ops: limits.ops }, thread))
     }
 
@@ -64,8 +76,8 @@ impl Worker {
                 // The apply loop has ended: this is the last commit.
                 Err(RecvTimeoutError::Disconnected) => true,
             };
-            if let Err(error) = self.shared.committing.during(|| self.commit()) {
-                self.shared.shutdown.fail(error);
+            if let Err(error) = self.database.committing().during(|| self.commit()) {
+                self.shutdown.fail(error);
                 return;
             }
             if over {
@@ -75,27 +87,23 @@ impl Worker {
     }
 
     fn commit(&self) -> Result<(), FatalError> {
-        let machine = self.shared.machine.load();
-        let buffer = machine.buffer();
+        let machine = self.database.machine();
         // No sync is needed: after a power loss the entries are replayed from the log.
-        buffer.commit(Durability::Buffered)?;
+        machine.buffer().commit(Durability::Buffered)?;
         // Hashes, snapshots and compactions commit too.
-        // A remote engine is always measured: it shrinks later, when the leader deletes the records.
-        if self.shared.is_size_stale.swap(false, Ordering::AcqRel) || buffer.engine().remote().is_some() {
-            *self.shared.size.lock() = buffer.size()?;
-        }
+        self.database.measure_if_stale(&machine)?;
         // An older etcd replays the log from the newest snapshot, and panics at the entry that set a newer version.
-        let is_downgraded = is_downgraded(&self.shared);
-        let force = is_downgraded && !self.shared.downgrade_saved.load(Ordering::Acquire);
-        self.shared.log.checkpoint(&*self.shared, force)?;
-        self.shared.downgrade_saved.store(is_downgraded, Ordering::Release);
+        let is_downgraded = is_downgraded(&self.database);
+        let force = is_downgraded && !self.database.is_downgrade_saved();
+        self.log.backend().checkpoint(&*self.sink, force)?;
+        self.database.set_downgrade_saved(is_downgraded);
         Ok(())
     }
 }
 
 /// Whether a downgrade is under way and has lowered the cluster version.
-fn is_downgraded(shared: &Shared) -> bool {
-    let machine = shared.machine();
+fn is_downgraded(database: &Database) -> bool {
+    let machine = database.machine();
     machine.members().downgrade().is_some_and(|downgrade| {
         machine.members().cluster_version().as_deref().and_then(version_parts)
             == version_parts(&downgrade.target_version)
@@ -103,12 +111,9 @@ fn is_downgraded(shared: &Shared) -> bool {
 }
 
 /// Lets a stopping member finish the snapshot that a downgrade needs, while the log can still record it.
-pub async fn finish_downgrade_snapshot(shared: &Shared) {
-    let deadline = Instant::now() + shared.limits.request_timeout;
-    while is_downgraded(shared)
-        && !shared.downgrade_saved.load(Ordering::Acquire)
-        && !shared.shutdown.is_over()
-    {
+pub(crate) async fn finish_downgrade_snapshot(database: &Database, log: &LogClient, shutdown: &Shutdown) {
+    let deadline = Instant::now() + log.limits().request_timeout;
+    while is_downgraded(database) && !database.is_downgrade_saved() && !shutdown.is_over() {
         if Instant::now() > deadline {
             return tracing::warn!(
                 "no snapshot was saved after the downgrade; start this member again before an older etcd"

@@ -2,12 +2,20 @@
 //! delayed. Between compactions it writes the index cache.
 
 use super::index_caching::IndexCaching;
-use crate::{FatalError, shared::Shared, space::defrag};
+use crate::{
+    FatalError,
+    database::Database,
+    integrity::Integrity,
+    log_client::RequestLimits,
+    space::quota,
+    tasks::{Shutdown, Tasks},
+};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use oxetcd_config::Config;
 use oxetcd_datadir::index_cache::IndexCache;
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_machine::Machine;
+use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::Durability;
 use std::{
@@ -38,7 +46,11 @@ struct Job {
 }
 
 struct Worker {
-    shared: Weak<Shared>,
+    database: Arc<Database>,
+    integrity: Arc<Integrity>,
+    shutdown: Shutdown,
+    metrics: Arc<Metrics>,
+    limits: RequestLimits,
     caching: Option<IndexCaching>,
     batch_limit: usize,
     pause: Duration,
@@ -53,20 +65,28 @@ impl CompactLoop {
     /// # Errors
     /// When no thread can be started.
     pub(crate) fn start(
-        shared: &Arc<Shared>,
+        database: &Arc<Database>,
+        integrity: Arc<Integrity>,
+        tasks: &Tasks,
+        metrics: Arc<Metrics>,
+        limits: RequestLimits,
         config: &Config,
         index_cache: Option<IndexCache>,
     ) -> std::io::Result<(CompactLoop, JoinHandle<()>)> {
         let (jobs, queue) = unbounded();
         let mut worker = Worker {
-            shared: Arc::downgrade(shared),
-            caching: index_cache.map_or(Ok(None), |cache| IndexCaching::start(shared, cache))?,
+            database: database.clone(),
+            integrity,
+            shutdown: tasks.shutdown().clone(),
+            metrics,
+            limits,
+            caching: index_cache.map_or(Ok(None), |cache| IndexCaching::start(database, tasks, cache))?,
             batch_limit: config.storage.compaction_batch_limit,
             pause: config.storage.compaction_sleep_interval,
             queue,
             waiting: VecDeque::new(),
         };
-        let thread = shared.tasks.essential_thread("compact", move || worker.run())?;
+        let thread = tasks.essential_thread("compact", move || worker.run())?;
         Ok((CompactLoop(jobs), thread))
     }
 
@@ -84,9 +104,9 @@ impl Worker {
         self.cache(IndexCaching::stop);
     }
 
-    fn cache(&mut self, work: impl FnOnce(&mut IndexCaching, &Shared)) {
-        if let (Some(caching), Some(shared)) = (&mut self.caching, self.shared.upgrade()) {
-            work(caching, &shared);
+    fn cache(&mut self, work: impl FnOnce(&mut IndexCaching, &Database)) {
+        if let Some(caching) = &mut self.caching {
+            work(caching, &self.database);
         }
     }
 
@@ -104,10 +124,9 @@ impl Worker {
 
     fn run_jobs(&mut self) {
         while let Some(mut job) = self.next_job() {
-            let Some(shared) = self.shared.upgrade() else { return };
             let Some(machine) = job.machine.upgrade() else { continue };
             if machine.buffer().engine().remote().is_none()
-                && !shared.decide_compaction_hash(job.compaction.revision())
+                && !self.integrity.decide_compaction_hash(job.compaction.revision())
             {
                 self.waiting.extend(self.queue.try_iter());
                 // A later compaction removes these records too, and releases the clients that wait for this one.
@@ -118,8 +137,8 @@ impl Worker {
                 job.compaction.skip_hash();
             }
             self.cache(IndexCaching::before_compaction);
-            if let Err(error) = self.compact(&shared, &machine, job.compaction) {
-                shared.shutdown.fail(error);
+            if let Err(error) = self.compact(&machine, job.compaction) {
+                self.shutdown.fail(error);
                 return;
             }
         }
@@ -144,7 +163,6 @@ impl Worker {
 
     fn batch(
         &self,
-        shared: &Shared,
         machine: &Machine,
         job: &mut Compaction,
         room_records: usize,
@@ -161,7 +179,7 @@ impl Worker {
                 break;
             }
         }
-        shared.metrics.mvcc.compaction_pause_ms.observe(worked.as_secs_f64() * 1e3);
+        self.metrics.mvcc.compaction_pause_ms.observe(worked.as_secs_f64() * 1e3);
         // On a tight disk, the free space must show each batch before the next one is sized.
         let is_tight = room_records < self.batch_limit;
         let commit_records = if is_tight { 1 } else { Limit::CompactionCommitRecords.cap(COMMIT_RECORDS) };
@@ -172,15 +190,9 @@ impl Worker {
         Ok(progress)
     }
 
-    fn compact(
-        &mut self,
-        shared: &Shared,
-        machine: &Arc<Machine>,
-        mut job: Compaction,
-    ) -> Result<(), FatalError> {
+    fn compact(&mut self, machine: &Arc<Machine>, mut job: Compaction) -> Result<(), FatalError> {
         let began = Instant::now();
         let revision = job.revision();
-        let mvcc = &shared.metrics.mvcc;
         let was_full = machine.alarms().no_space();
         let is_local = machine.buffer().engine().remote().is_none();
         if is_local {
@@ -188,18 +200,18 @@ impl Worker {
         }
         let mut has_waited = false;
         loop {
-            let room_records = room_in_records(shared);
+            let room_records = room_in_records(&self.database, self.limits.max_request_bytes);
             if room_records == 0 {
                 if !std::mem::replace(&mut has_waited, true) {
                     tracing::warn!(
                         "the disk is nearly full, so the compaction waits until no snapshot is being read and no check of the database is running"
                     );
                 }
-            } else if self.batch(shared, machine, &mut job, room_records)? == Progress::Done {
+            } else if self.batch(machine, &mut job, room_records)? == Progress::Done {
                 break;
             }
             // The compaction resumes at the next start, or is already complete in the snapshot.
-            if shared.shutdown.is_over() || !Arc::ptr_eq(&shared.machine.load(), machine) {
+            if self.shutdown.is_over() || !Arc::ptr_eq(&self.database.machine(), machine) {
                 return Ok(());
             }
             if !self.rest() {
@@ -209,15 +221,16 @@ impl Worker {
         // A client that waits for a physical compaction expects it to survive a crash.
         machine.buffer().commit(Durability::Synced)?;
         // This may free enough space to end a NOSPACE alarm.
-        shared.measure();
-        if is_local && job.removed() > 0 && (was_full || machine.alarms().no_space()) {
-            defrag::if_still_full(shared);
+        self.database.measure();
+        if is_local
+            && job.removed() > 0
+            && (was_full || machine.alarms().no_space())
+            && let Some(quota_bytes) = self.limits.quota_bytes
+        {
+            quota::defragment_if_still_full(&self.database, quota_bytes);
         }
-        shared.compacted.send_if_modified(|done| {
-            let newer = revision > *done;
-            *done = revision.max(*done);
-            newer
-        });
+        self.database.note_compacted(revision);
+        let mvcc = &self.metrics.mvcc;
         mvcc.compacted_keys.inc_by(job.removed());
         mvcc.compaction_total_ms.observe(began.elapsed().as_secs_f64() * 1e3);
         let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -228,7 +241,7 @@ impl Worker {
             "number-of-keys-compacted" = job.removed(),
             "finished scheduled compaction"
         );
-        self.cache(|caching, shared| caching.after_compaction(shared, machine.store()));
+        self.cache(|caching, database| caching.after_compaction(database, machine.store()));
         // Compactions may follow each other without a pause.
         self.cache(IndexCaching::tick);
         Ok(())
@@ -236,18 +249,19 @@ impl Worker {
 }
 
 /// How many records a batch may delete without the risk of filling the disk, which would stop the member; 0 if the
-/// compaction must wait. Deletions copy pages, and a [long reader](Shared::snapshot_readers) keeps the old pages from
+/// compaction must wait. Deletions copy pages, and a [long reader](Database::long_reader) keeps the old pages from
 /// being reused.
-fn room_in_records(shared: &Shared) -> usize {
-    let has_readers = Arc::strong_count(&shared.snapshot_readers) > 1;
-    let Some(free_bytes) = has_readers.then(|| shared.free_disk_bytes()).flatten() else { return usize::MAX };
+fn room_in_records(database: &Database, max_request_bytes: usize) -> usize {
+    let Some(free_bytes) = database.has_long_readers().then(|| database.free_disk_bytes()).flatten() else {
+        return usize::MAX;
+    };
     if free_bytes < ROOM_BYTES {
         return 0;
     }
     // No batch copies more than the whole database.
-    if free_bytes - ROOM_BYTES >= shared.size().total_bytes {
+    if free_bytes - ROOM_BYTES >= database.size().total_bytes {
         return usize::MAX;
     }
-    let page_bytes = VALUES_PER_PAGE.saturating_mul(shared.limits().max_request_bytes as u64);
+    let page_bytes = VALUES_PER_PAGE.saturating_mul(max_request_bytes as u64);
     (free_bytes / page_bytes.max(1)).max(1) as usize
 }

@@ -1,6 +1,6 @@
 //! Gives the watch hub access to the store's history.
 
-use crate::shared::damage::{is_store_damage, is_unavailable};
+use crate::database::{is_store_damage, is_unavailable};
 use bytes::Bytes;
 use oxetcd_api::{Event, EventBatch, KeyRange};
 use oxetcd_machine::Machine;

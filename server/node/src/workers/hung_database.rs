@@ -3,9 +3,9 @@
 //! The log may go on working, so no election follows. But such a leader neither renews nor expires the leases that are granted
 //! from then on.
 
-use super::slow_disk::{ask_voters, could_take_over, hand_over};
-use crate::shared::Shared;
-use std::{sync::Arc, time::Duration};
+use super::slow_disk::Handover;
+use crate::{database::Database, log_client::LogClient};
+use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// A commit is reported after three seconds, and then once a minute.
@@ -15,47 +15,52 @@ const CHECKS_PER_WARNING: u32 = 120;
 const CHECKS_PER_ATTEMPT: u32 = 60;
 
 /// Never returns.
-pub(crate) async fn watch_database(shared: Arc<Shared>, may_hand_over: bool) {
-    let location = match &shared.snap_dir {
-        Some(dir) => dir.path().display().to_string(),
+pub(crate) async fn watch_database(
+    database: &Database,
+    log: &LogClient,
+    handover: &Handover,
+    may_hand_over: bool,
+) {
+    let location = match database.dir() {
+        Some(dir) => dir.display().to_string(),
         None => "--datastore-endpoint".to_owned(),
     };
     let (mut has_warned, mut next_attempt) = (false, 0);
     loop {
-        let committed = shared.progress().committed;
+        let committed = log.progress().committed;
         tokio::time::sleep(INTERVAL).await;
-        let checks = shared.committing.check();
+        let checks = database.committing().check();
         if checks % CHECKS_PER_WARNING == CHECKS_BEFORE_WARNING {
             has_warned = true;
             tracing::warn!(
                 database = location,
                 waited = ?(INTERVAL * checks),
-                defragmenting = shared.defragmenting.is_locked(),
+                defragmenting = database.is_defragmenting(),
                 "a commit to the database has not finished; if this lasts, check its disk"
             );
         } else if checks < CHECKS_BEFORE_WARNING && std::mem::take(&mut has_warned) {
             tracing::info!(database = location, "the commit to the database has finished");
         }
-        let checks = shared.held_back.check();
+        let checks = database.held_back().check();
         // By then this member's own clients have timed out, so a change of leader costs them nothing.
-        if INTERVAL * checks < shared.limits.request_timeout {
+        if INTERVAL * checks < log.limits().request_timeout {
             next_attempt = 0;
         } else if may_hand_over
             && checks >= next_attempt
-            && let Some(to) = successor(&shared, committed).await
+            && let Some(to) = successor(log, handover, committed).await
         {
             next_attempt = checks.saturating_add(CHECKS_PER_ATTEMPT);
-            hand_over(&shared, to, &format!("the database hangs: check the disk of {location}")).await;
+            handover.hand_over(to, &format!("the database hangs: check the disk of {location}")).await;
         }
     }
 }
 
 /// If this member leads, a voter that has applied what was `committed` a check ago, and more than this member.
-async fn successor(shared: &Shared, committed: u64) -> Option<u64> {
-    let leads = || shared.progress().leader == shared.member_id;
-    let answers = if leads() { ask_voters(shared).await } else { Vec::new() };
-    let needed = committed.max(shared.progress().applied + 1);
+async fn successor(log: &LogClient, handover: &Handover, committed: u64) -> Option<u64> {
+    let leads = || log.progress().leader == log.member_id();
+    let answers = if leads() { handover.ask_voters().await } else { Vec::new() };
+    let needed = committed.max(log.progress().applied + 1);
     let able =
-        answers.iter().map(|(report, _)| report).filter(|report| could_take_over(shared, report, needed));
+        answers.iter().map(|(report, _)| report).filter(|report| handover.could_take_over(report, needed));
     able.max_by_key(|report| report.priority).map(|report| report.id).filter(|_| leads())
 }

@@ -3,13 +3,17 @@
 //! The compaction loop calls this between its jobs, because the two must not overlap. A small store has no cache: reading it takes a
 //! moment, and finds damage before the member serves.
 
-use crate::{overload::background, shared::Shared};
+use crate::{
+    database::Database,
+    overload::background,
+    tasks::{Shutdown, Tasks},
+};
 use oxetcd_datadir::index_cache::{IndexCache, IndexCacheError, LeaseOf, run_check};
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_mvcc::{Error, Store, index_cache::IndexCheck};
 use std::{
     io,
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -26,25 +30,35 @@ pub(super) struct IndexCaching {
     /// The store's count of bytes at the last update; `None` before the first.
     put_bytes: Option<u64>,
     retry_at: Instant,
+    shutdown: Shutdown,
 }
 
 impl IndexCaching {
     /// `None` if the engine cannot have a cache.
-    pub(super) fn start(shared: &Arc<Shared>, mut cache: IndexCache) -> io::Result<Option<Self>> {
+    pub(super) fn start(
+        database: &Arc<Database>,
+        tasks: &Tasks,
+        mut cache: IndexCache,
+    ) -> io::Result<Option<Self>> {
         if let Some(check) = cache.take_check() {
-            check_in_background(shared, check)?;
+            check_in_background(database.clone(), tasks, check)?;
         }
-        let is_supported = shared.machine().buffer().engine().resumable().is_some();
-        Ok(is_supported.then(|| IndexCaching { cache, put_bytes: None, retry_at: Instant::now() }))
+        let is_supported = database.machine().buffer().engine().resumable().is_some();
+        Ok(is_supported.then(|| IndexCaching {
+            cache,
+            put_bytes: None,
+            retry_at: Instant::now(),
+            shutdown: tasks.shutdown().clone(),
+        }))
     }
 
     /// Updates the cache if there is none, or if it lacks much.
-    pub(super) fn tick(&mut self, shared: &Shared) {
-        self.follow_defragmentation(shared);
-        if shared.has_small_store() || Instant::now() < self.retry_at {
+    pub(super) fn tick(&mut self, database: &Database) {
+        self.follow_defragmentation(database);
+        if database.has_small_store() || Instant::now() < self.retry_at {
             return;
         }
-        let store = shared.machine().store().clone();
+        let store = database.machine().store().clone();
         let is_due = match (self.cache.coverage(&store), self.put_bytes) {
             (Some(coverage), Some(put_bytes)) => {
                 store.put_bytes().abs_diff(put_bytes) >= Limit::UncachedBytes.cap(UNCACHED_BYTES)
@@ -54,58 +68,58 @@ impl IndexCaching {
             _ => true,
         };
         if is_due {
-            self.write(shared, IndexCache::update);
+            self.write(database, IndexCache::update);
         }
     }
 
     /// Updates an existing cache, because a compaction beyond the cache's revision would make it useless.
-    pub(super) fn before_compaction(&mut self, shared: &Shared) {
-        if self.cache.coverage(shared.machine().store()).is_some() {
-            self.write(shared, IndexCache::update);
+    pub(super) fn before_compaction(&mut self, database: &Database) {
+        if self.cache.coverage(database.machine().store()).is_some() {
+            self.write(database, IndexCache::update);
         }
     }
 
     /// Rewrites the cache once a fifth of it is compacted away. A start loads those versions too, before it drops them.
-    pub(super) fn after_compaction(&mut self, shared: &Shared, store: &Store) {
+    pub(super) fn after_compaction(&mut self, database: &Database, store: &Store) {
         let is_due = self.cache.coverage(store).is_some_and(|coverage| {
-            shared.has_small_store() || coverage.versions - coverage.versions / 5 > store.indexed_versions()
+            database.has_small_store() || coverage.versions - coverage.versions / 5 > store.indexed_versions()
         });
         if is_due {
-            self.write(shared, IndexCache::rewrite);
+            self.write(database, IndexCache::rewrite);
         }
     }
 
     /// Rewrites the cache after a defragmentation. That erases deleted keys from the database, and their
     /// names must not survive in the cache.
-    fn follow_defragmentation(&mut self, shared: &Shared) {
-        if shared.has_defragmented.swap(false, Ordering::AcqRel) {
-            self.write(shared, IndexCache::rewrite);
+    fn follow_defragmentation(&mut self, database: &Database) {
+        if database.take_defragmented() {
+            self.write(database, IndexCache::rewrite);
         }
     }
 
     /// Updates the cache at shutdown. Call it after the last entry is applied.
-    pub(super) fn stop(&mut self, shared: &Shared) {
-        self.follow_defragmentation(shared);
-        self.write(shared, IndexCache::update);
+    pub(super) fn stop(&mut self, database: &Database) {
+        self.follow_defragmentation(database);
+        self.write(database, IndexCache::update);
     }
 
     fn write(
         &mut self,
-        shared: &Shared,
+        database: &Database,
         how: fn(&mut IndexCache, &Store, &LeaseOf<'_>) -> Result<bool, IndexCacheError>,
     ) {
-        if shared.check_files().is_err() {
+        if database.check_files().is_err() {
             return;
         }
         // After a fatal error the index may be half changed, or the database damaged. The next start must find out before it serves.
-        if let Some(failure) = shared.shutdown.failure() {
-            shared.store_finding_of(&failure);
+        if let Some(failure) = self.shutdown.failure() {
+            database.store_finding_of(&failure);
             return self.cache.remove();
         }
-        if shared.has_small_store() {
+        if database.has_small_store() {
             return self.cache.remove();
         }
-        let machine = shared.machine.load_full();
+        let machine = database.owned_machine();
         let put_bytes = machine.store().put_bytes();
         match how(&mut self.cache, machine.store(), &|key| machine.leases().lock().lease_of(key)) {
             Ok(true) => self.put_bytes = Some(put_bytes),
@@ -114,25 +128,25 @@ impl IndexCaching {
                 tracing::warn!(%error, "cannot write the index cache; the next start may have to read all records");
                 self.retry_at = Instant::now() + RETRY_AFTER;
             }
-            Err(IndexCacheError::Store(error)) => shared.shutdown.fail(error),
+            Err(IndexCacheError::Store(error)) => self.shutdown.fail(error),
         }
     }
 }
 
 /// Reads the database at low priority, and stops the member if it is damaged.
-fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()> {
-    let (tasks, shared) = (&shared.tasks, shared.clone());
-    let buffer = shared.machine().buffer().clone();
+fn check_in_background(database: Arc<Database>, tasks: &Tasks, check: IndexCheck) -> io::Result<()> {
+    let shutdown = tasks.shutdown().clone();
+    let buffer = database.machine().buffer().clone();
     // Until the check ends, the engine keeps every page that the database had at startup.
-    let reader = shared.snapshot_readers.clone();
+    let reader = database.long_reader();
     let work = move || {
         let _reader = reader;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("beforeIndexCacheCheck");
         background::take_low_priority();
         let began = Instant::now();
-        let is_replaced = || !Arc::ptr_eq(shared.machine().buffer(), &buffer);
-        let is_cancelled = || shared.shutdown.is_over() || is_replaced();
+        let is_replaced = || !Arc::ptr_eq(database.machine().buffer(), &buffer);
+        let is_cancelled = || shutdown.is_over() || is_replaced();
         match run_check(check, &buffer, &is_cancelled) {
             Ok(true) => {
                 CodePath::CacheChecked.taken();
@@ -141,13 +155,13 @@ fn check_in_background(shared: &Arc<Shared>, check: IndexCheck) -> io::Result<()
             Ok(false) => {}
             // A snapshot has replaced the damaged database.
             Err(_) if is_replaced() => {}
-            Err(error @ Error::Corrupt(_)) => shared.stop_mismatched(&error),
+            Err(error @ Error::Corrupt(_)) => database.stop_mismatched(&error),
             Err(error) => {
-                shared.check_read(&error);
+                database.check_read(&error);
                 // A transient error stops the member too: without a complete check, the database's free pages
                 // would never be reused.
-                if !shared.shutdown.is_over() {
-                    shared.shutdown.fail(error);
+                if !shutdown.is_over() {
+                    shutdown.fail(error);
                 }
             }
         }

@@ -3,14 +3,11 @@
 //! It wakes when the next lease expires, so that a lock is held no longer than its TTL, and at least twice a second.
 
 use crate::{
-    shared::{Shared, unix_nanos},
-    tasks,
+    clock::unix_nanos, lessor::LeaseManager, log_client::LogClient, protocol::leases::LeaseHost, tasks,
 };
 use oxetcd_api::etcdserverpb::Request;
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use oxetcd_metrics::Metrics;
+use std::{sync::Arc, time::Duration};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The most revocations per interval, so that a mass expiry does not starve other traffic.
@@ -20,7 +17,9 @@ const LEAST_WAIT: Duration = Duration::from_millis(10);
 
 /// The lease loop; see the module's header.
 pub(crate) struct LeaseLoop {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) leases: Arc<LeaseManager>,
+    pub(crate) log: Arc<LogClient>,
+    pub(crate) metrics: Arc<Metrics>,
 }
 
 impl LeaseLoop {
@@ -28,8 +27,9 @@ impl LeaseLoop {
     pub(crate) async fn run(self) {
         let mut timer = tokio::time::interval(INTERVAL);
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut leadership = self.shared.leadership.subscribe();
-        let (shared, lessor) = (&*self.shared, &self.shared.lessor);
+        let mut leadership = self.log.leadership().subscribe();
+        let leases = &*self.leases;
+        let lessor = leases.lessor();
         let mut revokes_left = REVOKES_PER_INTERVAL;
         loop {
             let next_end = self.until_next_end();
@@ -42,47 +42,46 @@ impl LeaseLoop {
                 () = tokio::time::sleep(next_end), if lessor.primary_in().is_some() && revokes_left > 0 => true,
             };
             leadership.mark_unchanged();
-            if let Some(promotion) = lessor.follow_leadership(shared).await {
-                let shared = self.shared.clone();
+            if let Some(promotion) = lessor.follow_leadership(leases).await {
+                let leases = self.leases.clone();
                 // On another thread, where it does not delay heartbeats.
-                tasks::blocking(move || shared.lessor.promote(&*shared, promotion)).await;
+                tasks::blocking(move || leases.lessor().promote(&*leases, promotion)).await;
             }
-            let revoked = lessor.revoke_expired(shared, revokes_left);
+            let revoked = lessor.revoke_expired(leases, revokes_left);
             revokes_left -= revoked;
-            shared.metrics.server.leases_expired.inc_by(revoked as u64);
+            self.metrics.server.leases_expired.inc_by(revoked as u64);
             if !only_ends_are_due {
                 self.expire_v2();
-                lessor.checkpoint_due(shared);
+                lessor.checkpoint_due(leases);
             }
         }
     }
 
     /// The time until the next lease may expire. A lease granted later lives longer than the interval.
     fn until_next_end(&self) -> Duration {
-        let next_ms = self.shared.machine.load().leases().lock().next_deadline();
-        let left =
-            next_ms.map(|at_ms| Duration::from_millis(at_ms.saturating_sub(self.shared.clock.now_ms())));
+        let next_ms = self.leases.machine().leases().lock().next_deadline();
+        let left = next_ms.map(|at_ms| Duration::from_millis(at_ms.saturating_sub(self.leases.now_ms())));
         left.unwrap_or(INTERVAL).clamp(LEAST_WAIT, INTERVAL)
     }
 
     /// Proposes the current time to the v2 store, which then deletes expired keys.
     fn expire_v2(&self) {
-        let Some(term) = self.shared.lessor.primary_in() else { return };
-        if !self.shared.machine().v2().lock().has_ttl_keys() {
+        let Some(term) = self.leases.lessor().primary_in() else { return };
+        if !self.leases.machine().v2().lock().has_ttl_keys() {
             return;
         }
         let (method, time) = (Some("SYNC".to_owned()), Some(unix_nanos()));
         let sync = Request { method, time, ..Default::default() };
-        if let Err(error) = self.shared.submit_v2(sync, Some(term)) {
+        if let Err(error) = self.log.submit_v2(sync, Some(term)) {
             tracing::warn!(%error, "failed to propose the time for v2 key expiry");
         }
     }
 }
 
 /// Logs the remaining TTL of every lease, if this member leads, so that it outlives the process.
-pub async fn write_leases_down(shared: &Shared, timeout: Duration) {
-    let writing = shared.lessor.resign(shared);
-    let written = match shared.position.sole_leader.load(Ordering::Relaxed) {
+pub(crate) async fn write_leases_down(leases: &LeaseManager, log: &LogClient, timeout: Duration) {
+    let writing = leases.lessor().resign(leases);
+    let written = match log.is_sole_leader() {
         true => writing.await,
         // The other members may be stopping too, so the quorum may be lost permanently.
         false => match tokio::time::timeout(timeout, writing).await {

@@ -8,7 +8,7 @@
 //!                                      commit loop -> engine
 //! ```
 //!
-//! Each loop owns its part. They meet in [`Shared`](crate::shared::Shared).
+//! Each loop owns its part. It receives only the components that it uses.
 
 mod alarm_log;
 mod apply_loop;
@@ -33,17 +33,15 @@ mod watching;
 pub(crate) use apply_loop::{ApplyLoop, Install};
 pub(crate) use auto_compact::AutoCompact;
 pub(crate) use auto_disarm::AutoDisarm;
-pub use commit_loop::finish_downgrade_snapshot;
-pub(crate) use commit_loop::{CommitLimits, CommitLoop};
+pub(crate) use commit_loop::{CommitLimits, CommitLoop, finish_downgrade_snapshot};
 pub(crate) use compact_loop::CompactLoop;
 use compaction_schedule::CompactionSchedule;
 pub use history::StoreHistory;
 pub(crate) use hung_database::watch_database;
 pub(crate) use leader_watch::watch_leader;
-pub(crate) use lease_loop::LeaseLoop;
-pub use lease_loop::write_leases_down;
+pub(crate) use lease_loop::{LeaseLoop, write_leases_down};
 pub(crate) use sampling::sample;
 pub(crate) use self_check::check_self;
-pub(crate) use slow_disk::watch_disk;
+pub(crate) use slow_disk::Handover;
 pub(crate) use snapshot_install::SnapshotInstall;
 pub use watching::Watching;

@@ -1,6 +1,10 @@
 //! Metrics that are sampled from other components at each scrape, rather than updated on each request.
 
-use crate::shared::{Progress, Shared};
+use crate::{
+    database::Database,
+    log_client::{LogClient, Progress},
+    overload::Admission,
+};
 use bytes::Bytes;
 use oxetcd_api::{
     KeyRange,
@@ -10,22 +14,31 @@ use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Store;
 use oxetcd_watch::Hub;
 use parking_lot::Mutex;
-use std::{
-    collections::HashSet,
-    sync::{Arc, Weak},
-};
+use std::{collections::HashSet, sync::Arc};
 
-/// Registers the sampling of the member and its hub. The metrics keep neither alive.
-pub(crate) fn sample(shared: &Arc<Shared>, hub: &Arc<Hub>) {
-    let (member, hub): (Weak<Shared>, Weak<Hub>) = (Arc::downgrade(shared), Arc::downgrade(hub));
+/// Registers the sampling of these components. The metrics keep none of them alive.
+pub(crate) fn sample(
+    metrics: &Metrics,
+    database: &Arc<Database>,
+    log: &Arc<LogClient>,
+    admission: &Arc<Admission>,
+    hub: &Arc<Hub>,
+) {
+    let database = Arc::downgrade(database);
+    let log = Arc::downgrade(log);
+    let admission = Arc::downgrade(admission);
+    let hub = Arc::downgrade(hub);
     let alarms = Mutex::new(HashSet::new());
-    shared.metrics.on_scrape(move |metrics| {
-        if let Some(member) = member.upgrade() {
-            look_at_member(metrics, &member);
-            look_at_alarms(metrics, &member, &mut alarms.lock());
-            look_at_members(metrics, &member);
-            sample_queues(metrics, &member);
-            look_at_v2(metrics, &member);
+    metrics.on_scrape(move |metrics| {
+        if let (Some(database), Some(log)) = (database.upgrade(), log.upgrade()) {
+            look_at_member(metrics, &database, &log);
+            look_at_alarms(metrics, &database, &mut alarms.lock());
+            look_at_members(metrics, &database, log.member_id());
+            sample_queues(metrics, &database, &log);
+            look_at_v2(metrics, &database);
+        }
+        if let Some(admission) = admission.upgrade() {
+            metrics.queues.overload.connection_bytes.set(admission.connections.used_bytes() as i64);
         }
         if let Some(hub) = hub.upgrade() {
             look_at_hub(metrics, &hub);
@@ -33,22 +46,22 @@ pub(crate) fn sample(shared: &Arc<Shared>, hub: &Arc<Hub>) {
     });
 }
 
-fn look_at_member(metrics: &Metrics, member: &Shared) {
+fn look_at_member(metrics: &Metrics, database: &Database, log: &LogClient) {
     let (server, mvcc) = (&metrics.server, &metrics.mvcc);
-    let Progress { committed, applied, leader, .. } = member.progress();
+    let Progress { committed, applied, leader, .. } = log.progress();
     server.has_leader.set(i64::from(leader != 0));
     server.proposals_committed.set(committed as i64);
     server.proposals_applied.set(applied as i64);
-    server.proposals_pending.set(member.waiters.len() as i64);
-    if let Some(version) = member.machine.load().members().cluster_version() {
+    server.proposals_pending.set(log.waiters().len() as i64);
+    if let Some(version) = database.machine().members().cluster_version() {
         // The version is stored with a patch number, and exported without.
         let short = version.rsplit_once('.').map_or(version.as_str(), |(short, _)| short);
         server.set_cluster_version(short);
     }
-    let size = member.size();
+    let size = database.size();
     mvcc.db_size_bytes.set(size.total_bytes as i64);
     mvcc.db_size_in_use_bytes.set(size.in_use_bytes as i64);
-    let machine = member.machine.load();
+    let machine = database.machine();
     server.auth_revision.set(machine.auth().revision() as i64);
     let store = machine.store();
     mvcc.current_revision.set(store.revision());
@@ -70,8 +83,8 @@ fn count(store: &Store, prefix: &[u8]) -> i64 {
 }
 
 /// Disarmed alarms are exported as 0 for as long as their member exists.
-fn look_at_alarms(metrics: &Metrics, member: &Shared, seen: &mut HashSet<AlarmMember>) {
-    let machine = member.machine.load();
+fn look_at_alarms(metrics: &Metrics, database: &Database, seen: &mut HashSet<AlarmMember>) {
+    let machine = database.machine();
     let raised: HashSet<AlarmMember> = machine.alarms().list(None).into_iter().collect();
     seen.extend(&raised);
     seen.retain(|alarm| {
@@ -86,28 +99,27 @@ fn look_at_alarms(metrics: &Metrics, member: &Shared, seen: &mut HashSet<AlarmMe
 }
 
 /// Exports the known members, including this one, and drops the series of removed ones.
-fn look_at_members(metrics: &Metrics, member: &Shared) {
-    let machine = member.machine.load();
+fn look_at_members(metrics: &Metrics, database: &Database, member_id: u64) {
+    let machine = database.machine();
     for known in machine.members().list() {
-        metrics.network.set_known(member.member_id, known.id, true);
+        metrics.network.set_known(member_id, known.id, true);
     }
-    metrics.forget_removed(member.member_id, |id| machine.members().is_removed(id));
+    metrics.forget_removed(member_id, |id| machine.members().is_removed(id));
 }
 
-fn sample_queues(metrics: &Metrics, member: &Shared) {
-    let (queues, machine) = (&metrics.queues, member.machine.load());
-    let Progress { committed, applied, .. } = member.progress();
+fn sample_queues(metrics: &Metrics, database: &Database, log: &LogClient) {
+    let (queues, machine) = (&metrics.queues, database.machine());
+    let Progress { committed, applied, .. } = log.progress();
     let pending = machine.buffer().pending();
-    queues.overload.connection_bytes.set(member.admission.connections.used_bytes() as i64);
-    queues.raft_inbox.set(member.log.queue_len() as i64);
+    queues.raft_inbox.set(log.backend().queue_len() as i64);
     queues.apply_backlog.set(committed.saturating_sub(applied) as i64);
     queues.engine_pending_ops.set(pending.ops as i64);
     queues.engine_pending_bytes.set(pending.bytes as i64);
     queues.leases.set(machine.leases().lock().len() as i64);
 }
 
-fn look_at_v2(metrics: &Metrics, member: &Shared) {
-    let (store, machine) = (&metrics.store, member.machine.load());
+fn look_at_v2(metrics: &Metrics, database: &Database) {
+    let (store, machine) = (&metrics.store, database.machine());
     // Held to the end, so that two scrapes do not add the same difference.
     let tree = machine.v2().lock();
     metrics.server.v2_written.set(i64::from(tree.is_in_use()));

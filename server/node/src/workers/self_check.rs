@@ -1,8 +1,8 @@
-//! The task that decides whether this member [redirects its clients](crate::shared::Redirection). It reads only atomics, so that a
+//! The task that decides whether this member [redirects its clients](crate::health::Redirection). It reads only atomics, so that a
 //! hung disk cannot stop it.
 
-use crate::shared::Shared;
-use std::sync::{Arc, atomic::Ordering};
+use crate::{cluster_view::ClusterView, health::Health, log_client::LogClient};
+use oxetcd_metrics::Metrics;
 use tokio::time::{Instant, MissedTickBehavior};
 
 const CHECKS_PER_ELECTION: u32 = 10;
@@ -23,28 +23,34 @@ impl Failures {
 }
 
 /// Never returns. Unless it `may_redirect`, it only measures a stall for the peers.
-pub(crate) async fn check_self(shared: Arc<Shared>, may_redirect: bool) {
-    let Shared { position, redirection, .. } = &*shared;
-    let mut timer = tokio::time::interval(shared.leadership.election / CHECKS_PER_ELECTION);
+pub(crate) async fn check_self(
+    log: &LogClient,
+    cluster: &ClusterView,
+    health: &Health,
+    metrics: &Metrics,
+    may_redirect: bool,
+) {
+    let redirection = health.redirection();
+    let mut timer = tokio::time::interval(log.leadership().election / CHECKS_PER_ELECTION);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut failures = Failures::default();
     let mut progressed_at = Instant::now();
     loop {
         timer.tick().await;
-        let has_leader = position.leader.load(Ordering::Relaxed) != 0;
-        let has_progressed = position.has_progressed.swap(false, Ordering::Relaxed);
+        let has_leader = log.progress().leader != 0;
+        let has_progressed = health.take_progress();
         if has_progressed {
             progressed_at = Instant::now();
         }
-        position.stalled_ms.store(progressed_at.elapsed().as_millis() as u64, Ordering::Relaxed);
+        health.set_stalled(progressed_at.elapsed());
         // No other member could serve a sole voter's clients.
-        let is_exempt = position.is_sole_voter.load(Ordering::Relaxed);
+        let is_exempt = cluster.is_sole_voter();
         let redirects = failures.count(has_leader && has_progressed || is_exempt) && may_redirect;
         if redirects == redirection.is_on() {
             continue;
         }
         redirection.set(redirects);
-        shared.metrics.server.redirecting_clients.set(i64::from(redirects));
+        metrics.server.redirecting_clients.set(i64::from(redirects));
         if redirects {
             let reason = if has_leader { "the raft loop is stalled: check the disk" } else { "no leader" };
             tracing::warn!(reason, "redirecting clients to other members");

@@ -6,8 +6,9 @@
 use crate::{
     FatalError,
     bootstrap::{install, members},
+    cluster_view::ClusterView,
+    database::Database,
     log::Snapshot,
-    shared::Shared,
 };
 use oxetcd_consensus::raftpb::SnapshotMetadata;
 use oxetcd_datadir::EngineHome;
@@ -31,6 +32,8 @@ pub(crate) struct SnapshotInstall {
     /// The directory of the current engine.
     pub(crate) dir: Option<PathBuf>,
     pub(crate) leases: LeaseConfig,
+    /// The size of the parts in which the new store reads large ranges.
+    pub(crate) part_bytes: usize,
 }
 
 impl SnapshotInstall {
@@ -40,10 +43,11 @@ impl SnapshotInstall {
     /// When the snapshot's database is missing or damaged, or the engine fails. Both are fatal.
     pub(crate) fn restore(
         &mut self,
-        shared: &Shared,
+        database: &Database,
+        cluster: &ClusterView,
         snapshot: &Snapshot,
     ) -> Result<Option<Compaction>, FatalError> {
-        shared.check_files()?;
+        database.check_files()?;
         let conf_state = snapshot.conf_state.as_deref().map(oxetcd_datadir::decode_conf_state).transpose()?;
         let metadata =
             &SnapshotMetadata { index: Some(snapshot.index), term: Some(snapshot.term), conf_state };
@@ -54,15 +58,9 @@ impl SnapshotInstall {
         members::establish_received(&buffer, self.home.snap_dir(), metadata)?;
         let (machine, compaction) =
             Machine::open_with(buffer, self.leases, |buffer, leased| keys.open(buffer, leased))?;
-        shared.meter(&machine);
-        let machine = Arc::new(machine);
-        machine.store().set_part_bytes(shared.admission.memory.part_bytes());
-        // Locked before the swap, so that no watch starts or ends on the new tree before it has the old one's watchers.
-        let mut tree = machine.v2().lock();
-        let old = shared.machine.swap(machine.clone());
-        tree.adopt_watchers(&mut old.v2().lock());
-        drop(tree);
-        shared.update_role();
+        machine.store().set_part_bytes(self.part_bytes);
+        let old = database.replace_machine(machine);
+        cluster.update_role();
         let old_dir = std::mem::replace(&mut self.dir, installed.dir);
         retire(&old, old_dir);
         if !self.home.is_volatile() {

@@ -12,13 +12,18 @@ mod redirector;
 
 pub use later::LaterEvents;
 
-use crate::{Error, ErrorKind, authz::Context, shared::Shared};
+use crate::{
+    Error, ErrorKind,
+    authz::{Authorizer, Context},
+    handles::ReadPath,
+    health::Health,
+};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use later::Message;
 use meter::{Kind, WatchMeter};
 use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
-use oxetcd_watch::{Frame, Frames, Header, QueueLimit, ReplyQueue, WatchReply};
+use oxetcd_watch::{Frame, Frames, Header, Hub, QueueLimit, ReplyQueue, WatchReply};
 use permissions::Permissions;
 use previous::{Lookups, Pending};
 use prost::Message as _;
@@ -32,6 +37,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{self, Poll, ready},
+    time::Duration,
 };
 use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -41,7 +47,12 @@ const BATCH: usize = 256;
 
 /// Watches keys. Each watcher needs read permission on its range, and is cancelled when its user loses that.
 #[derive(Clone, Copy)]
-pub struct Watches<'a>(pub(super) &'a Arc<Shared>);
+pub struct Watches<'a> {
+    pub(crate) authorizer: &'a Arc<Authorizer>,
+    pub(crate) health: &'a Arc<Health>,
+    pub(crate) hub: &'a Weak<Hub>,
+    pub(crate) reads: &'a Arc<ReadPath>,
+}
 
 /// What a protocol adds to a stream.
 #[doc(hidden)]
@@ -73,7 +84,7 @@ struct Session {
 impl Watches<'_> {
     /// Whether the events that streams hold exceed their part of the memory budget.
     pub fn is_overdrawn(self) -> bool {
-        self.0.hub.get().and_then(Weak::upgrade).is_some_and(|hub| hub.is_overdrawn())
+        self.hub.upgrade().is_some_and(|hub| hub.is_overdrawn())
     }
 
     /// Opens a stream that serves `requests`. When `requests` ends, the watchers keep running; when it yields
@@ -96,9 +107,9 @@ impl Watches<'_> {
         closing: CancellationToken,
         options: WatchStreamOptions,
     ) -> Result<WatchStream, Error> {
-        let hub = self.0.hub.get().and_then(Weak::upgrade).ok_or(Error::Stopped)?;
+        let hub = self.hub.upgrade().ok_or(Error::Stopped)?;
         let queue = Arc::new(ReplyQueue::new(QueueLimit::default()));
-        let (stream, permissions) = (hub.open(queue.clone()), Permissions::new(self.0.clone()));
+        let (stream, permissions) = (hub.open(queue.clone()), Permissions::new(self.authorizer.clone()));
         let session = Arc::new(Session {
             queue,
             stream,
@@ -109,12 +120,19 @@ impl Watches<'_> {
             has_panicked: AtomicBool::new(false),
         });
         let done = CancellationToken::new();
-        let redirector = Redirector::new(self.0, &session, &context, options.requires_leader);
+        let redirector = Redirector::new(self.health, &session, &context, options.requires_leader);
         // Only the whole stream is redirected. A single watcher's error would cancel it for good.
         let context = context.with_retries(false);
-        let lookups = Lookups::new(self.0.clone(), &context);
-        let receiver =
-            Receiver::new(self.0.clone(), context, session.clone(), done.clone(), options.on_create);
+        let lookups = Lookups::new(self.reads.clone(), &context);
+        let interval = Duration::from_millis(self.reads.limits().watch_progress_interval_ms);
+        let receiver = Receiver::new(
+            self.authorizer.logins().changes(),
+            interval,
+            context,
+            session.clone(),
+            done.clone(),
+            options.on_create,
+        );
         let failed = session.clone();
         crate::tasks::job(
             "watch-stream",
@@ -125,16 +143,16 @@ impl Watches<'_> {
             },
         );
         Ok(WatchStream {
-            shared: self.0.clone(),
+            reads: self.reads.clone(),
             session,
-            limit_bytes: self.0.limits().max_message_bytes(),
+            limit_bytes: self.reads.limits().max_message_bytes(),
             replies: VecDeque::new(),
             lookups,
             frames: None,
             lookup: None,
             looked_up: Vec::new().into_iter(),
             ended: false,
-            meter: WatchMeter::new(self.0.metrics()),
+            meter: WatchMeter::new(self.reads.metrics()),
             _done: done.drop_guard(),
         })
     }
@@ -142,7 +160,7 @@ impl Watches<'_> {
 
 /// The responses of a watch stream, each an encoded [`WatchResponse`]. Dropping it cancels its watchers.
 pub struct WatchStream {
-    shared: Arc<Shared>,
+    reads: Arc<ReadPath>,
     session: Arc<Session>,
     limit_bytes: usize,
     /// Replies that were taken from the queue and have passed the permission check.
@@ -199,7 +217,7 @@ impl WatchStream {
                 continue;
             }
             if !self.replies.is_empty() {
-                let ResponseHeader { cluster_id, member_id, raft_term, .. } = self.shared.header();
+                let ResponseHeader { cluster_id, member_id, raft_term, .. } = self.reads.header();
                 let (header, limit_bytes) = (Header { cluster_id, member_id, raft_term }, self.limit_bytes);
                 let frames = |reply: WatchReply| reply.into_frames(header, limit_bytes);
                 self.lookup = self.lookups.begin(&self.replies, frames);

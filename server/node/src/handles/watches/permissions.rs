@@ -8,8 +8,7 @@
 
 use crate::{
     Error, ErrorKind,
-    authz::{self, Context},
-    shared::Shared,
+    authz::{self, Authorizer, Context},
 };
 use oxetcd_api::{KeyRange, etcdserverpb::WatchCreateRequest};
 use oxetcd_auth::{AuthError, Caller};
@@ -26,7 +25,7 @@ use std::{
 
 /// The users on whose permissions a stream's watchers depend.
 pub(super) struct Permissions {
-    shared: Arc<Shared>,
+    authorizer: Arc<Authorizer>,
     watchers: Mutex<Watchers>,
     /// The [`auth_state`] at the last check.
     checked: AtomicU64,
@@ -87,8 +86,8 @@ fn has_lost_permission(machine: &Machine, user: &str, range: &KeyRange) -> bool 
 struct CancelReason(Error);
 
 impl Permissions {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Permissions { shared, watchers: Mutex::default(), checked: AtomicU64::new(0) }
+    pub(super) fn new(authorizer: Arc<Authorizer>) -> Self {
+        Permissions { authorizer, watchers: Mutex::default(), checked: AtomicU64::new(0) }
     }
 
     /// Creates a watcher if the caller may read its range, and returns its id.
@@ -98,12 +97,12 @@ impl Permissions {
         context: &Context,
         request: &WatchCreateRequest,
     ) -> Result<i64, ErrorKind> {
-        let mut caller = context.caller(&self.shared).await;
+        let mut caller = context.caller(&self.authorizer).await;
         if let (Ok(Some(caller)), Some(_)) = (&mut caller, &context.identified) {
             // This caller depends on no token that a concurrent change could outdate.
             caller.revision = u64::MAX;
         }
-        let machine = self.shared.machine();
+        let machine = self.authorizer.machine();
         let (before, mut authorized) = (auth_state(&machine), None);
         // Held until the watcher is registered here, or the sending half could miss it.
         let mut watchers = self.watchers.lock();
@@ -128,7 +127,7 @@ impl Permissions {
         watchers.users.entry(user.clone()).or_default();
         watchers.allowed.insert(id, (user, range));
         // The permission may have been revoked between the check and the creation.
-        if auth_state(&self.shared.machine()) != before || before & 1 == 0 {
+        if auth_state(&self.authorizer.machine()) != before || before & 1 == 0 {
             watchers.users.values_mut().for_each(|checked| *checked = None);
             self.recheck_all(stream, &mut watchers);
         }
@@ -142,7 +141,7 @@ impl Permissions {
         let mut watchers = self.watchers.lock();
         let allowed = watchers.allowed.remove(&id);
         if stream.cancel(id) {
-            let machine = self.shared.machine();
+            let machine = self.authorizer.machine();
             let is_revoked =
                 allowed.is_some_and(|(user, range)| has_lost_permission(&machine, &user, &range));
             watchers.ending.entry(id).or_default().add(is_revoked);
@@ -151,19 +150,19 @@ impl Permissions {
 
     /// Whether the client could create its watchers again on a new stream. It opened this one with `token`.
     pub(super) fn would_pass_again(&self, token: Option<&str>) -> bool {
-        let machine = self.shared.machine();
+        let machine = self.authorizer.machine();
         let (auth, watchers) = (machine.auth(), self.watchers.lock());
         if !auth.is_enabled() {
             return true;
         }
         // A client with a password logs in again. But clientv3 can be given a JWT instead, and then has nothing else.
-        let can_log_in = self.shared.logins().are_simple()
+        let can_log_in = self.authorizer.logins().are_simple()
             && watchers
                 .login
                 .as_ref()
                 .is_some_and(|(user, known)| auth.password_of(user).is_ok_and(|(hash, _)| hash == *known));
         let is_valid = |token| {
-            let caller = self.shared.logins().caller(token, self.shared.now_ms());
+            let caller = self.authorizer.user_of(token);
             caller.is_some_and(|caller| caller.revision >= auth.revision())
         };
         !watchers.has_anonymous && (can_log_in || token.is_none_or(is_valid))
@@ -171,13 +170,13 @@ impl Permissions {
 
     /// Cancels the watchers whose users have lost their permission, if users or roles have changed.
     pub(super) fn recheck(&self, stream: &Stream) {
-        if self.checked.load(Ordering::Acquire) != auth_state(&self.shared.machine()) {
+        if self.checked.load(Ordering::Acquire) != auth_state(&self.authorizer.machine()) {
             self.recheck_all(stream, &mut self.watchers.lock());
         }
     }
 
     fn recheck_all(&self, stream: &Stream, watchers: &mut Watchers) {
-        let machine = self.shared.machine();
+        let machine = self.authorizer.machine();
         let state = auth_state(&machine);
         let Watchers { allowed, users, ending, .. } = watchers;
         for (user, checked) in users.iter_mut().filter(|_| state & 1 == 1) {

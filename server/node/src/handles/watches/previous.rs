@@ -11,13 +11,12 @@ use crate::{
     Error,
     authz::Context,
     handles::{
-        RangeRemainder,
+        RangeRemainder, ReadPath,
         event_reader::{EventReader, previous_len},
         read,
         segments::Segment,
     },
     overload::Client,
-    shared::Shared,
 };
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_admission::Account;
@@ -55,7 +54,7 @@ pub(super) type Pending = BoxFuture<'static, Result<Vec<Message>, Error>>;
 
 /// The state of one stream.
 pub(super) struct Lookups {
-    shared: Arc<Shared>,
+    reads: Arc<ReadPath>,
     client: Client,
     account: Option<Arc<Account>>,
     /// Whether the consumer takes [`LaterEvents`](super::LaterEvents). Otherwise all values are shared.
@@ -67,11 +66,11 @@ pub(super) struct Lookups {
 }
 
 impl Lookups {
-    pub(super) fn new(shared: Arc<Shared>, context: &Context) -> Self {
+    pub(super) fn new(reads: Arc<ReadPath>, context: &Context) -> Self {
         // A separate fair-queue identity, so that events do not queue behind the connection's reads.
         let client = Client::named("watch", context.client);
         Lookups {
-            shared,
+            reads,
             client,
             account: context.account.clone(),
             is_in_parts: false,
@@ -103,7 +102,7 @@ impl Lookups {
         let revision = first_revision(&events)?;
         // The watchers of one stream may be at different revisions.
         let oldest = sets.iter().filter_map(first_revision).min()?;
-        let machine = self.shared.machine().clone();
+        let machine = self.reads.machine().clone();
         let prefetches = !is_prefetched && machine.store().prefetch().is_some();
         if prefetches {
             let covered = sets.iter().map(EventSet::len).sum::<usize>().min(LOOKUPS_PER_TURN);
@@ -135,12 +134,12 @@ impl Lookups {
                 prefetches,
             })
         };
-        let shared = self.shared.clone();
+        let reads = self.reads.clone();
         Some(Box::pin(async move {
             if must_yield {
                 tokio::task::yield_now().await;
             }
-            detached_if_pending(Box::pin(async move { lookup().run(&shared).await })).await
+            detached_if_pending(Box::pin(async move { lookup().run(&reads).await })).await
         }))
     }
 }
@@ -181,7 +180,7 @@ struct Lookup {
 }
 
 impl Lookup {
-    async fn run(self: Arc<Self>, shared: &Arc<Shared>) -> Result<Vec<Message>, Error> {
+    async fn run(self: Arc<Self>, reads: &Arc<ReadPath>) -> Result<Vec<Message>, Error> {
         let bytes = if self.events.len() <= SHARED_EVENTS { self.lengths().sum() } else { usize::MAX };
         let (batch_events, batch_bytes) = match self.sets.len() > 1 && self.may_share(bytes) {
             true => {
@@ -194,7 +193,7 @@ impl Lookup {
         // Watchers of the same events wait for the first one's lookup, but a small one not for one that queues behind long reads.
         let _exclusive = match !is_short && self.may_share(bytes) {
             true => {
-                Some(shared.admission().exclusive(("previous", self.revision, self.is_small(bytes))).await)
+                Some(reads.admission().exclusive(("previous", self.revision, self.is_small(bytes))).await)
             }
             false => None,
         };
@@ -203,16 +202,16 @@ impl Lookup {
         }
         let read_here = || oxetcd_storage::without_blocking(|| self.read(bytes, SHORT_BATCH, &|| {}));
         let outcome = if is_short && let Some(done) = read_here() {
-            done.map_err(|error| shared.read_failed(error))
+            done.map_err(|error| reads.read_failed(error))
         } else {
-            Box::pin(self.clone().read_on_thread(shared, bytes, batch_events)).await
+            Box::pin(self.clone().read_on_thread(reads, bytes, batch_events)).await
         };
         Ok(match outcome? {
             Outcome::Read(messages) => messages,
             Outcome::Measured(reader, frames) => {
                 let segments = vec![Segment::Events(reader)];
                 let remainder =
-                    RangeRemainder::new(shared, self.client.clone(), self.machine.clone(), segments);
+                    RangeRemainder::new(reads, self.client.clone(), self.machine.clone(), segments);
                 let charge = self.account.as_ref().map(|account| account.charge(0).into());
                 Feed::in_parts(remainder, charge).divide(frames)
             }
@@ -222,25 +221,23 @@ impl Lookup {
     /// A reply that is a small read never waits behind long reads: unless a thread for those is idle, its batch stays small too.
     async fn read_on_thread(
         self: Arc<Self>,
-        shared: &Arc<Shared>,
+        reads: &Arc<ReadPath>,
         bytes: usize,
         batch_events: usize,
     ) -> Result<Outcome, Error> {
         let client = self.client.clone();
         let turn = if !self.is_small(bytes) {
-            Some(shared.admission().thread_for(&client).await)
+            Some(reads.admission().thread_for(&client).await)
         } else if batch_events > SMALL_BATCH.events {
-            shared.admission().thread_for(&client).now_or_never()
+            reads.admission().thread_for(&client).now_or_never()
         } else {
             None
         };
         match turn {
             Some(turn) => {
-                read::in_turn(shared, turn, move |_, pause| self.read(bytes, LONG_BATCH, pause)).await
+                read::in_turn(reads, turn, move |_, pause| self.read(bytes, LONG_BATCH, pause)).await
             }
-            None => {
-                read::as_small_read(shared, &client, move |_| self.read(bytes, SMALL_BATCH, &|| {})).await
-            }
+            None => read::as_small_read(reads, &client, move |_| self.read(bytes, SMALL_BATCH, &|| {})).await,
         }
     }
 

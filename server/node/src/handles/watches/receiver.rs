@@ -1,7 +1,7 @@
 //! The half of a watch stream that serves the client's requests.
 
 use super::{OnCreate, Session, redirector::Redirector};
-use crate::{authz::Context, observe::spans, shared::Shared};
+use crate::{authz::Context, observe::spans};
 use futures::{StreamExt, future::OptionFuture, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use oxetcd_metrics::ChildSpan;
@@ -17,7 +17,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 type Requests = BoxStream<'static, Result<WatchRequest, ()>>;
 
 pub(super) struct Receiver {
-    shared: Arc<Shared>,
+    auth_changes: watch::Receiver<u64>,
+    progress_interval: Duration,
     context: Context,
     session: Arc<Session>,
     /// Cancelled when the sending half is dropped.
@@ -29,13 +30,14 @@ pub(super) struct Receiver {
 
 impl Receiver {
     pub(super) fn new(
-        shared: Arc<Shared>,
+        auth_changes: watch::Receiver<u64>,
+        progress_interval: Duration,
         context: Context,
         session: Arc<Session>,
         done: CancellationToken,
         on_create: Option<OnCreate>,
     ) -> Self {
-        Receiver { shared, context, session, done, spans: HashMap::new(), on_create }
+        Receiver { auth_changes, progress_interval, context, session, done, spans: HashMap::new(), on_create }
     }
 
     /// Serves `requests` until the stream ends or is redirected. Both run in one task, so no watcher is created between the
@@ -51,10 +53,8 @@ impl Receiver {
     async fn receive(&mut self, mut requests: Requests, redirector: Option<&Redirector>) {
         let session = self.session.clone();
         let Session { queue, stream, permissions, taken, closing, .. } = &*session;
-        let mut auth_changes = self.shared.logins().changes();
         // The jitter keeps streams from sending their progress notifications at the same time.
-        let interval = Duration::from_millis(self.shared.limits().watch_progress_interval_ms);
-        let period = progress_period(interval, rand::random());
+        let period = progress_period(self.progress_interval, rand::random());
         let mut ticks = tokio::time::interval_at(Instant::now() + period, period);
         let mut is_receiving = true;
         let mut recheck_at = None;
@@ -75,7 +75,7 @@ impl Receiver {
                     Some(Err(())) => return queue.close(),
                 },
                 _ = ticks.tick() => stream.tick(),
-                () = auth_change(&mut auth_changes, &mut recheck_at) => {
+                () = auth_change(&mut self.auth_changes, &mut recheck_at) => {
                     #[cfg(feature = "failpoints")]
                     crate::overload::background::failpoint("beforeWatchPermissionCheck").await;
                     permissions.recheck(stream);
@@ -115,7 +115,7 @@ async fn auth_change(changes: &mut watch::Receiver<u64>, not_before: &mut Option
         tokio::time::sleep_until(at).await;
         *not_before = None;
     }
-    // The sender lives as long as the member's state, which the receiver holds.
+    // The sender lives as long as the authorizer, which the stream's permissions hold.
     let _ = changes.changed().await;
     *not_before = Some(Instant::now() + RECHECK_INTERVAL);
 }

@@ -1,4 +1,4 @@
-//! Ends a stream while this member [redirects](crate::shared::Redirection), so that its client resumes it at another.
+//! Ends a stream while this member [redirects](crate::health::Redirection), so that its client resumes it at another.
 //!
 //! etcd ends no stream for that, so a stream stays whenever the move could harm one of its watchers: see
 //! `docs/design/sick-members.md`.
@@ -6,8 +6,8 @@
 use super::Session;
 use crate::{
     authz::Context,
+    health::{Health, Retries},
     overload::background,
-    shared::{Retries, Shared},
 };
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
 use oxetcd_transport::server::Remote;
@@ -18,7 +18,7 @@ use tokio::{sync::Notify, time::Instant};
 
 /// The redirection of one stream.
 pub(super) struct Redirector {
-    shared: Arc<Shared>,
+    health: Arc<Health>,
     session: Arc<Session>,
     client: Remote,
     /// The token with which the stream was opened.
@@ -33,13 +33,13 @@ pub(super) struct Redirector {
 impl Redirector {
     /// `None` for a client that would not resume its stream.
     pub(super) fn new(
-        shared: &Arc<Shared>,
+        health: &Arc<Health>,
         session: &Arc<Session>,
         context: &Context,
         requires_leader: bool,
     ) -> Option<Self> {
         (context.retries != Retries::Never).then(|| Redirector {
-            shared: shared.clone(),
+            health: health.clone(),
             session: session.clone(),
             client: context.client,
             token: context.token().map(str::to_owned),
@@ -55,7 +55,7 @@ impl Redirector {
     /// revision, and then get past events or end as compacted. So it first waits for its stream to move. It does not if its client
     /// insists: without a quorum it must open here, as with etcd.
     pub(super) async fn admit(&self, create: &WatchCreateRequest) {
-        let redirection = &self.shared.redirection;
+        let redirection = self.health.redirection();
         let (start, current) = (create.start_revision, self.session.stream.history().current_revision());
         // A later start revision shows that the other members work, and have what the client wants.
         if (1..=current + 1).contains(&start) {
@@ -73,7 +73,7 @@ impl Redirector {
     /// Resolves when it has ended the stream. A stream that stays is considered again after each hold.
     pub(super) async fn run(&self) {
         loop {
-            self.shared.redirection.due(Retries::Promptly).await;
+            self.health.redirection().due(Retries::Promptly).await;
             // Boxed, because every stream would pay for its size.
             if Box::pin(self.may_move()).await {
                 break;
@@ -88,10 +88,10 @@ impl Redirector {
     async fn may_move(&self) -> bool {
         let Session { stream, .. } = &*self.session;
         // The limit is for a client that never stops creating watchers.
-        let _ = tokio::time::timeout(self.shared.leadership.election, self.until_idle()).await;
+        let _ = tokio::time::timeout(self.health.redirection().election_timeout(), self.until_idle()).await;
         // Such a stream loses nothing, and its first watcher may wait for a login that this member has not applied.
         if stream.is_empty() {
-            return self.shared.redirection.is_on();
+            return self.health.redirection().is_on();
         }
         if !self.would_be_admitted().await {
             return false;
@@ -100,13 +100,13 @@ impl Redirector {
             let session = self.session.clone();
             background::run(move || session.stream.check_creations()).await;
         }
-        self.shared.redirection.is_on() && stream.resumption() == Resumption::Safe
+        self.health.redirection().is_on() && stream.resumption() == Resumption::Safe
     }
 
     /// Waits until the client has asked for no history for a hold. It resumes its watchers one by one, and without a quorum no
     /// other member would keep the stream longer.
     async fn until_idle(&self) {
-        let hold = self.shared.redirection.shortest_hold();
+        let hold = self.health.redirection().shortest_hold();
         let idle_at = || self.history_requested.lock().map(|requested| requested + hold);
         while let Some(at) = idle_at().filter(|at| *at > Instant::now()) {
             tokio::time::sleep_until(at).await;
@@ -115,8 +115,8 @@ impl Redirector {
 
     /// Whether every member that the client may pick would accept its watchers. clientv3 gives them up after a refusal.
     async fn would_be_admitted(&self) -> bool {
-        !self.shared.has_started_learner()
+        !self.health.has_started_learner()
             && self.session.permissions.would_pass_again(self.token.as_deref())
-            && (!self.requires_leader || self.shared.do_all_have_leader().await)
+            && (!self.requires_leader || self.health.do_all_have_leader().await)
     }
 }

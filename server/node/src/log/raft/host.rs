@@ -76,17 +76,17 @@ mod tests {
             |request| _ = request.auth_role_delete.get_or_insert_default(),
         ];
         with_member(async |node, log| {
-            let shared = &node.0;
-            let host = ReplicaHost { sink: &**shared, peers: &shared.peers };
+            let client = &node.0.log;
+            let host = ReplicaHost { sink: &*node.0.sink, peers: node.0.cluster.transport() };
             log.drops_all.store(true, Ordering::Relaxed);
             let mut proposals = vec![
-                shared.submit_v2(Request::default(), None)?,
-                shared.submit_change(MemberChange::Remove(1))?,
+                client.submit_v2(Request::default(), None)?,
+                client.submit_change(MemberChange::Remove(1))?,
             ];
             for fill in kinds {
                 let mut request = InternalRaftRequest::default();
                 fill(&mut request);
-                proposals.push(shared.submit(request)?);
+                proposals.push(client.submit(request)?);
             }
             log.drops_all.store(false, Ordering::Relaxed);
             for (number, proposal) in proposals.into_iter().enumerate() {

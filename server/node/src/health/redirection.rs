@@ -10,10 +10,7 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
-use tokio::{
-    sync::{Mutex, Notify},
-    time::Instant,
-};
+use tokio::{sync::Notify, time::Instant};
 
 /// A call is held for this fraction of its remaining time. Its attempts then outlast a deadline of two minutes.
 const HOLDS_PER_DEADLINE: u32 = 20;
@@ -39,8 +36,6 @@ pub(crate) struct Redirection {
     is_on: AtomicBool,
     changed: Notify,
     election: Duration,
-    /// When the members were last asked whether they have a leader, and whether all had.
-    pub(super) leader_survey: Mutex<Option<(Instant, bool)>>,
     /// By connection: when it last asked for a watcher without stored history, and how often in a row.
     watch_attempts: parking_lot::Mutex<HashMap<Remote, (Instant, u32)>>,
 }
@@ -51,7 +46,6 @@ impl Redirection {
             is_on: AtomicBool::new(false),
             changed: Notify::new(),
             election,
-            leader_survey: Mutex::default(),
             watch_attempts: parking_lot::Mutex::default(),
         }
     }
@@ -63,6 +57,10 @@ impl Redirection {
     pub(crate) fn set(&self, is_on: bool) {
         self.is_on.store(is_on, Ordering::SeqCst);
         self.changed.notify_waiters();
+    }
+
+    pub(crate) fn election_timeout(&self) -> Duration {
+        self.election
     }
 
     /// The least time that a call waits for a recovery before it is redirected.

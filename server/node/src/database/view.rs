@@ -3,7 +3,8 @@
 //! Engines retain the data of an open view, so a long-lived one costs disk space. Metrics therefore report how many are
 //! open, and for how long.
 
-use super::{Shared, Shutdown, damage};
+use super::{Database, damage};
+use crate::tasks::Shutdown;
 use oxetcd_datadir::Export;
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::{Buffer, Checkpoint, FileCopy, Table, Visit};
@@ -33,16 +34,16 @@ impl OpenView {
     ///
     /// # Errors
     /// When the engine fails.
-    pub(crate) fn guarded(member: &Shared) -> oxetcd_storage::Result<OpenView> {
-        let buffer = member.machine().buffer().clone();
+    pub(crate) fn guarded(database: &Database) -> oxetcd_storage::Result<OpenView> {
+        let buffer = database.machine().buffer().clone();
         let guarded = Guarded {
-            _reader: member.snapshot_readers.clone(),
+            _reader: database.long_reader(),
             checkpoint: buffer.checkpoint()?,
-            shutdown: member.shutdown.clone(),
-            member_id: member.member_id,
-            quota_bytes: member.limits.quota_bytes,
+            shutdown: database.shutdown.clone(),
+            member_id: database.member_id,
+            quota_bytes: database.quota_bytes,
         };
-        OpenView::over(Box::new(guarded), &buffer, member.metrics())
+        OpenView::over(Box::new(guarded), &buffer, &database.metrics)
     }
 
     fn over(
@@ -78,7 +79,7 @@ struct Guarded {
     shutdown: Shutdown,
     member_id: u64,
     quota_bytes: Option<u64>,
-    /// See [`Shared::snapshot_readers`].
+    /// See [`Database::long_reader`].
     _reader: Arc<()>,
 }
 

@@ -1,7 +1,13 @@
-//! Tests of `net`. Inside that module they would be deprecated too.
+//! Tests of `net` and `state`. Inside those modules they would be deprecated too.
 
 use super::net::{Answer, ConnectionLimits, Handler, Remote, bind_all, boxed, serve};
+use super::state::Shared;
+use crate::{
+    Node,
+    startup::tests::{Outcome, with_member},
+};
 use hyper::{Request, Response, body::Incoming};
+use oxetcd_api::etcdserverpb::{InternalRaftRequest, PutRequest};
 use std::{sync::Arc, time::Duration};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_util::sync::CancellationToken;
@@ -26,4 +32,19 @@ async fn an_old_handler_is_served_and_sees_its_client() {
     let mut response = String::new();
     client.read_to_string(&mut response).await.expect("a response");
     assert!(response.ends_with(&client.local_addr().expect("an address").to_string()), "{response}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_facade_shows_the_state_of_the_running_member() -> Outcome {
+    with_member(async |node, _| {
+        let shared = Arc::new(Shared::over(node.0.clone()));
+        let before = shared.machine.load().store().revision();
+        let put = Some(PutRequest::new("key", "value"));
+        shared.propose(InternalRaftRequest { put, ..Default::default() })?.await?;
+        shared.barrier().await?;
+        assert_eq!(shared.machine.load().store().revision(), before + 1);
+        assert_eq!(Node::from(shared).member_id(), node.member_id());
+        Ok(())
+    })
+    .await
 }

@@ -1,6 +1,6 @@
 //! What a member tells the others outside raft. Neither end waits for a disk or a raft loop.
 
-use super::Shared;
+use super::Health;
 use crate::peer::{PeerRequest, routes::MEMBER_REPORT};
 use futures::future::join_all;
 use http::StatusCode;
@@ -31,36 +31,39 @@ pub(crate) struct MemberReport {
     pub(crate) is_leader_pinned: bool,
 }
 
-impl Shared {
+impl Health {
     pub(crate) fn own_report(&self) -> MemberReport {
-        let Shared { candidacy, redirection, .. } = self;
-        let progress = self.progress();
-        let sync_ms = candidacy.disk.lock().sync_ms();
+        let progress = self.log.progress();
         MemberReport {
-            cluster_id: self.cluster_id,
-            id: self.member_id,
+            cluster_id: self.cluster.cluster_id(),
+            id: self.cluster.member_id(),
             term: progress.term,
             leader: progress.leader,
             applied: progress.applied,
-            connected: self.connected(),
-            sync_ms,
-            stalled_ms: self.position.stalled_ms.load(Ordering::Relaxed),
-            priority: candidacy.priority,
-            may_lead: !(candidacy.stopping.is_cancelled() || candidacy.is_demoted() || redirection.is_on()),
-            is_leader_pinned: candidacy.is_leader_pinned(),
+            connected: self.cluster.connected(),
+            sync_ms: self.sync_ms(),
+            stalled_ms: self.stalled_ms.load(Ordering::Relaxed),
+            priority: self.priority,
+            may_lead: !(self.stopping.is_cancelled() || self.is_demoted() || self.redirection.is_on()),
+            is_leader_pinned: self.is_leader_pinned(),
         }
+    }
+
+    /// Whether clients can reach a learner: one has published its client URLs.
+    pub(crate) fn has_started_learner(&self) -> bool {
+        self.cluster.members().iter().any(|member| member.is_learner && !member.client_urls.is_empty())
     }
 
     /// Whether this member and every other voter say that they have a leader. All callers within a hold share one survey.
     pub(crate) async fn do_all_have_leader(&self) -> bool {
-        if self.progress().leader == 0 {
+        if self.log.progress().leader == 0 {
             return false;
         }
-        let mut survey = self.redirection.leader_survey.lock().await;
+        let mut survey = self.leader_survey.lock().await;
         if let Some((_, result)) = survey.filter(|(at, _)| at.elapsed() < self.redirection.shortest_hold()) {
             return result;
         }
-        let others = self.voters().into_iter().filter(|id| *id != self.member_id);
+        let others = self.cluster.voters().into_iter().filter(|id| *id != self.cluster.member_id());
         let reports = join_all(others.map(|id| self.report_of(id))).await;
         let result = reports.iter().all(|report| report.as_ref().is_some_and(|report| report.leader != 0));
         *survey = Some((Instant::now(), result));
@@ -70,10 +73,10 @@ impl Shared {
     /// `None` from an official member, an earlier release, another process at the member's URL, or none.
     pub(crate) async fn report_of(&self, id: u64) -> Option<MemberReport> {
         let request =
-            PeerRequest::post(MEMBER_REPORT, "application/json", "").within(self.leadership.election);
+            PeerRequest::post(MEMBER_REPORT, "application/json", "").within(self.log.leadership().election);
         let response =
-            self.ask(id, request).await.ok().filter(|response| response.status == StatusCode::OK)?;
+            self.cluster.ask(id, request).await.ok().filter(|response| response.status == StatusCode::OK)?;
         let report: MemberReport = serde_json::from_slice(&response.body).ok()?;
-        (report.cluster_id == self.cluster_id && report.id == id).then_some(report)
+        (report.cluster_id == self.cluster.cluster_id() && report.id == id).then_some(report)
     }
 }

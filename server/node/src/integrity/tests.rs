@@ -1,13 +1,9 @@
 //! What the checks ask of official members, shown by peers that answer as those do.
 
-use super::{GateHost, deferred, peers::ask_all};
-use crate::{
-    shared::Shared,
-    startup::tests::{Outcome, with_member},
-};
+use super::{Integrity, deferred, peers::ask_all};
+use crate::startup::tests::{Outcome, with_member};
 use oxetcd_gate::{Gate, Host, NO_RECORDS, Settings, Wait};
-use oxetcd_machine::Member;
-use oxetcd_machine::MemberChange;
+use oxetcd_machine::{Member, MemberChange};
 use parking_lot::Mutex;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -32,7 +28,7 @@ struct Officials {
 
 impl Officials {
     /// Adds a leader and a follower with the data of `member` to its cluster.
-    async fn join(member: &Arc<Shared>) -> Arc<Self> {
+    async fn join(member: &Integrity) -> Arc<Self> {
         let hash = member.hash_in_background(0).await.unwrap().0.etcd.hash;
         let officials = Arc::new(Officials { hash, ..Officials::default() });
         for id in [LEADER, FOLLOWER] {
@@ -45,6 +41,7 @@ impl Officials {
                 }
             });
             member
+                .log
                 .submit_change(MemberChange::Add(Member { id, peer_urls, ..Member::default() }))
                 .unwrap()
                 .await
@@ -79,22 +76,22 @@ impl Officials {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn official_members_are_ranked_and_spared_scans() -> Outcome {
     with_member(async |node, _| {
-        let member = &node.0;
+        let member = &*node.0.integrity;
         let officials = Officials::join(member).await;
         let (election_timeout, request_timeout) = (SHORT * 100, SHORT * 100);
         let settings = Settings { is_enabled: true, is_requested: false, election_timeout, request_timeout };
-        let (gate, host) = (Gate::new(settings, None, Box::new(drop)), GateHost(member.clone()));
-        assert!(timeout(SHORT, deferred::confirms(&gate, &host)).await.is_err());
+        let gate = Gate::new(settings, None, Box::new(drop));
+        assert!(timeout(SHORT, deferred::confirms(&gate, member)).await.is_err());
         assert_eq!(officials.take(), []);
         ask_all(member, 1, Wait::WhileAlive).await;
         assert_eq!(officials.take(), [(FOLLOWER, 1), (LEADER, 1)]);
 
-        let follower = host.members().into_iter().find(|peer| peer.id == FOLLOWER).unwrap();
-        host.hash_of(&follower, NO_RECORDS, Wait::WhileAlive).await.unwrap();
+        let follower = member.members().into_iter().find(|peer| peer.id == FOLLOWER).unwrap();
+        member.hash_of(&follower, NO_RECORDS, Wait::WhileAlive).await.unwrap();
         assert_eq!(officials.take(), [(FOLLOWER, NO_RECORDS)]);
-        let machine = member.machine.load_full();
+        let machine = member.database.owned_machine();
         machine.store().compact(&machine.buffer().begin(), 1).unwrap();
-        host.hash_of(&follower, NO_RECORDS, Wait::WhileAlive).await.unwrap();
+        member.hash_of(&follower, NO_RECORDS, Wait::WhileAlive).await.unwrap();
         assert_eq!(officials.take(), [(FOLLOWER, 1)], "the hash of a compaction tells the revision");
         Ok(())
     })
@@ -104,24 +101,23 @@ async fn official_members_are_ranked_and_spared_scans() -> Outcome {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_abandoned_scan_holds_back_all_but_urgent_requests_to_official_members() -> Outcome {
     with_member(async |node, _| {
-        let member = &node.0;
+        let member = &*node.0.integrity;
         let officials = Officials::join(member).await;
-        let host = GateHost(member.clone());
         let [leader, follower] =
-            [LEADER, FOLLOWER].map(|id| host.members().into_iter().find(|peer| peer.id == id).unwrap());
+            [LEADER, FOLLOWER].map(|id| member.members().into_iter().find(|peer| peer.id == id).unwrap());
         let ask_until_received = async |peer, wait| {
             while officials.requests.lock().is_empty() {
-                assert!(host.hash_of(peer, 1, wait).await.is_err());
+                assert!(member.hash_of(peer, 1, wait).await.is_err());
             }
             officials.take()[0].0
         };
         let stall = officials.stall.write().await;
         assert_eq!(timeout(SHORT * 100, ask_until_received(&follower, Wait::AtMost(SHORT))).await?, FOLLOWER);
-        assert!(host.hash_of(&leader, 1, Wait::AtMost(SHORT)).await.is_err());
+        assert!(member.hash_of(&leader, 1, Wait::AtMost(SHORT)).await.is_err());
         assert_eq!(officials.take(), []);
         assert_eq!(timeout(SHORT * 100, ask_until_received(&leader, Wait::Urgent(SHORT))).await?, LEADER);
         drop(stall);
-        assert!(host.hash_of(&leader, 1, Wait::AtMost(SHORT * 100)).await.is_ok());
+        assert!(member.hash_of(&leader, 1, Wait::AtMost(SHORT * 100)).await.is_ok());
         Ok(())
     })
     .await

@@ -1,6 +1,7 @@
 //! The member, as its gate sees it.
 
 use super::{
+    Integrity,
     check::{is_raised, raise},
     peers::{self, Purpose},
     verdict::CLUSTER,
@@ -13,20 +14,18 @@ use crate::{
         lists::{ask_for_lists, of_cluster},
         quorum,
     },
+    health::MemberReport,
     log::raft::PeerGate,
     peer::{PeerRequest, routes::MEMBER_REPORT},
-    shared::{MemberReport, Shared},
 };
 use futures::{FutureExt, future::BoxFuture};
 use http::StatusCode;
 use oxetcd_gate::{
     Host, NoSample, OwnHash, Peer, Position, Rank, Refusal, Sample, Stop, Subject, Verdict, Wait,
 };
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-pub(crate) struct GateHost(pub(crate) Arc<Shared>);
-
-impl GateHost {
+impl Integrity {
     /// The error with which the member exits.
     pub(crate) fn error(&self, stop: Stop) -> FatalError {
         match stop {
@@ -37,46 +36,46 @@ impl GateHost {
     }
 }
 
-impl Host for GateHost {
+impl Host for Integrity {
     fn id(&self) -> u64 {
-        self.0.member_id
+        self.log.member_id()
     }
 
     fn members(&self) -> Vec<Peer> {
-        self.0.machine().members().list().iter().map(markers::peer).collect()
+        self.cluster.members().iter().map(markers::peer).collect()
     }
 
     fn revision(&self) -> i64 {
-        self.0.machine().store().revision()
+        self.database.machine().store().revision()
     }
 
     fn is_removed(&self, id: u64) -> bool {
-        self.0.machine().members().is_removed(id)
+        self.cluster.is_removed(id)
     }
 
     fn advertised_urls(&self, id: u64) -> Option<Vec<String>> {
-        self.0.peers.url_of(id).map(|url| vec![url])
+        self.cluster.transport().url_of(id).map(|url| vec![url])
     }
 
     fn applied(&self) -> Option<Position> {
-        let applied = self.0.machine().applied().ok()?;
+        let applied = self.database.machine().applied().ok()?;
         Some(Position { index: applied.index, term: applied.term })
     }
 
     /// The log reports no commit index until it hands over its first entries.
     fn committed(&self) -> u64 {
-        let progress = self.0.progress();
+        let progress = self.log.progress();
         progress.committed.max(progress.applied)
     }
 
     fn has_small_store(&self) -> bool {
-        self.0.has_small_store()
+        self.database.has_small_store()
     }
 
     /// A scan that finds damage stops the member; other errors only make the comparison inconclusive.
     fn own_hash(&self, revision: i64) -> BoxFuture<'_, Option<OwnHash>> {
         async move {
-            let (own, _) = self.0.hash_in_background(revision).await.ok()?;
+            let (own, _) = self.hash_in_background(revision).await.ok()?;
             let (compact_revision, revision) = (own.etcd.compact_revision, own.etcd.revision);
             Some(OwnHash {
                 accepted: own.accepted(),
@@ -89,11 +88,11 @@ impl Host for GateHost {
     }
 
     fn read_barrier(&self) -> BoxFuture<'_, bool> {
-        async { self.0.read_barrier().await.is_ok() }.boxed()
+        async { self.log.read_barrier().await.is_ok() }.boxed()
     }
 
     fn rank<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Rank> {
-        peers::rank(&self.0.peer_client, peer).boxed()
+        peers::rank(self.cluster.peer_client(), peer).boxed()
     }
 
     fn hash_of<'a>(
@@ -102,13 +101,13 @@ impl Host for GateHost {
         revision: i64,
         wait: Wait,
     ) -> BoxFuture<'a, Result<Sample, NoSample>> {
-        peers::ask(&self.0, peer, revision, wait, Purpose::Gate).boxed()
+        peers::ask(self, peer, revision, wait, Purpose::Gate).boxed()
     }
 
     fn members_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Vec<Peer>>> {
         async move {
-            let lists = ask_for_lists(&self.0.peer_client, &peer.urls, limit).await;
-            let list = of_cluster(&lists, self.0.cluster_id).next()?;
+            let lists = ask_for_lists(self.cluster.peer_client(), &peer.urls, limit).await;
+            let list = of_cluster(&lists, self.cluster.cluster_id()).next()?;
             Some(list.members.iter().map(markers::peer).collect())
         }
         .boxed()
@@ -117,7 +116,7 @@ impl Host for GateHost {
     fn position_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Position>> {
         async move {
             let request = PeerRequest::post(MEMBER_REPORT, "application/json", "").within(limit);
-            let reply = self.0.peer_client.ask_any(&peer.urls, &request).await.ok()?;
+            let reply = self.cluster.peer_client().ask_any(&peer.urls, &request).await.ok()?;
             let report: MemberReport = serde_json::from_slice(&reply.body).ok()?;
             // A field that is 0 may be missing from the answer, or not be known yet.
             let is_complete = report.id == peer.id && report.applied > 0 && report.term > 0;
@@ -128,8 +127,8 @@ impl Host for GateHost {
 
     fn has_removed<'a>(&'a self, peer: &'a Peer, id: u64, limit: Duration) -> BoxFuture<'a, Option<bool>> {
         async move {
-            let request = probe(id, peer.id, self.0.cluster_id).within(limit);
-            match self.0.peer_client.ask_any(&peer.urls, &request).await.ok()?.status {
+            let request = probe(id, peer.id, self.cluster.cluster_id()).within(limit);
+            match self.cluster.peer_client().ask_any(&peer.urls, &request).await.ok()?.status {
                 StatusCode::FORBIDDEN => Some(true),
                 StatusCode::NO_CONTENT => Some(false),
                 _ => None,
@@ -139,24 +138,25 @@ impl Host for GateHost {
     }
 
     fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool> {
-        quorum::catches_up(&self.0.peer_client, &peer.urls).boxed()
+        quorum::catches_up(self.cluster.peer_client(), &peer.urls).boxed()
     }
 
     fn gets_leader<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool> {
-        quorum::gets_leader(&self.0.peer_client, &peer.urls, self.0.cluster_id).boxed()
+        quorum::gets_leader(self.cluster.peer_client(), &peer.urls, self.cluster.cluster_id()).boxed()
     }
 
     fn store(&self, refusal: Refusal) {
-        let applied = self.0.machine().applied().ok();
-        self.0.store_refusal(
+        let applied = self.database.machine().applied().ok();
+        self.database.store_refusal(
             refusal,
             applied.map(|applied| Subject::Holds { index: applied.index, term: applied.term }),
         );
     }
 
     fn lift(&self) -> bool {
-        let cleared = Refusal::OF_DATA.into_iter().try_for_each(|refusal| self.0.clear_refusal(refusal));
-        cleared.map_err(|error| self.0.shutdown.fail(FatalError::from(error))).is_ok()
+        let cleared =
+            Refusal::OF_DATA.into_iter().try_for_each(|refusal| self.database.clear_refusal(refusal));
+        cleared.map_err(|error| self.tasks.shutdown().fail(FatalError::from(error))).is_ok()
     }
 
     fn report_waiting(&self, refusal: Refusal) {
@@ -165,11 +165,11 @@ impl Host for GateHost {
     }
 
     fn raise_alarm(&self, member: Option<u64>) {
-        raise(&self.0, member.unwrap_or(CLUSTER));
+        raise(self, member.unwrap_or(CLUSTER));
     }
 
     fn has_alarm(&self, member: u64) -> bool {
-        is_raised(&self.0, member)
+        is_raised(self, member)
     }
 
     fn now(&self) -> Duration {
@@ -184,6 +184,6 @@ impl Host for GateHost {
         &'a self,
         check: BoxFuture<'a, Result<Verdict, Stop>>,
     ) -> BoxFuture<'a, Option<Result<Verdict, Stop>>> {
-        peers::yielding_to_compaction(&self.0, check).boxed()
+        peers::yielding_to_compaction(self, check).boxed()
     }
 }

@@ -5,20 +5,23 @@
 //!
 //! The next start finds a damaged page again. Records that are well-formed but wrong it would serve, so proof of those is stored as a [`Finding`].
 //!
+//! The refusals of the integrity gate are stored here too, and [`markers`] reads them at the next start.
+//!
 //! A member whose records are in a shared database keeps running, and only the request fails. All members
 //! lack the same rows, none could start again, and this member's cache may hold the last copy of other lost
 //! rows.
 
-use super::{Shared, Shutdown};
-use crate::{DataError, Error, FatalError, advice::overrule};
+use super::Database;
+use crate::{DataError, Error, FatalError, advice::overrule, bootstrap::markers, tasks::Shutdown};
 use oxetcd_datadir::{Finding, index_cache::IndexCache};
+use oxetcd_gate::{Refusal, Subject};
 use oxetcd_machine::Failure;
 use oxetcd_mvcc::Error as StoreError;
 use oxetcd_storage::Error as EngineError;
 use rustix::io::Errno;
-use std::fmt::Display;
+use std::{fmt::Display, io};
 
-impl Shared {
+impl Database {
     /// Converts the error of a failed read. Stops the member if its database is damaged.
     pub(crate) fn read_failed(&self, error: StoreError) -> Error {
         if matches!(error, StoreError::Corrupt(_)) && !self.has_own_records() {
@@ -47,7 +50,7 @@ impl Shared {
         matches!(error, StoreError::Corrupt(_))
             && self.machine().buffer().engine().resumable().is_some_and(|engine| engine.token().is_some())
             // The token outlives the cache of a store that has become small.
-            && self.snap_dir.as_ref().is_some_and(|dir| IndexCache::path_beside(dir.path()).is_file())
+            && self.dir.as_ref().is_some_and(|dir| IndexCache::path_beside(dir.path()).is_file())
     }
 
     /// Stores the finding that the records differ from the index cache, and stops the member.
@@ -68,8 +71,8 @@ impl Shared {
     }
 
     /// Stores `finding`, and returns the advice for it; `None` if it cannot be stored.
-    pub(crate) fn store_finding(&self, finding: Finding) -> Option<String> {
-        let dir = self.snap_dir.as_ref()?;
+    fn store_finding(&self, finding: Finding) -> Option<String> {
+        let dir = self.dir.as_ref()?;
         // A directory that has replaced this member's must not inherit the finding.
         if let Err(error) = dir.check().and_then(|()| finding.store(dir.path())) {
             tracing::error!(%error, "cannot store that the data are corrupt; do not start this member on them again");
@@ -80,19 +83,33 @@ impl Shared {
         Some(advice)
     }
 
-    /// Stops the member if a read of the engine failed because the database is damaged.
-    pub(crate) fn check_engine_read(&self, error: &EngineError) {
-        if is_engine_damage(error) {
-            self.stop_damaged(error);
+    /// Stores `refusal`. A failure is only logged, since the member is stopping with a more useful error.
+    pub(crate) fn store_refusal(&self, refusal: Refusal, subject: Option<Subject>) {
+        let Some(marker) = markers::marker(refusal) else {
+            return drop(self.store_finding(Finding::Outvoted));
+        };
+        let Some(dir) = &self.dir else { return };
+        let (path, note) =
+            (marker.path(dir.path()), subject.map(|subject| subject.to_string()).unwrap_or_default());
+        // A directory that has replaced this member's must not inherit the marker.
+        match dir.check().and_then(|()| marker.store_noting(dir.path(), &note)) {
+            Ok(()) => tracing::warn!(path = %path.display(), "stored this refusal for later starts"),
+            Err(error) => {
+                tracing::error!(path = %path.display(), %error, "cannot store this refusal; do not start this member again")
+            }
         }
     }
 
-    pub(crate) fn stop_damaged(&self, error: &dyn Display) {
+    pub(crate) fn clear_refusal(&self, refusal: Refusal) -> io::Result<()> {
+        self.dir.as_ref().map_or(Ok(()), |dir| markers::clear(refusal, dir.path()))
+    }
+
+    pub(super) fn stop_damaged(&self, error: &dyn Display) {
         stop(&self.shutdown, self.member_id, error);
     }
 }
 
-pub(crate) fn stop(shutdown: &Shutdown, id: u64, error: &dyn Display) {
+pub(super) fn stop(shutdown: &Shutdown, id: u64, error: &dyn Display) {
     if shutdown.failure().is_none() {
         shutdown.fail(DataError::Damaged { id, message: error.to_string() });
     }
@@ -112,7 +129,7 @@ pub(crate) fn is_store_damage(error: &StoreError) -> bool {
 
 /// Whether `error` means that the database is damaged. Running out of descriptors, memory or reader slots
 /// does not: that is transient, and clients can cause it.
-pub(crate) fn is_engine_damage(error: &EngineError) -> bool {
+pub(super) fn is_engine_damage(error: &EngineError) -> bool {
     match error {
         error if error.is_unavailable() => false,
         EngineError::Corrupt(_) => true,

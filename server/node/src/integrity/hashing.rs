@@ -4,14 +4,13 @@
 //! Callers that ask for the same records share one *running* scan, which ends when the last of them has gone. No result is
 //! remembered, because a later check must read the disk again to find new damage.
 
-use super::Shared;
+use super::Integrity;
 use crate::{Error, overload::background};
 use futures::{
     FutureExt, TryFutureExt,
-    future::{BoxFuture, WeakShared},
+    future::{BoxFuture, OptionFuture, WeakShared},
 };
 use oxetcd_config::Config;
-use oxetcd_limits::Limit;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::HashPair;
 use parking_lot::Mutex;
@@ -24,8 +23,6 @@ use std::{
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A store up to this size is read in about a second even from a slow disk, so no check is put off or left out for its cost.
-const SMALL_STORE_BYTES: u64 = 128 << 20;
 /// The most concurrent scans. Scans have permits of their own, so that snapshots and defragmentations never
 /// wait for them.
 const SCANS: usize = 2;
@@ -46,7 +43,7 @@ struct Scope {
 }
 
 /// See the module's header.
-pub(crate) struct Hashing {
+pub(super) struct Hashing {
     running: Mutex<HashMap<Scope, WeakShared<BoxFuture<'static, Hashed>>>>,
     permits: Arc<Semaphore>,
     /// Held while an official member hashes for this one.
@@ -60,7 +57,7 @@ pub(crate) struct Hashing {
 }
 
 impl Hashing {
-    pub(crate) fn new(config: &Config) -> Self {
+    pub(super) fn new(config: &Config) -> Self {
         Hashing {
             running: Mutex::default(),
             permits: Arc::new(Semaphore::new(SCANS)),
@@ -85,15 +82,11 @@ impl Hashing {
     }
 }
 
-impl Shared {
-    pub(crate) fn has_small_store(&self) -> bool {
-        self.size().in_use_bytes <= Limit::SmallStoreBytes.cap(SMALL_STORE_BYTES)
-    }
-
+impl Integrity {
     /// Whether this member hashes its compactions without being asked by a peer. Only such a member asks
     /// others for their hashes; otherwise members would keep each other scanning forever.
-    pub(crate) fn wants_compaction_hashes(&self) -> bool {
-        self.hashing.is_compact_check_requested || self.has_small_store()
+    pub(super) fn wants_compaction_hashes(&self) -> bool {
+        self.hashing.is_compact_check_requested || self.database.has_small_store()
     }
 
     /// Decides whether the compaction at `revision`, which begins now, computes its hash.
@@ -114,23 +107,26 @@ impl Shared {
 
     /// Notes a peer's request for the hash at `revision`, if that is the revision of a compaction.
     pub(crate) fn note_hash_request(&self, revision: i64) {
-        if revision > 0 && revision == self.machine().store().compacted() && !self.has_small_store() {
+        if revision > 0
+            && revision == self.database.machine().store().compacted()
+            && !self.database.has_small_store()
+        {
             self.hashing.wanted_by_peers.store(HASHED_ON_REQUEST, Ordering::Relaxed);
         }
     }
 
     /// Makes the next compaction compute its hash.
-    pub(crate) fn hash_next_compaction(&self) {
+    pub(super) fn hash_next_compaction(&self) {
         self.hashing.wanted_by_peers.fetch_max(1, Ordering::Relaxed);
     }
 
     /// Waits until no official member hashes for this one.
-    pub(crate) async fn official_turn(&self) -> Option<OwnedSemaphorePermit> {
+    pub(super) async fn official_turn(&self) -> Option<OwnedSemaphorePermit> {
         self.hashing.official_turn.clone().acquire_owned().await.ok()
     }
 
     /// A count that rises whenever a caller gets a hash for which the records were read.
-    pub(crate) fn finished_scans(&self) -> u64 {
+    pub(super) fn finished_scans(&self) -> u64 {
         self.hashing.finished_scans.load(Ordering::Relaxed)
     }
 
@@ -138,14 +134,14 @@ impl Shared {
         self.hashing.finished_scans.fetch_add(1, Ordering::Relaxed);
         // A follower runs no periodic check: its scan is its whole part in the leader's. If that check is given up, the
         // leader reports it.
-        if self.leadership().seen().leader != self.member_id {
+        if self.log.leadership().seen().leader != self.log.member_id() {
             self.metrics.server.corruption_check_abandoned.set(0);
         }
     }
 
     /// [`oxetcd_mvcc::Store::hash_pair`] on a background thread. Dropping the future ends the scan, unless others wait for it.
-    pub(crate) async fn hash_in_background(self: &Arc<Self>, revision: i64) -> Hashed<Error> {
-        let machine = self.machine.load_full();
+    pub(crate) async fn hash_in_background(&self, revision: i64) -> Hashed<Error> {
+        let machine = self.database.owned_machine();
         let current = machine.store().revision();
         let compacted = machine.store().compacted();
         // This error must not be shared: a later caller would take it for proof that this member has lost the revision.
@@ -155,7 +151,7 @@ impl Shared {
         let is_current = revision == 0;
         let is_cached = machine.store().compaction_hashes().iter().any(|hash| hash.revision == revision);
         let reads_records = is_current || (revision >= compacted.max(1) && !is_cached);
-        let scan = || self.clone().run_hash(machine.clone(), revision, reads_records);
+        let scan = || self.run_hash(machine.clone(), revision, reads_records);
         // A request that needs no scan is not shared: its caller wants the store's revision as of its own
         // call.
         if !reads_records {
@@ -172,19 +168,25 @@ impl Shared {
         hashed.inspect(|_| self.note_finished_scan())
     }
 
-    async fn run_hash(
-        self: Arc<Self>,
+    fn run_hash(
+        &self,
         machine: Arc<Machine>,
         revision: i64,
         needs_permit: bool,
-    ) -> Hashed<Error> {
-        let permit =
-            if needs_permit { self.hashing.permits.clone().acquire_owned().await.ok() } else { None };
-        let hashed = background::cancellable(move |end_if_cancelled| {
-            let _permit = permit;
-            machine.store().hash_pair(revision, end_if_cancelled).map_err(|error| self.read_failed(error))
-        });
-        hashed.await.ok_or(Error::Stopped)?
+    ) -> impl Future<Output = Hashed<Error>> + use<> {
+        let permits = needs_permit.then(|| self.hashing.permits.clone());
+        let database = self.database.clone();
+        async move {
+            let permit = OptionFuture::from(permits.map(Semaphore::acquire_owned)).await;
+            let hashed = background::cancellable(move |end_if_cancelled| {
+                let _permit = permit;
+                machine
+                    .store()
+                    .hash_pair(revision, end_if_cancelled)
+                    .map_err(|error| database.read_failed(error))
+            });
+            hashed.await.ok_or(Error::Stopped)?
+        }
     }
 }
 

@@ -1,12 +1,9 @@
 //! Fetches the other members' hashes.
 
-use super::GateHost;
-use crate::{
-    peer::{
-        AskError, PeerClient, PeerRequest,
-        routes::{GATE_HEADER, LEASE_RENEW, PROTOBUF, V2_SUPPORTED},
-    },
-    shared::Shared,
+use super::Integrity;
+use crate::peer::{
+    AskError, PeerClient, PeerRequest,
+    routes::{GATE_HEADER, LEASE_RENEW, PROTOBUF, V2_SUPPORTED},
 };
 use futures::FutureExt;
 use http::{HeaderName, HeaderValue, StatusCode};
@@ -14,7 +11,7 @@ use oxetcd_gate::{Host, NO_RECORDS, NoSample, Peer, REVISION_TIMEOUTS, Rank, Sam
 use oxetcd_mvcc::{HashPair, KeyValueHash};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// The result of querying one member.
@@ -92,13 +89,13 @@ impl Asked {
 /// Runs `comparison`. Returns `None` once it has delayed a compaction by `COMPACTION_DELAY`; that cancels the
 /// scans on all members, and sets a metric until a later comparison completes.
 pub(super) async fn yielding_to_compaction<T>(
-    member: &Shared,
+    integrity: &Integrity,
     comparison: impl Future<Output = T>,
 ) -> Option<T> {
-    let compacted = member.machine().store().compacted();
-    let scans = member.finished_scans();
+    let compacted = integrity.database.machine().store().compacted();
+    let scans = integrity.finished_scans();
     let overdue = async {
-        while member.machine().store().compacted() == compacted {
+        while integrity.database.machine().store().compacted() == compacted {
             sleep(POLL_INTERVAL).await;
         }
         sleep(COMPACTION_DELAY).await;
@@ -106,8 +103,8 @@ pub(super) async fn yielding_to_compaction<T>(
     };
     let done = tokio::select! { done = comparison => Some(done), () = overdue => None };
     // A comparison that ends without this member's hash, as after an error, has checked nothing.
-    if done.is_none() || member.finished_scans() > scans {
-        member.metrics.server.corruption_check_abandoned.set(i64::from(done.is_none()));
+    if done.is_none() || integrity.finished_scans() > scans {
+        integrity.metrics.server.corruption_check_abandoned.set(i64::from(done.is_none()));
     }
     done
 }
@@ -132,13 +129,12 @@ pub(super) async fn rank(client: &PeerClient, peer: &Peer) -> Rank {
 }
 
 /// Asks all other members for their hashes at `revision`, for a periodic check.
-pub(super) async fn ask_all(shared: &Arc<Shared>, revision: i64, wait: Wait) -> Vec<Asked> {
-    let host = GateHost(shared.clone());
-    let mut others = host.members();
-    others.retain(|other| other.id != shared.member_id);
+pub(super) async fn ask_all(integrity: &Integrity, revision: i64, wait: Wait) -> Vec<Asked> {
+    let mut others = integrity.members();
+    others.retain(|other| other.id != integrity.log.member_id());
     let query =
-        |other| async move { (other, ask(shared, other, revision, wait, Purpose::Alarm).await) }.boxed();
-    let answers = collect(&host, &others, Rank::Silent, &query, &|_| false).await;
+        |other| async move { (other, ask(integrity, other, revision, wait, Purpose::Alarm).await) }.boxed();
+    let answers = collect(integrity, &others, Rank::Silent, &query, &|_| false).await;
     answers
         .into_iter()
         .map(|(other, answer)| Asked { member: other.id, is_learner: other.is_learner, answer })
@@ -147,35 +143,40 @@ pub(super) async fn ask_all(shared: &Arc<Shared>, revision: i64, wait: Wait) -> 
 
 /// Asks one member for its hash at `revision`.
 pub(super) async fn ask(
-    member: &Shared,
+    integrity: &Integrity,
     peer: &Peer,
     revision: i64,
     wait: Wait,
     purpose: Purpose,
 ) -> Result<Sample, NoSample> {
-    while_alive(&member.peer_client, peer, Box::pin(fetch(member, peer, revision, wait, purpose))).await
+    while_alive(
+        integrity.cluster.peer_client(),
+        peer,
+        Box::pin(fetch(integrity, peer, revision, wait, purpose)),
+    )
+    .await
 }
 
 async fn fetch(
-    member: &Shared,
+    integrity: &Integrity,
     peer: &Peer,
     revision: i64,
     wait: Wait,
     purpose: Purpose,
 ) -> Result<Sample, NoSample> {
-    let (client, limit) = (&member.peer_client, limit_of(wait));
+    let (client, limit) = (integrity.cluster.peer_client(), limit_of(wait));
     if !is_official(client, peer, limit).await.map_err(unreachable)? {
-        let mut request = hash_request(member.cluster_id, revision).within(limit);
+        let mut request = hash_request(integrity.cluster.cluster_id(), revision).within(limit);
         if purpose == Purpose::Gate {
             request =
                 request.with_header(HeaderName::from_static(GATE_HEADER), HeaderValue::from_static("1"));
         }
         return sample(client, peer, &request).await;
     }
-    let compacted = member.machine().store().compacted();
+    let compacted = integrity.database.machine().store().compacted();
     // etcd walks all records even for a hash of none. But it has kept the hash of its last compaction.
     if revision == NO_RECORDS && compacted > 0 {
-        match in_turn(member, peer, compacted, wait, limit.saturating_mul(REVISION_TIMEOUTS)).await {
+        match in_turn(integrity, peer, compacted, wait, limit.saturating_mul(REVISION_TIMEOUTS)).await {
             Err(NoSample::Behind | NoSample::Compacted) => {}
             answer => return answer,
         }
@@ -186,12 +187,12 @@ async fn fetch(
             "asking an official member to scan its store; it stalls meanwhile"
         );
     }
-    in_turn(member, peer, revision, wait, limit).await
+    in_turn(integrity, peer, revision, wait, limit).await
 }
 
 /// Asks an official `peer` once no other one hashes for this member. Its answer may then take up to `limit`.
 async fn in_turn(
-    member: &Shared,
+    integrity: &Integrity,
     peer: &Peer,
     revision: i64,
     wait: Wait,
@@ -199,13 +200,13 @@ async fn in_turn(
 ) -> Result<Sample, NoSample> {
     let timed_out = || unreachable(AskError::TimedOut(limit));
     let turn = match wait {
-        Wait::Urgent(patience) => timeout(patience / 2, member.official_turn()).await.unwrap_or(None),
-        _ => timeout(limit_of(wait), member.official_turn()).await.map_err(|_| timed_out())?,
+        Wait::Urgent(patience) => timeout(patience / 2, integrity.official_turn()).await.unwrap_or(None),
+        _ => timeout(limit_of(wait), integrity.official_turn()).await.map_err(|_| timed_out())?,
     };
-    let (client, peer) = (member.peer_client.clone(), peer.clone());
-    let request = hash_request(member.cluster_id, revision).within(MAX_TURN);
+    let (client, peer) = (integrity.cluster.peer_client().clone(), peer.clone());
+    let request = hash_request(integrity.cluster.cluster_id(), revision).within(MAX_TURN);
     // etcd does not end a scan whose caller has gone, so the turn outlasts this call.
-    let asking = member.shutdown.token().run_until_cancelled_owned(async move {
+    let asking = integrity.tasks.shutdown().token().run_until_cancelled_owned(async move {
         let _turn = turn;
         while_alive(&client, &peer, sample(&client, &peer, &request)).await
     });
@@ -276,19 +277,20 @@ mod tests {
         log::{Event, Sink},
         startup::tests::{Outcome, with_member},
     };
+    use std::sync::Arc;
 
     /// Whether a comparison completes that goes on for `delay` after a compaction. It runs on a paused clock.
-    async fn completes(member: Arc<Shared>, delay: Duration) -> bool {
+    async fn completes(integrity: Arc<Integrity>, delay: Duration) -> bool {
         let run = move || {
             let comparison = async {
-                let machine = member.machine.load_full();
+                let machine = integrity.database.owned_machine();
                 let store = machine.store();
                 store.compact(&machine.buffer().begin(), store.compacted() + 1).unwrap();
                 sleep(delay).await;
             };
             let runtime =
                 tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-            runtime.unwrap().block_on(yielding_to_compaction(&member, comparison)).is_some()
+            runtime.unwrap().block_on(yielding_to_compaction(&integrity, comparison)).is_some()
         };
         tokio::task::spawn_blocking(run).await.unwrap()
     }
@@ -297,25 +299,27 @@ mod tests {
     async fn an_abandoned_check_is_reported_until_a_later_one_completes() -> Outcome {
         for leads in [true, false] {
             with_member(async |node, _| {
-                let member = &node.0;
-                let is_reported = || member.metrics.server.corruption_check_abandoned.get() == 1;
+                let integrity = &node.0.integrity;
+                let is_reported = || integrity.metrics.server.corruption_check_abandoned.get() == 1;
                 let second = Duration::from_secs(1);
-                assert!(completes(member.clone(), COMPACTION_DELAY - second).await);
+                assert!(completes(integrity.clone(), COMPACTION_DELAY - second).await);
                 assert!(!is_reported());
-                assert!(!completes(member.clone(), COMPACTION_DELAY + POLL_INTERVAL + second).await);
+                assert!(!completes(integrity.clone(), COMPACTION_DELAY + POLL_INTERVAL + second).await);
                 assert!(is_reported());
                 if !leads {
-                    Sink::report(&**member, Event::Leader { leader: member.member_id + 1, term: 2 });
+                    node.0.sink.report(Event::Leader { leader: integrity.log.member_id() + 1, term: 2 });
                 }
                 for revision in [NO_RECORDS, i64::MAX] {
                     assert!(
-                        yielding_to_compaction(member, member.hash_in_background(revision)).await.is_some()
+                        yielding_to_compaction(integrity, integrity.hash_in_background(revision))
+                            .await
+                            .is_some()
                     );
                     assert!(is_reported(), "no record was compared");
                 }
-                member.hash_in_background(0).await?;
+                integrity.hash_in_background(0).await?;
                 assert_eq!(is_reported(), leads, "a leader needs the peers' hashes too");
-                assert!(yielding_to_compaction(member, member.hash_in_background(0)).await.is_some());
+                assert!(yielding_to_compaction(integrity, integrity.hash_in_background(0)).await.is_some());
                 assert!(!is_reported());
                 Ok(())
             })

@@ -2,7 +2,7 @@
 //!
 //! During a move, either a majority soon runs oxetcd, or a compaction leaves a hash on every member.
 
-use super::GateHost;
+use super::Integrity;
 use futures::{FutureExt, future::join_all};
 use oxetcd_gate::{Gate, Host, Rank, Verdict, Wait, collect};
 use oxetcd_mvcc::HashPair;
@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const COMPACTION_LAG: Duration = Duration::from_secs(60);
 
 /// Whether a majority has confirmed the data. Any difference is left to a full comparison.
-pub(super) async fn confirms(gate: &Gate, host: &GateHost) -> bool {
+pub(super) async fn confirms(gate: &Gate, host: &Integrity) -> bool {
     let (peers, _) = host.other_voters();
     if !join_all(peers.iter().map(|peer| host.rank(peer))).await.into_iter().any(Rank::is_official) {
         return false;
@@ -29,7 +29,7 @@ pub(super) async fn confirms(gate: &Gate, host: &GateHost) -> bool {
     }
 }
 
-async fn by_compaction(host: &GateHost) -> bool {
+async fn by_compaction(host: &Integrity) -> bool {
     let own = next_compaction(host).await;
     sleep(COMPACTION_LAG).await;
     let (peers, voters) = host.other_voters();
@@ -45,13 +45,13 @@ async fn by_compaction(host: &GateHost) -> bool {
 }
 
 /// The hash of the first compaction that covers all present records.
-async fn next_compaction(GateHost(member): &GateHost) -> HashPair {
-    let revision = member.machine().store().revision();
+async fn next_compaction(host: &Integrity) -> HashPair {
+    let revision = host.database.machine().store().revision();
     loop {
-        member.hash_next_compaction();
-        let hashes = member.machine().store().compaction_hashes();
+        host.hash_next_compaction();
+        let hashes = host.database.machine().store().compaction_hashes();
         if let Some(last) = hashes.last().filter(|last| last.revision >= revision)
-            && let Ok((own, _)) = member.hash_in_background(last.revision).await
+            && let Ok((own, _)) = host.hash_in_background(last.revision).await
         {
             return own;
         }

@@ -1,6 +1,6 @@
 //! Proposing: changes of the state go through the replicated log.
 
-use super::{Shared, waiters::Settled};
+use super::{LogClient, waiters::Settled};
 use crate::Error;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request, RequestHeader};
@@ -9,8 +9,9 @@ use oxetcd_metrics::Refused;
 use prost::Message;
 use std::{
     pin::Pin,
-    sync::atomic::Ordering,
+    sync::atomic::{AtomicU64, Ordering},
     task::{Context, Poll, ready},
+    time::{SystemTime, UNIX_EPOCH},
 };
 use tokio::sync::oneshot;
 
@@ -43,7 +44,7 @@ impl Class {
     }
 }
 
-impl Shared {
+impl LogClient {
     /// Proposes `request`. The proposal resolves when this member has applied it.
     ///
     /// # Errors
@@ -52,11 +53,11 @@ impl Shared {
         self.enqueue(Class::of(&request), || self.encode(&mut request), None)
     }
 
-    /// As [`Shared::submit`], for a leader's own decisions: the proposal fails unless this member still leads in `term`
+    /// As [`LogClient::submit`], for a leader's own decisions: the proposal fails unless this member still leads in `term`
     /// when it is appended. A deposed leader must not forward it to its successor.
     ///
     /// # Errors
-    /// The errors of [`Shared::submit`].
+    /// The errors of [`LogClient::submit`].
     pub(crate) fn submit_in_term(
         &self,
         mut request: InternalRaftRequest,
@@ -65,10 +66,10 @@ impl Shared {
         self.enqueue(Class::of(&request), || self.encode(&mut request), Some(term))
     }
 
-    /// Proposes a v2 request, with `term` as in [`Shared::submit_in_term`].
+    /// Proposes a v2 request, with `term` as in [`LogClient::submit_in_term`].
     ///
     /// # Errors
-    /// The errors of [`Shared::submit`].
+    /// The errors of [`LogClient::submit`].
     pub(crate) fn submit_v2(&self, mut request: Request, term: Option<u64>) -> Result<Proposal, Error> {
         let encode = || {
             let id = self.ids.next();
@@ -96,7 +97,7 @@ impl Shared {
     }
 
     /// An id that no other request, lease or member has.
-    pub fn next_id(&self) -> u64 {
+    pub(crate) fn next_id(&self) -> u64 {
         self.ids.next()
     }
 
@@ -160,5 +161,36 @@ impl Future for Proposal {
             // The apply loop has stopped.
             Err(_) => Err(Error::Stopped),
         })
+    }
+}
+
+/// Generates unique request ids: 16 bits of the member id, then 40 bits of the start time in milliseconds and an 8-bit
+/// counter that carries into them, so that ids also differ across restarts.
+#[derive(Debug)]
+pub(super) struct RequestIds(AtomicU64);
+
+impl RequestIds {
+    /// Ids of `member_id`, from now on.
+    pub(super) fn new(member_id: u64) -> Self {
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let time = (since_epoch.as_millis() as u64 & ((1 << 40) - 1)) << 8;
+        RequestIds(AtomicU64::new(member_id << 48 | time))
+    }
+
+    /// The next id; never 0.
+    fn next(&self) -> u64 {
+        self.0.fetch_add(1, Ordering::Relaxed) + 1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_ids_carry_the_member_and_never_repeat() {
+        let ids = RequestIds::new(0xabcd_ef01);
+        let (a, b) = (ids.next(), ids.next());
+        assert!(a != b && a >> 48 == 0xef01 && b >> 48 == 0xef01);
     }
 }

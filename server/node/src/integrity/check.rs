@@ -1,53 +1,48 @@
 //! The periodic checks of the leader and of learners, and the alarm.
 
 use super::{
-    GateHost,
+    Integrity,
     gate::check_again,
     peers::{Asked, ask_all, yielding_to_compaction},
     verdict::{CLUSTER, dissenters, of_all_data},
 };
-use crate::{Error, shared::Shared};
+use crate::Error;
 use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
 use oxetcd_gate::{Host, NoSample, Rank, Wait};
 use oxetcd_mvcc::{HashPair, KeyValueHash};
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// The periodic checks while the member runs.
-pub(crate) struct CorruptionCheck {
-    pub(crate) member: Arc<Shared>,
-    /// Interval of the full check; `None` disables it.
-    pub(crate) interval: Option<Duration>,
-    /// Interval of the compaction hash check; `None` disables it.
-    pub(crate) compacted_interval: Option<Duration>,
-}
-
-impl CorruptionCheck {
-    /// Never returns.
-    pub(crate) async fn run(self) {
-        let after = |interval: Option<Duration>| interval.map(|interval| Instant::now() + interval);
-        let mut next_full = after(self.interval);
-        let mut next_compacted = after(self.compacted_interval);
-        // The newest revision at which all members were found to agree.
-        let mut agreed = 0;
-        loop {
-            let full = tokio::select! {
-                () = at(next_full) => true,
-                () = at(next_compacted) => false,
-            };
-            let member = &self.member;
-            if member.leadership().seen().leader == member.header().member_id {
-                if full { check_all_data(member).await } else { check_compacted(member, &mut agreed).await }
-            } else if member.is_learner() && (full || last_compaction_differs(member, &mut agreed).await) {
-                check_again(member).await;
-            }
-            if full {
-                next_full = after(self.interval);
-            } else {
-                next_compacted = after(self.compacted_interval);
-            }
+/// Runs the periodic checks, and never returns. `interval` is that of the full check, and `compacted_interval`
+/// that of the check of compaction hashes. `None` disables a check.
+pub(crate) async fn check_periodically(
+    integrity: &Integrity,
+    interval: Option<Duration>,
+    compacted_interval: Option<Duration>,
+) {
+    let after = |interval: Option<Duration>| interval.map(|interval| Instant::now() + interval);
+    let mut next_full = after(interval);
+    let mut next_compacted = after(compacted_interval);
+    // The newest revision at which all members were found to agree.
+    let mut agreed = 0;
+    loop {
+        let full = tokio::select! {
+            () = at(next_full) => true,
+            () = at(next_compacted) => false,
+        };
+        if integrity.log.leadership().seen().leader == integrity.log.member_id() {
+            if full { check_all_data(integrity).await } else { check_compacted(integrity, &mut agreed).await }
+        } else if integrity.cluster.is_learner()
+            && (full || last_compaction_differs(integrity, &mut agreed).await)
+        {
+            check_again(integrity).await;
+        }
+        if full {
+            next_full = after(interval);
+        } else {
+            next_compacted = after(compacted_interval);
         }
     }
 }
@@ -59,32 +54,35 @@ async fn at(time: Option<Instant>) {
     }
 }
 
-async fn check_all_data(shared: &Arc<Shared>) {
-    if let Some(Err(error)) = yielding_to_compaction(shared, compare_all_data(shared)).await {
+async fn check_all_data(integrity: &Integrity) {
+    if let Some(Err(error)) = yielding_to_compaction(integrity, compare_all_data(integrity)).await {
         tracing::warn!(%error, "failed to check hash KV");
     }
 }
 
-async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
-    let revision = member.machine().store().revision();
+async fn compare_all_data(integrity: &Integrity) -> Result<(), Error> {
+    let revision = integrity.database.machine().store().revision();
     // A request for the compacted revision would return the compaction's cached hash. Revision 0, which means
     // the current one, forces a scan of the records.
-    let own_revision = if revision == member.machine().store().compacted() { 0 } else { revision };
+    let own_revision =
+        if revision == integrity.database.machine().store().compacted() { 0 } else { revision };
     // Our members scan concurrently: a compaction between two scans would make their hashes incomparable.
-    let (own, asked) =
-        tokio::join!(member.hash_in_background(own_revision), ask_all(member, revision, Wait::WhileAlive));
+    let (own, asked) = tokio::join!(
+        integrity.hash_in_background(own_revision),
+        ask_all(integrity, revision, Wait::WhileAlive)
+    );
     let (own, _) = own?;
     let before = own.etcd;
     if before.revision != revision {
         tracing::info!("skipped a peer corruption check, because a write overtook it");
         return Ok(());
     }
-    let asked = answers_that_count(member, asked, own).await;
-    member.read_barrier().await?;
-    let (after, current) = state_after(member, before).await?;
+    let asked = answers_that_count(integrity, asked, own).await;
+    integrity.log.read_barrier().await?;
+    let (after, current) = state_after(integrity, before).await?;
     let others: Vec<_> =
         asked.iter().filter_map(|asked| Some((asked.member, *asked.answer.as_ref().ok()?))).collect();
-    let me = member.header().member_id;
+    let me = integrity.log.member_id();
     for suspect in of_all_data(me, (before, after, current), &others, asked.len() + 1) {
         tracing::warn!(
             "leader-revision" = before.revision,
@@ -95,7 +93,7 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
             reason = suspect.why,
             "found data inconsistency between members"
         );
-        raise(member, suspect.member);
+        raise(integrity, suspect.member);
     }
     tracing::info!("number-of-peers-checked" = others.len(), "finished peer corruption check");
     Ok(())
@@ -106,15 +104,14 @@ async fn compare_all_data(member: &Arc<Shared>) -> Result<(), Error> {
 /// A learner cannot lead, so its damage cannot spread. An alarm would stop the writes of healthy voters, so a
 /// learner that differs is only logged here. It finds the difference in its own check, unless it runs etcd.
 /// A sole voter keeps its learners' answers, because nobody else can show that its own data are damaged.
-async fn answers_that_count(member: &Arc<Shared>, mut asked: Vec<Asked>, own: HashPair) -> Vec<Asked> {
-    let host = GateHost(member.clone());
-    let ignores_learners = !host.other_voters().0.is_empty();
+async fn answers_that_count(integrity: &Integrity, mut asked: Vec<Asked>, own: HashPair) -> Vec<Asked> {
+    let ignores_learners = !integrity.other_voters().0.is_empty();
     for other in &mut asked {
         other.normalize(own);
         if !other.differs_from(own.etcd) {
             continue;
         }
-        if own.is_emptied() && may_run_etcd(&host, other.member).await {
+        if own.is_emptied() && may_run_etcd(integrity, other.member).await {
             let reason = "etcd's hash of a store without keys changes while it compacts";
             other.answer = Err(NoSample::Failed(reason.to_owned()));
         } else if other.is_learner && ignores_learners {
@@ -129,7 +126,7 @@ async fn answers_that_count(member: &Arc<Shared>, mut asked: Vec<Asked>, own: Ha
     asked
 }
 
-async fn may_run_etcd(host: &GateHost, id: u64) -> bool {
+async fn may_run_etcd(host: &Integrity, id: u64) -> bool {
     match host.members().into_iter().find(|peer| peer.id == id) {
         Some(peer) => host.rank(&peer).await != Rank::Ours,
         None => true,
@@ -137,25 +134,26 @@ async fn may_run_etcd(host: &GateHost, id: u64) -> bool {
 }
 
 /// Whether a voter has another hash of this learner's last compaction, if that is newer than `checked`.
-async fn last_compaction_differs(member: &Arc<Shared>, checked: &mut i64) -> bool {
-    let last = member.machine().store().compaction_hashes().pop();
-    let Some(last) = last.filter(|last| last.revision > *checked && member.wants_compaction_hashes()) else {
+async fn last_compaction_differs(integrity: &Integrity, checked: &mut i64) -> bool {
+    let last = integrity.database.machine().store().compaction_hashes().pop();
+    let Some(last) = last.filter(|last| last.revision > *checked && integrity.wants_compaction_hashes())
+    else {
         return false;
     };
-    let Ok((own, _)) = member.hash_in_background(last.revision).await else { return false };
-    let asked = ask_all(member, last.revision, Wait::AtMost(member.limits().request_timeout)).await;
+    let Ok((own, _)) = integrity.hash_in_background(last.revision).await else { return false };
+    let asked = ask_all(integrity, last.revision, Wait::AtMost(integrity.log.limits().request_timeout)).await;
     *checked = last.revision;
-    answers_that_count(member, asked, own).await.iter().any(|voter| voter.differs_from(own.etcd))
+    answers_that_count(integrity, asked, own).await.iter().any(|voter| voter.differs_from(own.etcd))
 }
 
 /// The leader's hash and current revision. Rehashes only if the revisions still equal those of `before`.
-async fn state_after(shared: &Arc<Shared>, before: KeyValueHash) -> Result<(KeyValueHash, i64), Error> {
+async fn state_after(integrity: &Integrity, before: KeyValueHash) -> Result<(KeyValueHash, i64), Error> {
     let (revision, compact_revision) = {
-        let machine = shared.machine();
+        let machine = integrity.database.machine();
         (machine.store().revision(), machine.store().compacted())
     };
     if (revision, compact_revision) == (before.revision, before.compact_revision) {
-        let (again, current) = shared.hash_in_background(0).await?;
+        let (again, current) = integrity.hash_in_background(0).await?;
         // The bump marker may have been restored in between.
         let hash = if again.legacy == before.hash { before.hash } else { again.etcd.hash };
         return Ok((KeyValueHash { hash, ..again.etcd }, current));
@@ -164,26 +162,26 @@ async fn state_after(shared: &Arc<Shared>, before: KeyValueHash) -> Result<(KeyV
 }
 
 /// Compares the hashes of recent compactions, newest first, until one is conclusive.
-async fn check_compacted(shared: &Arc<Shared>, agreed: &mut i64) {
-    if !shared.wants_compaction_hashes() {
+async fn check_compacted(integrity: &Integrity, agreed: &mut i64) {
+    if !integrity.wants_compaction_hashes() {
         return;
     }
-    let me = format!("{:x}", shared.header().member_id);
-    let timeout = shared.limits().request_timeout;
-    let mut hashes = shared.machine().store().compaction_hashes();
+    let me = format!("{:x}", integrity.log.member_id());
+    let timeout = integrity.log.limits().request_timeout;
+    let mut hashes = integrity.database.machine().store().compaction_hashes();
     hashes.retain(|hash| hash.revision > *agreed);
     tracing::info!("local-member-id" = me, ?timeout, "starting compact hash check");
     let mut checked = 0;
     for own in hashes.into_iter().rev() {
         checked += 1;
         // From the cache, unless newer compactions have evicted it.
-        let Ok((own, _)) = shared.hash_in_background(own.revision).await else { continue };
-        let asked = ask_all(shared, own.etcd.revision, Wait::AtMost(timeout)).await;
+        let Ok((own, _)) = integrity.hash_in_background(own.revision).await else { continue };
+        let asked = ask_all(integrity, own.etcd.revision, Wait::AtMost(timeout)).await;
         if asked.is_empty() {
             continue;
         }
-        let asked = answers_that_count(shared, asked, own).await;
-        if compare_compacted(shared, own.etcd, &asked, agreed) {
+        let asked = answers_that_count(integrity, asked, own).await;
+        if compare_compacted(integrity, own.etcd, &asked, agreed) {
             break;
         }
     }
@@ -196,8 +194,8 @@ fn by_member(hashes: impl Iterator<Item = (u64, u32)>) -> String {
 }
 
 /// Compares one compaction's hashes. Returns whether that settles it: all agree, or some differ.
-fn compare_compacted(shared: &Shared, own: KeyValueHash, asked: &[Asked], agreed: &mut i64) -> bool {
-    let me = shared.header().member_id;
+fn compare_compacted(integrity: &Integrity, own: KeyValueHash, asked: &[Asked], agreed: &mut i64) -> bool {
+    let me = integrity.log.member_id();
     let mut hashes = vec![(me, own.hash)];
     for other in asked {
         let reason = match &other.answer {
@@ -246,20 +244,20 @@ fn compare_compacted(shared: &Shared, own: KeyValueHash, asked: &[Asked], agreed
             "quorum-exist" = id != CLUSTER,
             "Detected compaction hash mismatch"
         );
-        raise(shared, id);
+        raise(integrity, id);
     }
     true
 }
 
 /// Whether the alarm for member `id` has been applied.
-pub(super) fn is_raised(shared: &Shared, id: u64) -> bool {
+pub(super) fn is_raised(integrity: &Integrity, id: u64) -> bool {
     let raised = AlarmMember { member_id: id, alarm: AlarmType::Corrupt as i32 };
-    shared.machine().alarms().list(Some(AlarmType::Corrupt)).contains(&raised)
+    integrity.database.machine().alarms().list(Some(AlarmType::Corrupt)).contains(&raised)
 }
 
 /// Raises the alarm for a member, unless it is raised already.
-pub(super) fn raise(shared: &Shared, id: u64) {
-    if is_raised(shared, id) {
+pub(super) fn raise(integrity: &Integrity, id: u64) {
+    if is_raised(integrity, id) {
         return;
     }
     let alarm = AlarmRequest {
@@ -268,7 +266,7 @@ pub(super) fn raise(shared: &Shared, id: u64) {
         alarm: AlarmType::Corrupt as i32,
     };
     let request = InternalRaftRequest { alarm: Some(alarm), ..Default::default() };
-    if let Err(error) = shared.submit(request) {
+    if let Err(error) = integrity.log.submit(request) {
         tracing::warn!(%error, "failed to raise the CORRUPT alarm");
     }
 }

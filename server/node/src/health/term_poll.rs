@@ -4,14 +4,14 @@
 //! a majority still has the leader's term, no successor had been elected when the poll began. That is all that a round of raft's
 //! heartbeats proves, but unlike heartbeats a poll does not keep a hung leader in office.
 
-use super::Shared;
+use super::Health;
 use futures::{StreamExt, stream::FuturesUnordered};
-use std::{future::ready, sync::atomic::Ordering, time::Instant};
+use std::{future::ready, time::Instant};
 use tokio::sync::Mutex;
 
 /// The latest poll. The lock is held during a poll, so that all who wait share the next.
 #[derive(Default)]
-pub(crate) struct TermPoll(Mutex<Option<Outcome>>);
+pub(super) struct TermPoll(Mutex<Option<Outcome>>);
 
 #[derive(Clone, Copy)]
 struct Outcome {
@@ -20,7 +20,7 @@ struct Outcome {
     confirmed_in: Option<u64>,
 }
 
-impl Shared {
+impl Health {
     /// Whether a majority followed this member in `term`, in a poll that began after `since`.
     pub(crate) async fn is_confirmed_by_poll(&self, term: u64, since: Instant) -> bool {
         let mut latest = self.term_poll.0.lock().await;
@@ -33,11 +33,10 @@ impl Shared {
 
     async fn poll_voters(&self, term: u64) -> bool {
         // A majority of an outdated list need not overlap with a successor's.
-        let last_change = self.position.last_change.load(Ordering::SeqCst);
-        if !self.log.has_quorum_rule() || self.position.applied.load(Ordering::Acquire) < last_change {
+        if !self.log.has_quorum_rule() || self.log.has_unapplied_change() {
             return false;
         }
-        let voters = self.voters();
+        let voters = self.cluster.voters();
         let majority = voters.len() / 2 + 1;
         let answers: FuturesUnordered<_> =
             voters.into_iter().map(|id| self.is_followed_by(id, term)).collect();
@@ -45,8 +44,9 @@ impl Shared {
     }
 
     async fn is_followed_by(&self, id: u64, term: u64) -> bool {
-        let report = if id == self.member_id { Some(self.own_report()) } else { self.report_of(id).await };
-        report.is_some_and(|report| report.term == term && report.leader == self.member_id)
+        let report =
+            if id == self.cluster.member_id() { Some(self.own_report()) } else { self.report_of(id).await };
+        report.is_some_and(|report| report.term == term && report.leader == self.cluster.member_id())
     }
 }
 
@@ -61,19 +61,19 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_poll_confirms_only_questions_that_were_asked_before_it() -> Outcome {
         with_member(async |node, _| {
-            let shared = &node.0;
-            let term = shared.progress().term;
+            let health = &node.0.health;
+            let term = node.progress().term;
             // Strictly before the poll, even with a coarse clock.
             let asked =
                 Instant::now().checked_sub(Duration::from_nanos(1)).ok_or("the clock has just started")?;
-            assert!(shared.is_confirmed_by_poll(term, asked).await);
+            assert!(health.is_confirmed_by_poll(term, asked).await);
 
-            shared.report(Event::Term(term + 1));
-            shared.report(Event::Leader { leader: 0, term: term + 1 });
-            assert!(shared.is_confirmed_by_poll(term, asked).await, "earlier questions share the poll");
-            assert!(!shared.is_confirmed_by_poll(term + 1, asked).await, "it proves no other term");
+            node.0.sink.report(Event::Term(term + 1));
+            node.0.sink.report(Event::Leader { leader: 0, term: term + 1 });
+            assert!(health.is_confirmed_by_poll(term, asked).await, "earlier questions share the poll");
+            assert!(!health.is_confirmed_by_poll(term + 1, asked).await, "it proves no other term");
             assert!(
-                !shared.is_confirmed_by_poll(term, Instant::now()).await,
+                !health.is_confirmed_by_poll(term, Instant::now()).await,
                 "a later question needs a new poll"
             );
             Ok(())

@@ -1,0 +1,229 @@
+//! The member's database: the state machine with its storage engine, the directory that holds the engine's
+//! files, their size, and the state of commits, compactions and defragmentations.
+//!
+//! Only the apply loop applies entries to the state machine, and any thread reads it. The database does not
+//! depend on the log, so a holder of it alone can neither propose nor make a read linearizable.
+
+mod damage;
+mod defrag;
+mod stall;
+mod view;
+
+pub(crate) use damage::{is_store_damage, is_unavailable};
+pub use view::OpenView;
+
+use crate::{Error, bootstrap::HeldDir, tasks::Shutdown};
+use arc_swap::{ArcSwap, Guard};
+use futures::{FutureExt, future::BoxFuture};
+use oxetcd_limits::Limit;
+use oxetcd_machine::Machine;
+use oxetcd_metrics::Metrics;
+use oxetcd_storage::Size;
+use parking_lot::Mutex;
+use stall::Stall;
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+use tokio::sync::watch;
+
+/// A store up to this size is read in about a second even from a slow disk, so no check is put off or left out for its cost.
+const SMALL_STORE_BYTES: u64 = 128 << 20;
+
+/// The state machine and the files that store it.
+pub(crate) struct Database {
+    member_id: u64,
+    /// The directory of the engine's files, or `None` on an external database.
+    ///
+    /// This field must come before `machine`, because fields are dropped in order. [`Closer`](crate::Closer)
+    /// waits until the engine is released, and then reports that all files are closed. That is true only if
+    /// the directory was closed first, whichever thread drops the database.
+    dir: Option<HeldDir>,
+    /// The state machine, which a snapshot from the leader replaces. The `Arc` is for the deprecated API.
+    machine: Arc<ArcSwap<Machine>>,
+    quota_bytes: Option<u64>,
+    /// The engine's last measured size.
+    size: Mutex<Size>,
+    /// Set by each commit of the engine, and cleared when the commit loop measures the size.
+    is_size_stale: Arc<AtomicBool>,
+    committing: Stall,
+    held_back: Stall,
+    /// Whether a snapshot covers the entry with which the current downgrade lowered the cluster version.
+    is_downgrade_saved: AtomicBool,
+    /// The revision up to which compactions have finished.
+    compacted: watch::Sender<i64>,
+    /// Each long reader holds a clone, so the reference count says whether there are any.
+    long_readers: Arc<()>,
+    /// Held during a defragmentation.
+    defragmenting: Mutex<()>,
+    /// Set by each defragmentation, and cleared when the index cache is rewritten for it.
+    has_defragmented: AtomicBool,
+    shutdown: Shutdown,
+    metrics: Arc<Metrics>,
+}
+
+impl Database {
+    pub(crate) fn new(
+        member_id: u64,
+        dir: Option<HeldDir>,
+        machine: Machine,
+        quota_bytes: Option<u64>,
+        shutdown: Shutdown,
+        metrics: Arc<Metrics>,
+    ) -> Self {
+        let database = Database {
+            member_id,
+            dir,
+            compacted: watch::Sender::new(machine.store().compacted()),
+            machine: Arc::new(ArcSwap::from_pointee(machine)),
+            quota_bytes,
+            size: Mutex::default(),
+            is_size_stale: Arc::default(),
+            committing: Stall::default(),
+            held_back: Stall::default(),
+            is_downgrade_saved: AtomicBool::default(),
+            long_readers: Arc::default(),
+            defragmenting: Mutex::default(),
+            has_defragmented: AtomicBool::default(),
+            shutdown,
+            metrics,
+        };
+        database.meter(&database.machine());
+        database.measure();
+        database
+    }
+
+    /// The current state machine. A snapshot from the leader replaces it, so load it once for each operation,
+    /// and do not hold it across an await.
+    pub(crate) fn machine(&self) -> Guard<Arc<Machine>> {
+        self.machine.load()
+    }
+
+    /// The current state machine, for an operation that takes long or moves to another thread.
+    pub(crate) fn owned_machine(&self) -> Arc<Machine> {
+        self.machine.load_full()
+    }
+
+    /// The cell that holds the state machine. Only the deprecated API uses it, for a public field.
+    pub(crate) fn machine_cell(&self) -> Arc<ArcSwap<Machine>> {
+        self.machine.clone()
+    }
+
+    /// Replaces the state machine by that of a snapshot, and returns the old one.
+    pub(crate) fn replace_machine(&self, machine: Machine) -> Arc<Machine> {
+        self.meter(&machine);
+        let machine = Arc::new(machine);
+        // The new v2 tree is locked before the swap, so that no watch starts or ends on it before it has the
+        // old tree's watchers.
+        let mut tree = machine.v2().lock();
+        let old = self.machine.swap(machine.clone());
+        tree.adopt_watchers(&mut old.v2().lock());
+        old
+    }
+
+    /// Times the commits of `machine`, and notes that they change its size.
+    fn meter(&self, machine: &Machine) {
+        let metrics = self.metrics.clone();
+        let is_size_stale = self.is_size_stale.clone();
+        machine.buffer().observe_commits(move |took| {
+            is_size_stale.store(true, Ordering::Release);
+            metrics.backend_committed(took);
+        });
+    }
+
+    /// Whether the engine has its own copy of the records, which could differ from a peer's.
+    pub(crate) fn has_own_records(&self) -> bool {
+        self.machine.load().buffer().engine().remote().is_none()
+    }
+
+    /// The directory of the engine's files, or `None` on an external database.
+    pub(crate) fn dir(&self) -> Option<&Path> {
+        self.dir.as_ref().map(HeldDir::path)
+    }
+
+    /// Fails if the data directory was replaced under the running member.
+    pub(crate) fn check_files(&self) -> std::io::Result<()> {
+        self.dir.as_ref().map_or(Ok(()), HeldDir::check)
+    }
+
+    /// The free space in the data directory, or `None` on an external database.
+    pub(crate) fn free_disk_bytes(&self) -> Option<u64> {
+        oxetcd_space::free_bytes(self.dir()?)
+    }
+
+    /// The engine's size as of its last commit.
+    pub(crate) fn size(&self) -> Size {
+        *self.size.lock()
+    }
+
+    /// Measures the engine's size again.
+    pub(crate) fn measure(&self) {
+        match self.machine.load().buffer().size() {
+            Ok(size) => *self.size.lock() = size,
+            Err(error) => self.shutdown.fail(error),
+        }
+    }
+
+    /// Measures the size of `machine`'s engine if a commit has changed it. A remote engine is always measured,
+    /// because it shrinks later, when the leader deletes the records.
+    pub(crate) fn measure_if_stale(&self, machine: &Machine) -> oxetcd_storage::Result<()> {
+        let buffer = machine.buffer();
+        if self.is_size_stale.swap(false, Ordering::AcqRel) || buffer.engine().remote().is_some() {
+            *self.size.lock() = buffer.size()?;
+        }
+        Ok(())
+    }
+
+    /// Whether the store is so small that reading all of it costs little.
+    pub(crate) fn has_small_store(&self) -> bool {
+        self.size().in_use_bytes <= Limit::SmallStoreBytes.cap(SMALL_STORE_BYTES)
+    }
+
+    /// Times the commit loop's current commit.
+    pub(crate) fn committing(&self) -> &Stall {
+        &self.committing
+    }
+
+    /// Times the apply loop's wait for room in the write buffer.
+    pub(crate) fn held_back(&self) -> &Stall {
+        &self.held_back
+    }
+
+    /// Whether a snapshot covers the entry with which the current downgrade lowered the cluster version.
+    pub(crate) fn is_downgrade_saved(&self) -> bool {
+        self.is_downgrade_saved.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_downgrade_saved(&self, is_saved: bool) {
+        self.is_downgrade_saved.store(is_saved, Ordering::Release);
+    }
+
+    /// Records that the compactions up to `revision` have finished, and wakes the clients that wait for them.
+    pub(crate) fn note_compacted(&self, revision: i64) {
+        self.compacted.send_if_modified(|done| std::mem::replace(done, revision.max(*done)) < revision);
+    }
+
+    /// Resolves when the data of a compaction up to `revision` is gone from this member's disk.
+    pub(crate) fn compaction_finished(&self, revision: i64) -> BoxFuture<'static, Result<(), Error>> {
+        let mut compacted = self.compacted.subscribe();
+        async move {
+            let done = compacted.wait_for(|done| *done >= revision).await;
+            done.map(drop).map_err(|_| Error::Stopped)
+        }
+        .boxed()
+    }
+
+    /// Registers a long reader of the engine until the result is dropped: a snapshot, a hash of all tables, a
+    /// defragmentation, or the check after a start from the index cache. The engine cannot reuse the pages
+    /// that such a reader sees, so a compaction needs more disk space meanwhile.
+    pub(crate) fn long_reader(&self) -> Arc<()> {
+        self.long_readers.clone()
+    }
+
+    pub(crate) fn has_long_readers(&self) -> bool {
+        Arc::strong_count(&self.long_readers) > 1
+    }
+}

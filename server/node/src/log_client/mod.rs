@@ -1,0 +1,230 @@
+//! The member's client of the replicated log: it proposes entries, waits for them, and knows how far the log
+//! has been committed and applied, and who leads it.
+//!
+//! Requests call it from any thread. The log updates it through the [sink](crate::log_sink), and the apply
+//! loop reports each batch that it has applied. It does not depend on the database.
+
+mod applied_waits;
+mod position;
+mod propose;
+mod revocations;
+mod waiters;
+
+pub use position::Progress;
+
+use crate::{
+    Error,
+    leader::Leadership,
+    log::{Log, Replication},
+    tasks::Shutdown,
+};
+use applied_waits::AppliedWaits;
+use futures::FutureExt;
+use oxetcd_api::etcdserverpb::ResponseHeader;
+use oxetcd_config::Config;
+use oxetcd_metrics::Metrics;
+use position::Position;
+use propose::RequestIds;
+use std::{
+    pin::Pin,
+    sync::{Arc, atomic::Ordering},
+    task::{Context, Poll},
+    time::Duration,
+};
+use tokio::sync::oneshot;
+use waiters::Waiters;
+
+/// Proposes to the log, and tracks this member's position in it.
+pub(crate) struct LogClient {
+    member_id: u64,
+    cluster_id: u64,
+    limits: RequestLimits,
+    log: Arc<dyn Log>,
+    ids: RequestIds,
+    waiters: Waiters,
+    applied_waits: AppliedWaits,
+    position: Position,
+    leadership: Leadership,
+    shutdown: Shutdown,
+    metrics: Arc<Metrics>,
+}
+
+impl LogClient {
+    pub(crate) fn new(
+        config: &Config,
+        member_id: u64,
+        cluster_id: u64,
+        log: Arc<dyn Log>,
+        shutdown: Shutdown,
+        metrics: Arc<Metrics>,
+    ) -> Self {
+        LogClient {
+            member_id,
+            cluster_id,
+            limits: RequestLimits::new(config, &*log),
+            log,
+            ids: RequestIds::new(member_id),
+            waiters: Waiters::default(),
+            applied_waits: AppliedWaits::default(),
+            position: Position::default(),
+            leadership: Leadership::new(config.raft.election_timeout()),
+            shutdown,
+            metrics,
+        }
+    }
+
+    pub(crate) fn member_id(&self) -> u64 {
+        self.member_id
+    }
+
+    pub(crate) fn limits(&self) -> &RequestLimits {
+        &self.limits
+    }
+
+    pub(crate) fn leadership(&self) -> &Leadership {
+        &self.leadership
+    }
+
+    /// The requests that wait for their proposals to be applied.
+    pub(crate) fn waiters(&self) -> &Waiters {
+        &self.waiters
+    }
+
+    /// The readers that wait for an index to be applied.
+    pub(crate) fn applied_waits(&self) -> &AppliedWaits {
+        &self.applied_waits
+    }
+
+    /// The log itself. Propose with [`LogClient::submit`] instead, because the log drops a proposal that has
+    /// no waiter.
+    pub(crate) fn backend(&self) -> &dyn Log {
+        &*self.log
+    }
+
+    /// See [`Log::has_quorum_rule`].
+    pub(crate) fn has_quorum_rule(&self) -> bool {
+        self.log.has_quorum_rule()
+    }
+
+    /// See [`Log::admits_etcd`].
+    pub(crate) fn admits_etcd(&self) -> bool {
+        self.log.admits_etcd()
+    }
+
+    /// The replication status, or `None` if the log has stopped.
+    pub(crate) async fn replication(&self) -> Option<Replication> {
+        self.log.replication().await.ok()
+    }
+
+    /// A response header without a revision.
+    pub(crate) fn header(&self) -> ResponseHeader {
+        ResponseHeader {
+            cluster_id: self.cluster_id,
+            member_id: self.member_id,
+            revision: 0,
+            raft_term: self.position.term.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Resolves once the state here is at least as new as any write that was acknowledged by any member
+    /// before the call.
+    pub(crate) fn read_barrier(&self) -> ReadBarrier {
+        let is_local = self.position.sole_leader.load(Ordering::Acquire);
+        // Goes through the log while these failpoints are set. In etcd a sleep there stalls reads too, and
+        // its robustness suite relies on that to keep histories checkable.
+        #[cfg(feature = "failpoints")]
+        let is_local =
+            is_local && !["raftBeforeSave", "raftAfterSave"].into_iter().any(oxetcd_failpoints::is_set);
+        if is_local { ReadBarrier::Ready } else { self.log_barrier() }
+    }
+
+    /// As [`LogClient::read_barrier`], but passes through the log on a sole member too, and so waits while the log's disk hangs.
+    pub(crate) fn log_barrier(&self) -> ReadBarrier {
+        if self.position.is_unavailable.load(Ordering::Relaxed) {
+            return ReadBarrier::Unavailable;
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.log.read_barrier(sender);
+        ReadBarrier::Waiting(receiver)
+    }
+
+    /// Resolves once a quorum has confirmed the leader. Unlike a read barrier, it does not wait for the apply loop.
+    pub(crate) fn leader_confirmed(&self) -> ReadBarrier {
+        if self.position.sole_leader.load(Ordering::Acquire) {
+            return self.read_barrier();
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.log.confirm_leader(sender);
+        ReadBarrier::Waiting(receiver)
+    }
+
+    /// Resolves when this member has applied the entry at `index`, or the apply loop has stopped.
+    pub(crate) fn when_applied(&self, index: u64) -> impl Future<Output = ()> + Send + Unpin + use<> {
+        self.applied_waits.until(index).map(drop)
+    }
+}
+
+/// A pending linearizable read; see [`LogClient::read_barrier`].
+pub(crate) enum ReadBarrier {
+    /// Nothing to wait for.
+    Ready,
+    /// The external database is unavailable.
+    Unavailable,
+    /// Resolves when the read may proceed.
+    Waiting(oneshot::Receiver<()>),
+}
+
+impl Future for ReadBarrier {
+    type Output = Result<(), Error>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        match &mut *self {
+            ReadBarrier::Ready => Poll::Ready(Ok(())),
+            ReadBarrier::Unavailable => Poll::Ready(Err(Error::DatastoreUnavailable)),
+            ReadBarrier::Waiting(receiver) => {
+                Pin::new(receiver).poll(context).map(|done| done.map_err(|_| Error::Timeout))
+            }
+        }
+    }
+}
+
+/// Limits on requests.
+#[derive(Clone, Copy, Debug)]
+pub struct RequestLimits {
+    /// Largest encoded request, in bytes.
+    pub max_request_bytes: usize,
+    /// The most operations in one branch of a transaction.
+    pub max_txn_ops: usize,
+    /// The request timeout.
+    pub request_timeout: Duration,
+    /// Whether membership changes that could lose the quorum are rejected.
+    pub(crate) strict_reconfig_check: bool,
+    /// The storage quota in bytes; `None` for no limit.
+    pub quota_bytes: Option<u64>,
+    /// The interval of watch progress notifications, in milliseconds.
+    pub watch_progress_interval_ms: u64,
+    /// Entries that take longer to apply, and reads that take longer, are logged.
+    pub warn_apply: Duration,
+    /// Unary calls that take longer are logged.
+    pub warn_request: Duration,
+}
+
+impl RequestLimits {
+    fn new(config: &Config, log: &dyn Log) -> Self {
+        RequestLimits {
+            max_request_bytes: config.limits.max_request_bytes,
+            max_txn_ops: config.limits.max_txn_ops,
+            request_timeout: config.raft.request_timeout(),
+            strict_reconfig_check: config.cluster.strict_reconfig_check && log.has_quorum_rule(),
+            quota_bytes: config.storage.quota_bytes,
+            watch_progress_interval_ms: config.limits.watch_progress_interval.as_millis() as u64,
+            warn_apply: config.limits.warning_apply,
+            warn_request: config.limits.warning_unary_request,
+        }
+    }
+
+    /// The largest gRPC message: a request plus an allowance for overhead.
+    pub fn max_message_bytes(&self) -> usize {
+        self.max_request_bytes.saturating_add(512 * 1024)
+    }
+}

@@ -1,0 +1,170 @@
+//! This member's position in the log. The log's thread and the apply loop write it, and any thread reads it.
+
+use super::{LogClient, revocations::Revocations};
+use crate::log::{Committed, Entry, Event, Payload};
+use oxetcd_api::LeaseId;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+
+/// The state behind [`Progress`], and the flags that decide whether a request has to pass through the log.
+#[derive(Debug, Default)]
+pub(super) struct Position {
+    pub(super) term: AtomicU64,
+    leader: AtomicU64,
+    pub(super) committed: AtomicU64,
+    pub(super) applied: AtomicU64,
+    /// The size of the entries that are committed and not yet applied.
+    unapplied_bytes: AtomicUsize,
+    /// The lease revocations that are in the log and not yet applied.
+    revocations: Revocations,
+    /// Set while this member leads and is the only member: every acknowledged write has then been applied
+    /// here, and a linearizable read has nothing to wait for.
+    pub(super) sole_leader: AtomicBool,
+    /// Set while the external database is unavailable.
+    pub(super) is_unavailable: AtomicBool,
+    /// Set while this member cannot write to the external database, even if its leader can.
+    is_detached: AtomicBool,
+    /// The index of the last committed membership change. Until it is applied, the member list lags behind raft's.
+    last_change: AtomicU64,
+}
+
+/// A member's position in the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Term of the log.
+    pub term: u64,
+    /// Id of the leader; 0 when there is none.
+    pub leader: u64,
+    /// Index of the last entry known to be committed.
+    pub committed: u64,
+    /// Index of the last entry applied here.
+    pub applied: u64,
+}
+
+impl LogClient {
+    /// The member's position in the log.
+    pub(crate) fn progress(&self) -> Progress {
+        let position = &self.position;
+        Progress {
+            term: position.term.load(Ordering::Relaxed),
+            leader: position.leader.load(Ordering::Relaxed),
+            committed: position.committed.load(Ordering::Relaxed),
+            applied: position.applied.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Whether a revocation of the lease is in the log, but not yet applied here.
+    pub(crate) fn is_revocation_pending(&self, id: LeaseId) -> bool {
+        self.position.revocations.is_pending(id, self.position.applied.load(Ordering::Acquire))
+    }
+
+    /// Whether this member has lost its external database, without which it can read only what it has cached.
+    pub(crate) fn is_detached(&self) -> bool {
+        self.position.is_detached.load(Ordering::Relaxed)
+    }
+
+    /// The index of the last applied entry. Its effects are visible to the caller.
+    pub(crate) fn applied(&self) -> u64 {
+        self.position.applied.load(Ordering::Acquire)
+    }
+
+    /// The size of the entries that are committed and not yet applied.
+    pub(crate) fn unapplied_bytes(&self) -> usize {
+        self.position.unapplied_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether this member leads and is the only member.
+    pub(crate) fn is_sole_leader(&self) -> bool {
+        self.position.sole_leader.load(Ordering::Relaxed)
+    }
+
+    /// Whether a membership change is committed but not applied, so that the member list is out of date.
+    pub(crate) fn has_unapplied_change(&self) -> bool {
+        let last_change = self.position.last_change.load(Ordering::SeqCst);
+        self.applied() < last_change
+    }
+
+    /// Publishes the applied index. Only the apply loop calls this, after the entries have taken effect.
+    pub(crate) fn set_applied(&self, index: u64) {
+        self.position.applied.store(index, Ordering::Release);
+    }
+
+    /// Records that the apply loop has finished entries of this total size.
+    pub(crate) fn note_applied_bytes(&self, bytes: usize) {
+        self.position.unapplied_bytes.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    /// Records what the log has committed, before the apply loop receives it.
+    pub(crate) fn note_committed(&self, committed: &Committed) {
+        let (last, entries) = match committed {
+            Committed::Entries(entries) => (entries.last().map_or(0, |entry| entry.index), &entries[..]),
+            Committed::Snapshot(snapshot) => (snapshot.index, &[][..]),
+        };
+        self.position.committed.store(last, Ordering::Relaxed);
+        self.position.unapplied_bytes.fetch_add(Entry::total_bytes(entries), Ordering::Relaxed);
+        self.note_revocations(&mut entries.iter().filter_map(|entry| match &entry.payload {
+            Payload::Data(data) => Some((entry.index, &data[..])),
+            Payload::Change(_) => None,
+        }));
+    }
+
+    /// Records that the entry at `index` is a committed membership change.
+    pub(crate) fn note_change(&self, index: u64) {
+        self.position.last_change.store(index, Ordering::SeqCst);
+    }
+
+    /// Records the lease revocations among `entries`, which are pairs of an index and an encoded request.
+    pub(crate) fn note_revocations(&self, entries: &mut dyn Iterator<Item = (u64, &[u8])>) {
+        self.position.revocations.record(entries, self.applied());
+    }
+
+    /// Records an event about the term, the leader or the availability of the log.
+    pub(crate) fn note_event(&self, event: &Event) {
+        match *event {
+            Event::Term(term) => self.position.term.store(term, Ordering::Relaxed),
+            Event::Leader { leader, term } => {
+                let previous = self.position.leader.swap(leader, Ordering::Relaxed);
+                self.metrics.leader_changed(previous, leader, leader == self.member_id);
+                self.leadership.changed(leader, term);
+                if previous != leader {
+                    log_leader_change(self.member_id, previous, leader, term);
+                }
+            }
+            Event::LocalReads(on) => self.position.sole_leader.store(on, Ordering::Release),
+            Event::Available(is_available) => self.set_available(is_available),
+            Event::Attached(is_attached) => {
+                self.position.is_detached.store(!is_attached, Ordering::Relaxed);
+                match is_attached {
+                    true => tracing::info!("this member writes to the database again"),
+                    false => tracing::warn!("this member cannot write to the database, and is not ready"),
+                }
+            }
+            // The sink passes these to other components.
+            Event::Progress
+            | Event::LeaderMoved
+            | Event::Refused(..)
+            | Event::Cleared(_)
+            | Event::Removed => {}
+        }
+    }
+
+    fn set_available(&self, is_available: bool) {
+        self.position.is_unavailable.store(!is_available, Ordering::Relaxed);
+        if is_available {
+            tracing::info!("the database is available again");
+        } else {
+            // Proposals in flight wait for their timeout, because they may still commit.
+            tracing::warn!("the database is unavailable: requests fail until it is back");
+        }
+    }
+}
+
+/// Logs the change, also in etcd's words, which scripts count. 0 stands for no leader.
+fn log_leader_change(member: u64, previous: u64, leader: u64, term: u64) {
+    tracing::info!(leader = format!("{leader:x}"), term, "leader changed");
+    let change = match (previous, leader) {
+        (0, _) => format!("elected leader {leader:x}"),
+        (_, 0) => format!("lost leader {previous:x}"),
+        _ => format!("changed leader from {previous:x} to {leader:x}"),
+    };
+    tracing::info!("raft.node: {member:x} {change} at term {term}");
+}
