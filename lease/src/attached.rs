@@ -4,7 +4,7 @@
 //! number, and a doubly linked list through the nodes of each lease. Attaching and detaching are O(1), and a key costs
 //! its length plus about 64 bytes. The hash table is sharded, so that growing it never rehashes all keys at once.
 
-use crate::nodes::{NIL, Node, Nodes};
+use crate::nodes::{NIL, KeyNode, KeyNodes};
 use hashbrown::{DefaultHashBuilder, HashTable};
 use oxetcd_api::LeaseId;
 use std::hash::BuildHasher;
@@ -28,7 +28,7 @@ impl Default for List {
 
 #[derive(Debug)]
 pub(crate) struct Attached {
-    pub(crate) nodes: Nodes,
+    pub(crate) nodes: KeyNodes,
     /// First free node.
     free: u32,
     len: usize,
@@ -39,7 +39,7 @@ pub(crate) struct Attached {
 impl Default for Attached {
     fn default() -> Self {
         Attached {
-            nodes: Nodes::default(),
+            nodes: KeyNodes::default(),
             free: NIL,
             len: 0,
             by_key: vec![HashTable::new(); SHARDS],
@@ -75,7 +75,7 @@ impl Attached {
     /// Attaches the unattached `key` to `lease`.
     pub(crate) fn insert(&mut self, list: &mut List, lease: LeaseId, key: &[u8]) {
         debug_assert!(self.find(key).is_none(), "a key is attached to at most one lease");
-        let node = Node { key: Some(key.into()), lease, prev: NIL, next: list.head };
+        let node = KeyNode { key: Some(key.into()), lease, prev: NIL, next: list.head };
         let at = match self.free {
             NIL => self.nodes.push(node),
             at => {
@@ -130,7 +130,7 @@ impl Attached {
 
     /// Moves a node from `list` to the free list.
     fn unlink(&mut self, list: &mut List, at: u32) {
-        let freed = Node { key: None, lease: 0, prev: NIL, next: std::mem::replace(&mut self.free, at) };
+        let freed = KeyNode { key: None, lease: 0, prev: NIL, next: std::mem::replace(&mut self.free, at) };
         let node = std::mem::replace(self.nodes.get_mut(at), freed);
         let (shard, hash) = self.shard_and_hash(node.key());
         if let Ok(entry) = self.by_key[shard].find_entry(widened(hash), |slot| slot.node == at) {

@@ -243,7 +243,7 @@ impl LeaseBook {
     /// Clears all deadlines.
     pub(crate) fn stop_clock(&mut self) {
         for lease in self.leases.values_mut() {
-            (lease.deadline_ms, lease.asked_ms) = (FOREVER, 0);
+            (lease.deadline_ms, lease.checkpoint_requested_ms) = (FOREVER, 0);
             (lease.expiry_slot, lease.checkpoint_slot) = (UNSCHEDULED, UNSCHEDULED);
         }
         self.expiry.clear();

@@ -39,7 +39,7 @@ impl LeaseBook {
                 return Some(LeaseCheckpoint { id, remaining_ttl: 0 });
             }
             let lease = self.leases.get_mut(id)?;
-            lease.asked_ms = now_ms.max(1);
+            lease.checkpoint_requested_ms = now_ms.max(1);
             Some(checkpoint(id, lease.stored_ms()))
         };
         checkpointed.into_iter().filter_map(repeat).collect()
@@ -79,7 +79,7 @@ impl LeaseBook {
             return Err(LeaseError::Expired);
         }
         let (ttl_s, ttl_ms) = (lease.ttl_s, lease.ttl_ms());
-        let clear_checkpoint = lease.remaining_s != 0 || lease.asked_ms != 0;
+        let clear_checkpoint = lease.remaining_s != 0 || lease.checkpoint_requested_ms != 0;
         self.refresh(now_ms, id, ttl_ms);
         Ok(Renewal { ttl_s, clear_checkpoint })
     }
@@ -101,9 +101,9 @@ impl LeaseBook {
     /// not clear older checkpoints, which either preceded it in the log or will never commit.
     pub fn checkpoint_cleared(&mut self, renewed_ms: u64, id: LeaseId) {
         if let Some(lease) = self.leases.get_mut(id)
-            && lease.asked_ms <= renewed_ms
+            && lease.checkpoint_requested_ms <= renewed_ms
         {
-            lease.asked_ms = 0;
+            lease.checkpoint_requested_ms = 0;
         }
     }
 
@@ -170,7 +170,7 @@ impl LeaseBook {
             let due_ms = (now_ms + left_ms).saturating_sub(lease.stored_ms()).saturating_add(interval_ms);
             let next_ms = if due_ms <= now_ms {
                 due.push(checkpoint(id, left_ms));
-                lease.asked_ms = now_ms.max(1);
+                lease.checkpoint_requested_ms = now_ms.max(1);
                 now_ms.saturating_add(interval_ms.max(1))
             } else {
                 due_ms

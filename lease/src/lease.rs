@@ -14,7 +14,7 @@ pub(crate) struct Lease {
     /// Remaining TTL as last checkpointed, in seconds and with the sign of the checkpoint; 0 when there is none.
     pub(crate) remaining_s: i64,
     /// When the primary last requested a checkpoint that may still be in flight, by its clock; 0 if there is none.
-    pub(crate) asked_ms: u64,
+    pub(crate) checkpoint_requested_ms: u64,
     /// When it expires, on the primary's clock.
     pub(crate) deadline_ms: u64,
     /// The time of its live entry in the expiry schedule.
@@ -30,7 +30,7 @@ impl Lease {
         Lease {
             ttl_s,
             remaining_s,
-            asked_ms: 0,
+            checkpoint_requested_ms: 0,
             deadline_ms: FOREVER,
             expiry_slot: UNSCHEDULED,
             checkpoint_slot: UNSCHEDULED,

@@ -1,6 +1,6 @@
 //! Snapshots of the book, for reads that take too long to hold its lock: they are taken in constant time, and do not change.
 
-use crate::{attached::List, nodes::Nodes, table::LeaseTable};
+use crate::{attached::List, nodes::KeyNodes, table::LeaseTable};
 use oxetcd_api::LeaseId;
 
 /// Items visited, or comparisons made, between two pauses.
@@ -14,7 +14,7 @@ const DIGIT_BYTES: usize = 7;
 #[derive(Clone, Debug)]
 pub struct LeaseSnapshot {
     pub(crate) leases: LeaseTable,
-    pub(crate) nodes: Nodes,
+    pub(crate) nodes: KeyNodes,
 }
 
 impl LeaseSnapshot {
@@ -38,7 +38,7 @@ impl LeaseSnapshot {
 /// The keys of one lease; see [`LeaseBook::keys_of`](crate::LeaseBook::keys_of).
 #[derive(Clone, Debug)]
 pub struct LeaseKeys {
-    pub(crate) nodes: Nodes,
+    pub(crate) nodes: KeyNodes,
     pub(crate) list: List,
 }
 
@@ -70,7 +70,7 @@ impl LeaseKeys {
 }
 
 /// Sorts by one digit at a time. Each key is read once per digit, where every comparison of whole keys would miss the cache.
-pub(crate) fn sorted<'a>(nodes: &'a Nodes, list: List, pause: &dyn Fn()) -> Vec<&'a [u8]> {
+pub(crate) fn sorted<'a>(nodes: &'a KeyNodes, list: List, pause: &dyn Fn()) -> Vec<&'a [u8]> {
     let (mut step, mut keys) = (batched(pause), Vec::with_capacity(list.len as usize));
     keys.extend(nodes.keys_from(list.head).map(|key| (0, key)).inspect(|_| step()));
     let mut unsorted = vec![(0..keys.len(), list.prefix_len as usize)];

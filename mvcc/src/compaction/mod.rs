@@ -47,7 +47,7 @@ pub struct Compaction {
     revision: i64,
     previous: i64,
     /// Whether the previous compaction had finished, so that the hash is comparable between members.
-    hash_counts: bool,
+    is_hash_comparable: bool,
     hasher: Option<Hasher>,
     scan: Scan,
     has_begun: bool,
@@ -85,14 +85,14 @@ impl Store {
 }
 
 impl Compaction {
-    pub(crate) fn new(shared: Arc<Shared>, revision: i64, previous: i64, hash_counts: bool) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, revision: i64, previous: i64, is_hash_comparable: bool) -> Self {
         let scan = Scan::new(Revision::new(0, 0), revision);
         Compaction {
             walk: IndexWalk::new(&shared, revision),
             shared,
             revision,
             previous,
-            hash_counts,
+            is_hash_comparable,
             hasher: None,
             scan,
             has_begun: false,
@@ -146,7 +146,7 @@ impl Compaction {
         self.mark_finished()?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("compactAfterSetFinishedCompact");
-        if let Some(hasher) = self.hasher.as_ref().filter(|_| self.hash_counts) {
+        if let Some(hasher) = self.hasher.as_ref().filter(|_| self.is_hash_comparable) {
             shared.hashes.add(hasher.finish());
         }
         shared.has_unindexed_records.store(false, Ordering::Relaxed);

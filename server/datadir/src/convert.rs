@@ -71,7 +71,7 @@ pub fn convert_and_measure(
     let snap_dir = data_dir.join("member/snap");
     let current = || EngineHome::found_in(&snap_dir).unwrap_or(BOLT);
     if ![BOLT, target].contains(&current())
-        && let Some(path) = EngineHome::beside_others(current(), &snap_dir).linked_folder()?
+        && let Some(path) = EngineHome::beside_others(current(), &snap_dir).linked_directory()?
     {
         return Err(DatadirError::LinkedEngineDir { path, snap_dir });
     }

@@ -62,7 +62,7 @@ enum Layout {
     /// In etcd's file, `member/snap/db`.
     EtcdFile,
     /// In a directory of its own under `member/snap`.
-    Folder,
+    Directory,
     /// Only in memory.
     Volatile,
 }
@@ -86,7 +86,7 @@ const ENGINES: &[BuiltIn] = &[
     },
     BuiltIn {
         name: "lmdb",
-        layout: Layout::Folder,
+        layout: Layout::Directory,
         #[cfg(feature = "lmdb")]
         open: Some(open_lmdb),
         #[cfg(not(feature = "lmdb"))]
@@ -96,7 +96,7 @@ const ENGINES: &[BuiltIn] = &[
     },
     BuiltIn {
         name: "sled",
-        layout: Layout::Folder,
+        layout: Layout::Directory,
         #[cfg(feature = "sled")]
         open: Some(open_sled),
         #[cfg(not(feature = "sled"))]
@@ -107,7 +107,7 @@ const ENGINES: &[BuiltIn] = &[
     },
     BuiltIn {
         name: "rocksdb",
-        layout: Layout::Folder,
+        layout: Layout::Directory,
         #[cfg(feature = "rocksdb")]
         open: Some(open_rocksdb),
         #[cfg(not(feature = "rocksdb"))]
@@ -131,8 +131,8 @@ pub(crate) fn known_names() -> Vec<&'static str> {
 }
 
 /// The names of the engines that have their own directory.
-pub(crate) fn folder_engines() -> Vec<&'static str> {
-    names_where(|layout| layout == Layout::Folder)
+pub(crate) fn directory_engines() -> Vec<&'static str> {
+    names_where(|layout| layout == Layout::Directory)
 }
 
 /// Lists the persistent engines for a message, as "a, b or c".
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn lists_of_engines_do_not_depend_on_cargo_features() {
         assert_eq!(known_names(), ["auto", "bolt", "memory", "lmdb", "sled", "rocksdb"]);
-        assert_eq!(folder_engines(), ["lmdb", "sled", "rocksdb"]);
+        assert_eq!(directory_engines(), ["lmdb", "sled", "rocksdb"]);
         assert_eq!(persistent_choices(), "bolt, lmdb, sled or rocksdb");
     }
 }

@@ -13,7 +13,7 @@
 use crate::{
     DatadirError,
     dirs::is_mount_point,
-    engine::{AUTO, BOLT, DATABASE, EngineOptions, MEMORY, Tuning, folder_engines, open_compiled},
+    engine::{AUTO, BOLT, DATABASE, EngineOptions, MEMORY, Tuning, directory_engines, open_compiled},
     engine_name::check_known,
     index_cache::IndexCache,
     scratch::Scratch,
@@ -120,7 +120,7 @@ impl EngineHome {
 
     /// The engine that has a data directory in `snap_dir`, if any. Never `bolt`, which has only a file.
     pub fn found_in(snap_dir: &Path) -> Option<&'static str> {
-        folder_engines()
+        directory_engines()
             .into_iter()
             .find(|name| generations(snap_dir, name).is_ok_and(|found| !found.is_empty()))
     }
@@ -177,7 +177,7 @@ impl EngineHome {
 
     /// Removes incomplete generations. An interrupted conversion can leave one of another engine.
     pub(crate) fn remove_unfinished(&self) -> Result<(), DatadirError> {
-        let mut paths = folder_engines().into_iter().chain([&*self.name]).map(|name| self.temporary(name));
+        let mut paths = directory_engines().into_iter().chain([&*self.name]).map(|name| self.temporary(name));
         paths.try_for_each(|path| remove(&path).map_err(|source| DatadirError::Remove { path, source }))
     }
 
@@ -192,7 +192,7 @@ impl EngineHome {
     }
 
     /// A generation that is a symbolic link or a mount point, and so must not be removed.
-    pub(crate) fn linked_folder(&self) -> Result<Option<PathBuf>, DatadirError> {
+    pub(crate) fn linked_directory(&self) -> Result<Option<PathBuf>, DatadirError> {
         Ok(self.generations()?.into_iter().find(|path| path.is_symlink() || is_mount_point(path)))
     }
 
@@ -313,7 +313,7 @@ impl EngineHome {
 
     /// Rejects a directory with another engine's data, since this engine would start with an empty store.
     fn refuse_others(&self) -> Result<(), DatadirError> {
-        for other in folder_engines().into_iter().filter(|other| *other != self.name) {
+        for other in directory_engines().into_iter().filter(|other| *other != self.name) {
             // A missing directory holds no data.
             if let Some(path) = generations(&self.snap_dir, other).unwrap_or_default().pop() {
                 return Err(DatadirError::OtherEngine { name: other, path });

@@ -12,7 +12,7 @@ use crate::{
     DatadirError, OwnershipError,
     dirs::LOST_AND_FOUND,
     make_dir,
-    ownership::{hand_over, warn_if_refused},
+    ownership::{change_owner, warn_if_refused},
     sync_name,
 };
 use oxetcd_consensus::{OsDisk, Wal, WalOptions};
@@ -123,7 +123,7 @@ impl NewDir {
     /// When a sync fails, or a change of owner does. A refusal to change it is only logged.
     pub(crate) fn finish(mut self) -> Result<(), DatadirError> {
         if let Some(owner) = self.owner {
-            warn_if_refused(self.hand_over(owner))?;
+            warn_if_refused(self.change_owner(owner))?;
         }
         let member_dir = self.data_dir.join("member");
         let finish = || {
@@ -140,10 +140,10 @@ impl NewDir {
     }
 
     /// Gives all that was created to `owner`.
-    fn hand_over(&self, owner: Ownership) -> Result<(), OwnershipError> {
-        self.wal_files().iter().try_for_each(|file| hand_over(file, false, owner))?;
-        self.made.iter().rev().try_for_each(|dir| hand_over(dir, true, owner))?;
-        self.wal_parents.iter().try_for_each(|dir| hand_over(dir, false, owner))
+    fn change_owner(&self, owner: Ownership) -> Result<(), OwnershipError> {
+        self.wal_files().iter().try_for_each(|file| change_owner(file, false, owner))?;
+        self.made.iter().rev().try_for_each(|dir| change_owner(dir, true, owner))?;
+        self.wal_parents.iter().try_for_each(|dir| change_owner(dir, false, owner))
     }
 
     fn make(&mut self, dir: &Path) -> Result<(), DatadirError> {

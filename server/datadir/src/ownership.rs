@@ -7,7 +7,7 @@
 //! 2. Afterwards each file gets the owner, group and mode of the file that it replaces, or else those of the data. That
 //!    undoes the caller's umask, and covers systems where the first step is not possible.
 
-use crate::{OwnershipError, engine::folder_engines};
+use crate::{OwnershipError, engine::directory_engines};
 use oxetcd_storage::{Ownership, without_digits};
 use rustix::process::geteuid;
 use std::{
@@ -65,7 +65,7 @@ pub(crate) fn warn_if_refused(outcome: Result<(), OwnershipError>) -> Result<(),
 }
 
 /// Gives `path`, and all below it if `recursive`, to the owner and group of `owner`. Modes stay.
-pub(crate) fn hand_over(path: &Path, recursive: bool, owner: Ownership) -> Result<(), OwnershipError> {
+pub(crate) fn change_owner(path: &Path, recursive: bool, owner: Ownership) -> Result<(), OwnershipError> {
     let mut found = Vec::new();
     walk(path.to_owned(), recursive, &mut found);
     // Innermost first: the owner can enter a directory only when its contents are done.
@@ -90,7 +90,7 @@ fn data_files(snap_dir: &Path) -> Vec<(PathBuf, Metadata)> {
     for entry in fs::read_dir(snap_dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let stem = name.to_str().and_then(|name| name.split('.').next()).unwrap_or_default();
-        if name == "db" || folder_engines().contains(&stem) {
+        if name == "db" || directory_engines().contains(&stem) {
             let path = entry.path();
             walk(
                 if path.is_symlink() { path.canonicalize().unwrap_or(path) } else { path },

@@ -5,12 +5,12 @@
 use super::Mark;
 use std::{fmt, str::Split};
 
-/// The folder of this format version.
+/// The directory of this format version.
 pub(crate) const ROOT: &str = "v1";
-/// The folder of the head markers of all histories.
+/// The directory of the head markers of all histories.
 pub(crate) const HEADS: &str = "v1/heads";
 
-/// Identifies a history: a cluster's life since its founding or restore, within which no revision is reused.
+/// Identifies a history: a cluster's life since its bootstrap or restore, within which no revision is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HistoryId {
     pub(crate) cluster_id: u64,

@@ -11,7 +11,7 @@
 //!
 //! Here 171..180 is listed but not reachable. Segments may also overlap, because two members can upload at once.
 
-use super::objects::{Flow, Folder, Object, Objects};
+use super::objects::{Flow, Directory, Object, Objects};
 use crate::{
     error::Error,
     format::{HistoryId, Mark, Part, Segment},
@@ -108,11 +108,11 @@ impl Catalog {
         Catalog { id, bases: Vec::new(), segments: Vec::new(), heads: Vec::new() }
     }
 
-    /// Lists `folder`, and adds the segments and parts that `select` keeps.
+    /// Lists `directory`, and adds the segments and parts that `select` keeps.
     pub(super) async fn list(
         &mut self,
         store: &impl Objects,
-        folder: Folder,
+        directory: Directory,
         select: impl Fn(&Object) -> Select,
     ) -> Result<(), Error> {
         let mut parts = Vec::new();
@@ -128,7 +128,7 @@ impl Catalog {
                 Flow::Continue
             }
         };
-        store.list(folder, &mut visit).await?;
+        store.list(directory, &mut visit).await?;
         self.segments.sort_unstable_by_key(|segment| (segment.object.last.index, segment.modified_us));
         self.add_bases(parts);
         Ok(())

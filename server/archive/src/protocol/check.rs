@@ -5,7 +5,7 @@
 
 use super::{
     catalog::{Catalog, Select},
-    objects::{Folder, Object, Objects},
+    objects::{Directory, Object, Objects},
 };
 use crate::{
     error::Error,
@@ -73,7 +73,7 @@ impl Check {
             _ => Select::Skip,
         };
         let mut catalog = Catalog::new(self.head.history);
-        catalog.list(store, Folder::Bases(self.head.history, self.known_base.unwrap_or(0)), select).await?;
+        catalog.list(store, Directory::Bases(self.head.history, self.known_base.unwrap_or(0)), select).await?;
         catalog.bases.retain(|base| base.0.iter().all(|part| part.bytes > 0));
         Ok(catalog)
     }
@@ -85,7 +85,7 @@ impl Check {
             Object::Segment(segment) if segment.chain == self.head.chain => Select::Keep,
             _ => Select::Skip,
         };
-        catalog.list(store, Folder::Log(self.head.history, from), select).await?;
+        catalog.list(store, Directory::Log(self.head.history, from), select).await?;
         catalog.segments.retain(|segment| segment.bytes > 0);
         Ok(())
     }

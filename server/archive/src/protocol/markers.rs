@@ -7,7 +7,7 @@
 use super::{
     catalog::Stored,
     host::Host,
-    objects::{Flow, Folder, Object, Objects},
+    objects::{Flow, Directory, Object, Objects},
 };
 use crate::{
     error::Error,
@@ -25,7 +25,7 @@ pub(super) struct Markers(BTreeMap<HistoryId, Vec<Stored<Segment>>>);
 impl Markers {
     /// Lists the markers of all histories.
     pub(super) async fn list(store: &impl Objects) -> Result<Markers, Error> {
-        Markers::list_folder(store, Folder::Heads).await
+        Markers::list_directory(store, Directory::Heads).await
     }
 
     /// Lists the markers of `history` again: its two newest known ones, and all from the index `from` on.
@@ -40,13 +40,13 @@ impl Markers {
     ) -> Result<(), Error> {
         let newest = self.stored(history).iter().rev().take(2);
         let from = newest.map(|marker| marker.object.last.index).fold(from, u64::min);
-        let listed = Markers::list_folder(store, Folder::HeadsOf(history, from)).await?;
+        let listed = Markers::list_directory(store, Directory::HeadsOf(history, from)).await?;
         self.0.remove(&history);
         self.0.extend(listed.0);
         Ok(())
     }
 
-    async fn list_folder(store: &impl Objects, folder: Folder) -> Result<Markers, Error> {
+    async fn list_directory(store: &impl Objects, directory: Directory) -> Result<Markers, Error> {
         let mut markers = Markers::default();
         let mut visit = |Stored { object, bytes, modified_us }| {
             if let Object::Head(head) = object {
@@ -54,7 +54,7 @@ impl Markers {
             }
             Flow::Continue
         };
-        store.list(folder, &mut visit).await?;
+        store.list(directory, &mut visit).await?;
         Ok(markers)
     }
 

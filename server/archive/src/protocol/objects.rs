@@ -37,7 +37,7 @@ impl Object {
 
 /// The objects that a listing covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Folder {
+pub(crate) enum Directory {
     /// The head markers of all histories.
     Heads,
     /// The head markers of one history, from an index on.
@@ -60,11 +60,11 @@ pub(crate) enum Flow {
 
 /// The store. A write that returns an error may still have taken effect.
 pub(crate) trait Objects {
-    /// The histories that have a folder.
+    /// The histories that have a directory.
     async fn histories(&self) -> Result<Vec<HistoryId>, Error>;
 
     /// Visits objects in any order. Those that are written or deleted meanwhile may be left out.
-    async fn list(&self, folder: Folder, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error>;
+    async fn list(&self, directory: Directory, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error>;
 
     /// Writes the marker for `head`. Writing it again renews its modification time.
     async fn put_head(&self, head: Segment) -> Result<(), Error>;

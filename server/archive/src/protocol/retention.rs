@@ -11,7 +11,7 @@
 use super::{
     Rule,
     catalog::{Base, Catalog, Select, Stored},
-    objects::{Flow, Folder, Object, Objects},
+    objects::{Flow, Directory, Object, Objects},
 };
 use crate::{
     error::Error,
@@ -49,7 +49,7 @@ impl Kept {
 impl Retention {
     pub(crate) async fn run(self, store: &impl Objects) -> Result<(), Error> {
         let mut catalog = Catalog::new(self.history);
-        catalog.list(store, Folder::Bases(self.history, 0), |_| Select::Keep).await?;
+        catalog.list(store, Directory::Bases(self.history, 0), |_| Select::Keep).await?;
         let store_us = self.store_time(store, &catalog).await?;
         let Some(horizon) = self.horizon(&catalog, store_us) else { return Ok(()) };
         let kept = Kept { horizon, floors: self.floors(store, &catalog, horizon).await? };
@@ -91,7 +91,7 @@ impl Retention {
             }
             _ => Flow::Continue,
         };
-        store.list(Folder::Log(self.history, 0), &mut visit).await?;
+        store.list(Directory::Log(self.history, 0), &mut visit).await?;
         Ok(is_full)
     }
 
@@ -123,7 +123,7 @@ impl Retention {
             }
             Flow::Continue
         };
-        store.list(Folder::HeadsOf(head.history, head.last.index), &mut visit).await?;
+        store.list(Directory::HeadsOf(head.history, head.last.index), &mut visit).await?;
         Ok(store_us)
     }
 
@@ -154,7 +154,7 @@ impl Retention {
             Object::Segment(segment) => note_live_chain(segment.chain),
             _ => Flow::Continue,
         };
-        store.list(Folder::Log(self.history, horizon), &mut visit).await?;
+        store.list(Directory::Log(self.history, horizon), &mut visit).await?;
         Ok(floors)
     }
 }

@@ -12,7 +12,7 @@ use super::{
     catalog::{Base, Catalog, Select},
     markers::Markers,
     missing,
-    objects::{Folder, Object, Objects},
+    objects::{Directory, Object, Objects},
     plan::Target,
 };
 use crate::{
@@ -82,7 +82,7 @@ async fn list_until_stable(
 async fn list_history(store: &impl Objects, id: HistoryId, scope: Option<Scope>) -> Result<Catalog, Error> {
     let mut catalog = Catalog::new(id);
     catalog.heads = Markers::list(store).await?.of(id).collect();
-    catalog.list(store, Folder::Bases(id, 0), |_| Select::Keep).await?;
+    catalog.list(store, Directory::Bases(id, 0), |_| Select::Keep).await?;
     list_log(store, &mut catalog, scope).await?;
 
     // If the head has moved meanwhile, the objects after the old head may have holes. Otherwise they are kept: their
@@ -106,7 +106,7 @@ async fn list_log(store: &impl Objects, catalog: &mut Catalog, scope: Option<Sco
         (Object::Segment(segment), Some(end)) if segment.after.index >= end => Select::Beyond,
         _ => Select::Keep,
     };
-    catalog.list(store, Folder::Log(id, start), select).await?;
+    catalog.list(store, Directory::Log(id, start), select).await?;
 
     // A segment of another chain than the base at `start` needs an earlier base, and the log from there.
     let earlier_bases = catalog.bases_before(start);
@@ -114,7 +114,7 @@ async fn list_log(store: &impl Objects, catalog: &mut Catalog, scope: Option<Sco
     if let Some(&floor) = needed.min() {
         start = floor;
         catalog.segments.clear();
-        catalog.list(store, Folder::Log(id, start), select).await?;
+        catalog.list(store, Directory::Log(id, start), select).await?;
     }
     catalog.bases.retain(|base| base.mark().index >= start);
     if let Some(end) = end {

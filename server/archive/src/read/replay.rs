@@ -48,8 +48,8 @@ pub(super) fn restore(
         return Err(Error::NotAFile(output.to_owned()));
     }
     let failed = |source| Error::File { path: output.to_owned(), source };
-    let folder = output.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
-    let work = tempfile::Builder::new().prefix(".etcdutl-restore-").tempdir_in(folder).map_err(failed)?;
+    let directory = output.parent().filter(|directory| *directory != Path::new("")).unwrap_or(Path::new("."));
+    let work = tempfile::Builder::new().prefix(".etcdutl-restore-").tempdir_in(directory).map_err(failed)?;
     let (database, snapshot) = (work.path().join("db"), work.path().join("snapshot"));
     let parts: Vec<_> = plan.parts.iter().map(Object::part).collect();
     let segments: Vec<_> = plan.segments.iter().map(Object::segment).collect();
@@ -75,7 +75,7 @@ pub(super) fn restore(
     store.check_cancelled()?;
     let file = written?.finish().map_err(failed)?.file;
     file.get_ref().sync_all().and_then(|()| fs::rename(&snapshot, output)).map_err(failed)?;
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
+    File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)?;
     Ok(replay.cursor)
 }
 

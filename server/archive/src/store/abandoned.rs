@@ -1,4 +1,4 @@
-//! Removes the files of uploads to a folder that a crash has interrupted.
+//! Removes the files of uploads to a directory that a crash has interrupted.
 //!
 //! `object_store` writes an object as `NAME#1`, and then renames it. Its listings hide such names, so
 //! retention never sees them.
@@ -15,22 +15,22 @@ use std::{
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
 impl Store {
-    /// Removes abandoned uploads from all histories, if the store is a folder. A failure is only logged.
+    /// Removes abandoned uploads from all histories, if the store is a directory. A failure is only logged.
     pub(crate) fn remove_abandoned_uploads(&self) {
-        let Some(folder) = self.folder.clone() else { return };
-        match self.file_call(move || remove_below(&folder, ROOT)) {
+        let Some(directory) = self.directory.clone() else { return };
+        match self.file_call(move || remove_below(&directory, ROOT)) {
             Ok(()) | Err(Error::Cancelled) => {}
             Err(error) => tracing::warn!(%error, "failed to remove interrupted uploads from the archive"),
         }
     }
 }
 
-/// Removes the abandoned uploads below `directory`, which is relative to the archive's `folder`.
-fn remove_below(folder: &Path, directory: &str) -> io::Result<()> {
+/// Removes the abandoned uploads below `subdirectory`, which is relative to the archive's `directory`.
+fn remove_below(directory: &Path, subdirectory: &str) -> io::Result<()> {
     let visit = |entry: fs::DirEntry| {
-        let name = format!("{directory}/{}", entry.file_name().to_string_lossy());
+        let name = format!("{subdirectory}/{}", entry.file_name().to_string_lossy());
         if entry.file_type()?.is_dir() {
-            return remove_below(folder, &name);
+            return remove_below(directory, &name);
         }
         if is_upload(&name) && is_old(entry.metadata()?.modified()?) {
             fs::remove_file(entry.path())?;
@@ -38,7 +38,7 @@ fn remove_below(folder: &Path, directory: &str) -> io::Result<()> {
         }
         Ok(())
     };
-    let entries = fs::read_dir(folder.join(directory));
+    let entries = fs::read_dir(directory.join(subdirectory));
     ignore_missing(
         entries.and_then(|mut entries| entries.try_for_each(|entry| ignore_missing(visit(entry?)))),
     )

@@ -1,4 +1,4 @@
-//! A blocking, cancellable client of a folder or an object store. It needs only put, get, list and delete.
+//! A blocking, cancellable client of a directory or an object store. It needs only put, get, list and delete.
 //!
 //! All use of `object_store` goes through [`Store`], which checks the provider's settings, turns the
 //! library's panics into errors, and tells a failing store from a damaged object.
@@ -41,9 +41,9 @@ use url::Url;
 
 /// How long a server may be silent.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The timeout for one object, or one step of a listing, in a folder. It guards against a hung network file
+/// The timeout for one object, or one step of a listing, in a directory. It guards against a hung network file
 /// system.
-const FOLDER_TIMEOUT: Duration = Duration::from_secs(300);
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(300);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The most threads that wait for a file system.
 const IO_THREADS: usize = 8;
@@ -51,7 +51,7 @@ const IO_THREADS: usize = 8;
 const SLOWEST_LINK: u64 = 1 << 10;
 const FASTEST_LINK: u64 = 256 << 10;
 
-/// The folder or object store that holds an archive. Clones share their connections and their cancellation.
+/// The directory or object store that holds an archive. Clones share their connections and their cancellation.
 #[derive(Clone)]
 pub struct Store {
     url: String,
@@ -60,7 +60,7 @@ pub struct Store {
     clients: Arc<Mutex<Option<Clients>>>,
     link: Arc<Link>,
     prefix: Path,
-    folder: Option<PathBuf>,
+    directory: Option<PathBuf>,
     handle: Handle,
     /// Limits every call.
     timeout: Duration,
@@ -134,19 +134,19 @@ impl Drop for OwnRuntime {
 }
 
 impl Store {
-    /// Parses a URL or a folder's path. The provider's settings come from the environment. Sends no request.
+    /// Parses a URL or a directory's path. The provider's settings come from the environment. Sends no request.
     ///
     /// # Errors
     /// When the URL is invalid.
     pub fn open(url: &str) -> Result<Store, Error> {
         let url = url.trim();
-        let folder = folder(url)?;
-        let prefix = match &folder {
-            Some(folder) => Path::from_absolute_path(folder).map_err(|error| failed(url, error))?,
+        let directory = directory(url)?;
+        let prefix = match &directory {
+            Some(directory) => Path::from_absolute_path(directory).map_err(|error| failed(url, error))?,
             #[cfg(feature = "object-stores")]
             None => remote::prefix(&parse(url)?)?,
             #[cfg(not(feature = "object-stores"))]
-            None => return Err(Error::Url("this build supports only folders")),
+            None => return Err(Error::Url("this build supports only directories")),
         };
         let mut runtime = Builder::new_multi_thread();
         let runtime = runtime
@@ -161,8 +161,8 @@ impl Store {
             link: Arc::new(Link(FASTEST_LINK.into())),
             prefix,
             handle: runtime.handle().clone(),
-            timeout: if folder.is_some() { FOLDER_TIMEOUT } else { Duration::MAX },
-            folder,
+            timeout: if directory.is_some() { DIRECTORY_TIMEOUT } else { Duration::MAX },
+            directory,
             retry_timeout: Duration::ZERO,
             has_answered: Arc::default(),
             cancelled: CancellationToken::new(),
@@ -176,10 +176,10 @@ impl Store {
     /// When the store refuses, or does not answer within seconds.
     pub fn probe(&self) -> Result<(), Error> {
         let store = Store { timeout: PROBE_TIMEOUT, ..self.clone() };
-        if let Some(folder) = self.folder.clone() {
-            // The folder is not created: the caller may be another user than the member's.
+        if let Some(directory) = self.directory.clone() {
+            // The directory is not created: the caller may be another user than the member's.
             return store.file_call(move || {
-                let existing = folder.ancestors().find(|path| path.exists()).unwrap_or(&folder);
+                let existing = directory.ancestors().find(|path| path.exists()).unwrap_or(&directory);
                 tempfile::tempfile_in(existing).map(drop)
             });
         }
@@ -213,7 +213,7 @@ impl Store {
     }
 
     pub(crate) fn is_folder(&self) -> bool {
-        self.folder.is_some()
+        self.directory.is_some()
     }
 
     /// Waits for `work` until `timeout` or the cancellation. A panic of `work` becomes an error.
@@ -255,7 +255,7 @@ impl Store {
         let clients = match known.take() {
             Some(clients) => clients,
             #[cfg(feature = "object-stores")]
-            None if self.folder.is_none() => self.contain_panic(|| remote::clients(&parse(&self.url)?))?,
+            None if self.directory.is_none() => self.contain_panic(|| remote::clients(&parse(&self.url)?))?,
             None => Clients::of(Arc::new(LocalFileSystem::new().with_fsync(true)), false),
         };
         Ok(known.insert(clients).clone())
@@ -265,10 +265,10 @@ impl Store {
         self.prefix.parts().chain(Path::from(name).parts()).collect()
     }
 
-    /// Durably creates a missing folder, for its owner alone, because backups hold secrets.
+    /// Durably creates a missing directory, for its owner alone, because backups hold secrets.
     fn prepare(&self) -> Result<(), Error> {
-        let Some(folder) = &self.folder else { return Ok(()) };
-        let root = folder.join(ROOT);
+        let Some(directory) = &self.directory else { return Ok(()) };
+        let root = directory.join(ROOT);
         self.file_call(move || oxetcd_datadir::make_dir(&root))
     }
 
@@ -301,7 +301,7 @@ impl Store {
         let bytes = content.len() as u64;
         let began = Instant::now();
         let timeout = self.link.deadline(bytes).min(self.timeout);
-        let timeout = if self.folder.is_some() { timeout.max(self.timeout) } else { timeout };
+        let timeout = if self.directory.is_some() { timeout.max(self.timeout) } else { timeout };
         let put = self.wait(timeout, writer.put(&self.path(name), content.into()));
         if matches!(put, Ok(Ok(_)) | Err(Error::Timeout { .. })) {
             self.link.measure(bytes, began.elapsed());
@@ -343,7 +343,7 @@ impl Store {
         }
         let objects: Vec<_> = objects.into_iter().flatten().collect();
         if objects.iter().any(|object| matches!(object, Err(Damage::Unreadable { .. }))) {
-            self.folders("")?;
+            self.directories("")?;
         }
         Ok(objects)
     }
@@ -364,28 +364,28 @@ impl Store {
         }
     }
 
-    /// Visits the objects below a folder, after the name `offset`, with their sizes and times.
+    /// Visits the objects below a directory, after the name `offset`, with their sizes and times.
     pub(crate) fn list_names(
         &self,
-        folder: &str,
+        directory: &str,
         offset: Option<&str>,
         visit: &mut dyn FnMut(&str, u64, i64) -> Flow,
     ) -> Result<(), Error> {
-        let folder = self.path(folder);
+        let directory = self.path(directory);
         // A repeated listing must not visit an object twice. A sorted one continues after the last name, and
         // any other starts again and skips the names that it has seen.
         let mut last_name: Option<String> = None;
         let mut seen = HashSet::new();
-        let may_repeat = !self.retry_timeout.is_zero() && self.folder.is_none();
+        let may_repeat = !self.retry_timeout.is_zero() && self.directory.is_none();
         self.with_retries(|| {
             let Clients { reader, is_sorted, .. } = self.clients()?;
             let resumed_after = last_name.clone();
-            // A folder's listing that is made outside a runtime blocks the thread that polls it, so no
+            // A directory's listing that is made outside a runtime blocks the thread that polls it, so no
             // timeout could end it.
             let context = self.handle.enter();
             let listing = match resumed_after.as_deref().or(offset) {
-                Some(offset) => reader.list_with_offset(Some(&folder), &self.path(offset)),
-                None => reader.list(Some(&folder)),
+                Some(offset) => reader.list_with_offset(Some(&directory), &self.path(offset)),
+                None => reader.list(Some(&directory)),
             };
             drop(context);
             self.visit_listing(listing, is_sorted, &mut |name, bytes, modified_us| {
@@ -421,11 +421,11 @@ impl Store {
         Ok(())
     }
 
-    /// The names of the folders in a folder.
-    pub(crate) fn folders(&self, folder: &str) -> Result<Vec<String>, Error> {
-        let folder = self.path(folder);
+    /// The names of the directories in a directory.
+    pub(crate) fn directories(&self, directory: &str) -> Result<Vec<String>, Error> {
+        let directory = self.path(directory);
         let listed =
-            self.with_retries(|| self.call(self.clients()?.reader.list_with_delimiter(Some(&folder))))?;
+            self.with_retries(|| self.call(self.clients()?.reader.list_with_delimiter(Some(&directory))))?;
         Ok(listed.common_prefixes.iter().filter_map(|path| Some(path.filename()?.to_owned())).collect())
     }
 
@@ -472,13 +472,13 @@ fn parse(text: &str) -> Result<Url, Error> {
     Ok(url)
 }
 
-/// The absolute folder that `text` names; `None` for another store.
-fn folder(text: &str) -> Result<Option<PathBuf>, Error> {
+/// The absolute directory that `text` names; `None` for another store.
+fn directory(text: &str) -> Result<Option<PathBuf>, Error> {
     let is_url = text.split('/').next().is_some_and(|start| start.contains(':'));
     let url = if is_url {
         parse(text)?
     } else if text.is_empty() || text.starts_with('~') {
-        return Err(Error::Url("expected s3://BUCKET/PREFIX, file:///FOLDER or a folder's path"));
+        return Err(Error::Url("expected s3://BUCKET/PREFIX, file:///FOLDER or a directory's path"));
     } else {
         // Parsing it again resolves `..`, which object_store refuses.
         let url = Url::from_file_path(std::path::absolute(text)?);

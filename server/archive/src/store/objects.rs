@@ -4,7 +4,7 @@ use super::{Store, retry::Cause};
 use crate::{
     error::Error,
     format::{HEADS, HistoryId, ROOT, Segment},
-    protocol::{Flow, Folder, Object, Objects, Stored},
+    protocol::{Flow, Directory, Object, Objects, Stored},
 };
 use bytes::Bytes;
 
@@ -14,18 +14,18 @@ impl Objects for Store {
     }
 
     async fn histories(&self) -> Result<Vec<HistoryId>, Error> {
-        Ok(self.folders(ROOT)?.iter().filter_map(|name| HistoryId::parse(name)).collect())
+        Ok(self.directories(ROOT)?.iter().filter_map(|name| HistoryId::parse(name)).collect())
     }
 
-    async fn list(&self, folder: Folder, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
-        let (folder, index) = match folder {
-            Folder::Heads => (HEADS.to_owned(), 0),
-            Folder::HeadsOf(history, index) => (format!("{HEADS}/{history}"), index),
-            Folder::Bases(history, index) => (history.bases(), index),
-            Folder::Log(history, index) => (history.log(), index),
+    async fn list(&self, directory: Directory, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
+        let (directory, index) = match directory {
+            Directory::Heads => (HEADS.to_owned(), 0),
+            Directory::HeadsOf(history, index) => (format!("{HEADS}/{history}"), index),
+            Directory::Bases(history, index) => (history.bases(), index),
+            Directory::Log(history, index) => (history.log(), index),
         };
-        let offset = (index > 0).then(|| format!("{folder}/{index:020}"));
-        self.list_names(&folder, offset.as_deref(), &mut |name, bytes, modified_us| {
+        let offset = (index > 0).then(|| format!("{directory}/{index:020}"));
+        self.list_names(&directory, offset.as_deref(), &mut |name, bytes, modified_us| {
             // Filters by `offset` again, because some S3-compatible servers ignore it.
             let object = Object::parse(name).filter(|_| offset.as_deref().is_none_or(|offset| name > offset));
             object.map_or(Flow::Continue, |object| visit(Stored { object, bytes, modified_us }))

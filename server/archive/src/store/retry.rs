@@ -26,7 +26,7 @@ pub(super) enum Cause {
     /// The server is overloaded or failing, or the connection broke.
     Transient,
     /// The server could not be reached, or was silent.
-    #[cfg_attr(not(feature = "object-stores"), expect(dead_code, reason = "a folder needs no network"))]
+    #[cfg_attr(not(feature = "object-stores"), expect(dead_code, reason = "a directory needs no network"))]
     Unreachable,
     /// The server has refused the request, or a file cannot be read.
     Permanent,

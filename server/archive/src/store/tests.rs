@@ -14,7 +14,7 @@ fn a_listing_may_take_longer_than_the_timeout_unless_it_stalls() {
         let objects = Arc::new(ThrottledStore::new(InMemory::new(), slow));
         let (store, mut count) = (Store::open(".")?, 0);
         *store.clients.lock() = Some(Clients::of(objects, true));
-        let store = Store { folder: None, ..store };
+        let store = Store { directory: None, ..store };
         (0..300).try_for_each(|number| store.put(&format!("log/{number}"), Bytes::new()))?;
         let listed = Store { timeout, ..store }.list_names("log", None, &mut |_, _, _| {
             count += 1;
@@ -30,7 +30,7 @@ fn a_listing_may_take_longer_than_the_timeout_unless_it_stalls() {
 fn listing_stops_reading_early() {
     let (objects, store) = (Arc::new(InMemory::new()), Store::open(".").unwrap());
     *store.clients.lock() = Some(Clients::of(objects.clone(), true));
-    let store = Store { folder: None, ..store };
+    let store = Store { directory: None, ..store };
     (0..5).for_each(|number| store.put(&format!("log/{number}"), Bytes::new()).unwrap());
     for (flow, is_sorted, expected) in
         [(Flow::Stop, false, 1), (Flow::Beyond, true, 1), (Flow::Beyond, false, 5)]
@@ -70,7 +70,7 @@ fn every_call_to_a_folder_that_hangs_times_out() {
     let results = [
         store.list_names("log", None, &mut |_, _, _| Flow::Continue),
         store.list_names("log", Some("log/0"), &mut |_, _, _| Flow::Continue),
-        store.folders("log").map(drop),
+        store.directories("log").map(drop),
         store.get(&["log/1"]).map(drop),
         store.put("log/2", Bytes::new()),
         store.delete_names(vec!["log/1".into()]),

@@ -4,7 +4,7 @@ use super::{Context, Source, View, base, witness::witness};
 use crate::{
     error::{Error, catch_panic},
     format::{self, Mark, Record, Segment},
-    protocol::{Done, Flow, Folder, Host, Job, Now, Object, Objects, Stored, Tail, complete},
+    protocol::{Done, Flow, Directory, Host, Job, Now, Object, Objects, Stored, Tail, complete},
     store::Store,
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -56,7 +56,7 @@ impl Member {
         }
     }
 
-    /// Whether an object store lists `segment` with its full size. A file in a folder does not count, because
+    /// Whether an object store lists `segment` with its full size. A file in a directory does not count, because
     /// its sync may have failed.
     async fn is_stored(&self, segment: Segment, bytes: u64) -> bool {
         if self.store().is_folder() {
@@ -67,7 +67,7 @@ impl Member {
             is_listed |= listed.object == Object::Segment(segment) && listed.bytes == bytes;
             Flow::Continue
         };
-        let listing = self.store().list(Folder::Log(segment.history, segment.last.index), &mut visit).await;
+        let listing = self.store().list(Directory::Log(segment.history, segment.last.index), &mut visit).await;
         listing.is_ok() && is_listed
     }
 }

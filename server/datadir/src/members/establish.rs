@@ -1,6 +1,6 @@
 //! The one function that decides who the members are, at a start and when a snapshot arrives.
 
-use super::{EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, repair, replay::FOUNDING_TERM};
+use super::{EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, repair, replay::BOOTSTRAP_TERM};
 use crate::encode_state;
 use oxetcd_machine::{
     Member, Members, V2Records,
@@ -107,7 +107,7 @@ fn check_own(
     }
     // A mismatch in the founding term is normal: raft's configuration has all initial members before the
     // member list does.
-    if let Some(mismatch) = stored.mismatch().filter(|_| applied.term != FOUNDING_TERM)
+    if let Some(mismatch) = stored.mismatch().filter(|_| applied.term != BOOTSTRAP_TERM)
         && let Some(proven) = repair::proven(&stored, files, applied.index)
     {
         found.warnings.push(format!("{mismatch}; repaired both to {}, which the log proves", proven.raft));
@@ -127,7 +127,7 @@ fn take_over(
     let (applied, release) = (applied_in_log(buffer, files)?, release(buffer)?);
     // If no leader was ever elected, a restore wrote the database last. etcd 3.4's restore leaves the old
     // cluster's member tables in place.
-    let is_fresh_restore = applied.term == FOUNDING_TERM && applied.index == files.log.snapshot_index;
+    let is_fresh_restore = applied.term == BOOTSTRAP_TERM && applied.index == files.log.snapshot_index;
     let listed = Membership::listed_in(buffer)?;
     let replayed = files.replay(applied.index, &listed, |found| !found.members.is_empty());
     let replayed = replayed

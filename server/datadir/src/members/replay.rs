@@ -13,7 +13,7 @@ use oxetcd_v2::Tree;
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
 /// The term of the initial entries of a new or restored cluster. No leader is ever elected in it.
-pub(super) const FOUNDING_TERM: u64 = 1;
+pub(super) const BOOTSTRAP_TERM: u64 = 1;
 
 /// A member's log and snapshot files.
 #[derive(Clone, Copy)]
@@ -117,7 +117,7 @@ impl Replayed {
             let max_learners = if stored.knows(change.id()) { usize::MAX } else { 1 };
             if self.membership.apply(&change, max_learners) {
                 v2_counts(&change).iter().for_each(|counted| self.tree.count_elsewhere(*counted));
-                self.has_changed |= entry.term() > FOUNDING_TERM;
+                self.has_changed |= entry.term() > BOOTSTRAP_TERM;
                 if matches!(change, MemberChange::Update { id, .. } if self.membership.raft.learners.contains(&id))
                 {
                     self.updated_learners.insert(change.id());

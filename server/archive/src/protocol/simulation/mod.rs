@@ -47,7 +47,7 @@ struct Cluster {
 impl Cluster {
     fn new(seed: u64) -> Cluster {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let founding =
+        let bootstrap =
             Entry { id: 0, revision: 1, is_change: false, is_large: false, committed_us: START_US };
         let world = Rc::new(World {
             is_sorted: rng.bool(),
@@ -56,7 +56,7 @@ impl Cluster {
             faults: Faults { is_down: rng.u8(..4) == 0, is_slow: rng.bool(), ..Faults::default() }.into(),
             rng: rng.into(),
             now_us: START_US.into(),
-            log: vec![founding].into(),
+            log: vec![bootstrap].into(),
             leader: 0.into(),
             objects: Default::default(),
             lost_us: 0.into(),

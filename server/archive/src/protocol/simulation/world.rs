@@ -5,7 +5,7 @@ use crate::{
     error::Error,
     format::Segment,
     format::{HistoryId, Record},
-    protocol::{Flow, Folder, Object, Objects, SECOND, Stored},
+    protocol::{Flow, Directory, Object, Objects, SECOND, Stored},
 };
 use fastrand::Rng;
 use std::{
@@ -214,23 +214,23 @@ impl Objects for Client {
         Ok(all)
     }
 
-    async fn list(&self, folder: Folder, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
+    async fn list(&self, directory: Directory, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
         let world = &self.world;
-        let is_within = |object: &Object| match (folder, object) {
+        let is_within = |object: &Object| match (directory, object) {
             _ if world.faults.borrow().lists_nothing => false,
-            (Folder::Bases(id, index), Object::Part(part)) => part.history == id && part.mark.index >= index,
-            (Folder::Log(id, index), Object::Segment(segment)) => {
+            (Directory::Bases(id, index), Object::Part(part)) => part.history == id && part.mark.index >= index,
+            (Directory::Log(id, index), Object::Segment(segment)) => {
                 segment.history == id && segment.last.index >= index
             }
-            (Folder::HeadsOf(id, index), Object::Head(head)) => {
+            (Directory::HeadsOf(id, index), Object::Head(head)) => {
                 head.history == id && head.last.index >= index
             }
-            (folder, _) => folder == Folder::Heads,
+            (directory, _) => directory == Directory::Heads,
         };
-        let kind: u64 = match folder {
-            Folder::Heads | Folder::HeadsOf(..) => 0,
-            Folder::Log(..) => 1,
-            Folder::Bases(..) => 2,
+        let kind: u64 = match directory {
+            Directory::Heads | Directory::HeadsOf(..) => 0,
+            Directory::Log(..) => 1,
+            Directory::Bases(..) => 2,
         };
         let mut from = (kind << 32, 0);
         let size = if self.is_ideal { usize::MAX } else { world.page };

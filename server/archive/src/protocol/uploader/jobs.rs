@@ -22,7 +22,7 @@ const LOG_BYTES_PER_BASE: u64 = 256 << 20;
 const MAX_RETRY_DELAY_US: i64 = 60 * SECOND;
 const MAX_CHECK_PERIOD_US: i64 = 60 * SECOND;
 const MAX_RETENTION_PERIOD_US: i64 = 3600 * SECOND;
-/// The pause after a check is at least this many times as long as the check, which reads a whole folder on some stores.
+/// The pause after a check is at least this many times as long as the check, which reads a whole directory on some stores.
 const CHECK_PAUSE_FACTOR: i64 = 4;
 
 /// The running jobs, their schedules, and what they have shown of the current chain.
