@@ -149,8 +149,7 @@ impl AuthEditor<'_> {
     /// # Errors
     /// When there is no such user or role.
     pub fn grant_role(&mut self, name: &str, role: &str) -> Result {
-        if self.auth.state.read().users.get(name).is_some_and(|user| user.roles.iter().any(|has| has == role))
-        {
+        if self.auth.has_role(name, role) {
             let known = role == ROOT || self.auth.state.read().roles.contains_key(role);
             return if known { Ok(()) } else { Err(AuthError::RoleNotFound) };
         }

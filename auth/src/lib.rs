@@ -1,7 +1,6 @@
 #![doc = include_str!("../README.md")]
 
 mod buffered;
-mod caller;
 mod changes;
 mod error;
 mod intervals;
@@ -14,7 +13,6 @@ mod simple;
 mod storage;
 mod store;
 
-pub use caller::Caller;
 pub use changes::AuthEditor;
 pub use error::AuthError;
 pub use intervals::Intervals;
@@ -22,4 +20,4 @@ pub use jwt::{Jwt, JwtError, JwtMethod, JwtOptions};
 pub use password::PasswordError;
 pub use simple::SimpleTokens;
 pub use storage::{AuthChange, AuthStorage, StoredAuth};
-pub use store::AuthStore;
+pub use store::{AuthStore, Caller};

@@ -4,7 +4,7 @@
 //! disabled a request costs one load.
 
 use crate::{
-    AuthChange, AuthError, AuthStorage, Caller, StoredAuth,
+    AuthChange, AuthError, AuthStorage, StoredAuth,
     rights::{ROOT, Rights, RightsIndex, has_root_role},
 };
 use oxetcd_api::authpb::{Permission, Role, User, permission::Type};
@@ -24,6 +24,22 @@ pub(crate) struct State {
     pub(crate) users: BTreeMap<String, User>,
     pub(crate) roles: BTreeMap<String, Role>,
     pub(crate) rights: RightsIndex,
+}
+
+/// A user named by a token or certificate, and the auth revision at which it was authenticated.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Caller {
+    /// Name of the user; empty for an anonymous caller.
+    pub name: String,
+    /// Revision of the auth store; 0 for an anonymous caller.
+    pub revision: u64,
+}
+
+impl Caller {
+    /// A named user.
+    pub fn new(name: impl Into<String>, revision: u64) -> Self {
+        Caller { name: name.into(), revision }
+    }
 }
 
 /// Users, roles, and whether auth is enabled.

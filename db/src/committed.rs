@@ -93,6 +93,7 @@ impl Committed {
 
     /// Makes the revision and the compaction that the writer has just committed visible to readers.
     pub(crate) fn advance(&self, store: &Store) {
+        assert!(store.revision() >= self.current_revision(), "the committed revision never decreases");
         self.revision.store(store.revision(), Ordering::Release);
         self.compacted.store(store.compacted(), Ordering::Release);
     }

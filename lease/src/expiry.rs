@@ -110,28 +110,20 @@ impl LeaseBook {
     /// Up to `limit` expired leases, the longest overdue first; empty when not primary. Each is reported again after
     /// [`retry_ms`](crate::LeaseConfig::retry_ms) until it is revoked. O(log n) per lease.
     pub fn expired(&mut self, now_ms: u64, limit: usize) -> Vec<LeaseId> {
-        let mut over = Vec::new();
+        let mut expired = Vec::new();
         let retry_at = now_ms.saturating_add(self.config.retry_ms.max(1));
-        while over.len() < limit {
-            let Some((at_ms, id)) = self.expiry.first() else { break };
-            if at_ms > now_ms {
-                break;
-            }
-            let lease = self.leases.get_mut(id);
-            let Some(lease) = lease.filter(|l| l.expiry_slot == at_ms) else {
-                self.expiry.take_first(None);
-                continue;
-            };
-            self.expiry.take_first(Some(&mut lease.expiry_slot));
+        while expired.len() < limit
+            && let Some((at_ms, id, lease)) = self.expiry.pop_due(now_ms, &mut self.leases, |lease| &mut lease.expiry_slot)
+        {
             if lease.deadline_ms > at_ms {
                 // Renewed since: its entry was early.
                 self.expiry.at_latest(&mut lease.expiry_slot, lease.deadline_ms, id);
             } else {
                 self.expiry.at_latest(&mut lease.expiry_slot, retry_at, id);
-                over.push(id);
+                expired.push(id);
             }
         }
-        over
+        expired
     }
 
     /// The earliest time at which [`LeaseBook::expired`] may return a lease; `None` if nothing is scheduled. May be
@@ -151,17 +143,9 @@ impl LeaseBook {
     pub fn checkpoint_due(&mut self, now_ms: u64, limit: usize) -> Vec<LeaseCheckpoint> {
         let interval_ms = self.config.checkpoint_ms;
         let mut due = Vec::new();
-        while due.len() < limit {
-            let Some((at_ms, id)) = self.checkpoints.first() else { break };
-            if at_ms > now_ms {
-                break;
-            }
-            let lease = self.leases.get_mut(id);
-            let Some(lease) = lease.filter(|l| l.checkpoint_slot == at_ms) else {
-                self.checkpoints.take_first(None);
-                continue;
-            };
-            self.checkpoints.take_first(Some(&mut lease.checkpoint_slot));
+        while due.len() < limit
+            && let Some((_, id, lease)) = self.checkpoints.pop_due(now_ms, &mut self.leases, |lease| &mut lease.checkpoint_slot)
+        {
             let left_ms = lease.deadline_ms.saturating_sub(now_ms);
             if left_ms == 0 {
                 continue;
@@ -188,15 +172,13 @@ impl LeaseBook {
         if !self.primary {
             return Vec::new();
         }
-        let all = self.leases.iter().map(|(id, lease)| {
-            let now = checkpoint(*id, lease.deadline_ms.saturating_sub(now_ms));
-            (now, lease.stored_ms())
-        });
-        let aged = |(now, stored_ms): (LeaseCheckpoint, u64)| {
-            let left_ms = now.remaining_ttl.unsigned_abs().saturating_mul(1000);
-            (left_ms < stored_ms).then_some(now)
-        };
-        let mut aged: Vec<LeaseCheckpoint> = all.filter_map(aged).collect();
+        let mut aged = Vec::new();
+        for (id, lease) in self.leases.iter() {
+            let current = checkpoint(*id, lease.deadline_ms.saturating_sub(now_ms));
+            if current.remaining_ttl.unsigned_abs().saturating_mul(1000) < lease.stored_ms() {
+                aged.push(current);
+            }
+        }
         aged.sort_unstable_by_key(|checkpoint| checkpoint.id);
         aged
     }
@@ -223,6 +205,7 @@ fn checkpoint(id: LeaseId, left_ms: u64) -> LeaseCheckpoint {
 /// Postpones sorted deadlines until no second holds more than three quarters of `per_s` of them. The rest of the
 /// capacity is for leases that expire normally.
 fn spread(deadlines: &mut [(u64, LeaseId)], per_s: usize) {
+    debug_assert!(deadlines.is_sorted(), "deadlines are spread in ascending order");
     let window = (per_s - per_s / 4).max(1);
     for at in window..deadlines.len() {
         let earliest = deadlines[at - window].0.saturating_add(1000);

@@ -3,7 +3,6 @@
 mod attached;
 mod book;
 mod buffered;
-mod config;
 #[cfg(feature = "contract")]
 pub mod contract;
 mod error;
@@ -15,8 +14,7 @@ mod snapshot;
 mod store;
 mod table;
 
-pub use book::{LeaseBook, TimeToLive};
-pub use config::LeaseConfig;
+pub use book::{LeaseBook, LeaseConfig, TimeToLive};
 pub use error::LeaseError;
 pub use expiry::Renewal;
 pub use snapshot::{LeaseKeys, LeaseSnapshot};

@@ -5,6 +5,7 @@
 //! time, does not touch the heap: the entry pops too early, and the caller reschedules it. Stale entries are swept when
 //! they are the majority, so the heap is at most twice as large as needed.
 
+use crate::{lease::Lease, table::LeaseTable};
 use oxetcd_api::LeaseId;
 use std::{cmp::Reverse, collections::BinaryHeap};
 
@@ -42,19 +43,22 @@ impl Schedule {
         self.heap.peek().map(|Reverse(entry)| *entry)
     }
 
-    /// Pops the earliest entry. `slot` is that of its lease, if it still exists. Returns `true` and clears the slot if
-    /// the entry was live.
-    pub(crate) fn take_first(&mut self, slot: Option<&mut u64>) -> bool {
-        let Some(Reverse((at_ms, _))) = self.heap.pop() else { return false };
-        match slot {
-            Some(slot) if *slot == at_ms => {
-                *slot = UNSCHEDULED;
-                true
+    /// Pops the earliest live entry that is due at `now_ms`, and returns its time and its lease, which is then
+    /// unscheduled. Stale entries before it are dropped. `slot` selects a lease's slot for this schedule.
+    pub(crate) fn pop_due<'a>(
+        &mut self,
+        now_ms: u64,
+        leases: &'a mut LeaseTable,
+        slot: fn(&mut Lease) -> &mut u64,
+    ) -> Option<(u64, LeaseId, &'a mut Lease)> {
+        loop {
+            let (at_ms, id) = self.first().filter(|(at_ms, _)| *at_ms <= now_ms)?;
+            self.heap.pop();
+            if let Some(live_slot) = leases.get_mut(id).map(slot).filter(|slot| **slot == at_ms) {
+                *live_slot = UNSCHEDULED;
+                return Some((at_ms, id, leases.get_mut(id)?));
             }
-            _ => {
-                self.stale = self.stale.saturating_sub(1);
-                false
-            }
+            self.stale = self.stale.saturating_sub(1);
         }
     }
 

@@ -7,14 +7,12 @@
 //! JWT libraries for Rust accept fewer keys than etcd's (no P-521, few RSA sizes), so the three parts of a token are put
 //! together here. ring signs and verifies where it can, RustCrypto elsewhere.
 
-mod error;
 mod key_files;
 mod keys;
 mod options;
 mod rsa;
 mod verified;
 
-pub use error::JwtError;
 pub use options::{JwtMethod, JwtOptions};
 
 use crate::Caller;
@@ -92,4 +90,24 @@ impl Jwt {
 fn time(claims: &Value, name: &str) -> Option<Option<f64>> {
     let seconds = claims.get(name).map_or(Some(0.0), Value::as_f64)?;
     Some((seconds != 0.0).then(|| seconds.trunc()))
+}
+
+/// Why keys or options cannot be used, or a token cannot be made.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum JwtError {
+    /// The signing method is unknown.
+    #[error("auth: invalid auth signature method")]
+    Method,
+    /// Neither key is given.
+    #[error("auth: missing key data")]
+    Missing,
+    /// The public key does not match the private key.
+    #[error("auth: public and private keys don't match")]
+    Mismatch,
+    /// There is only a public key.
+    #[error("auth: token signing attempted with verify-only key")]
+    VerifyOnly,
+    /// A key is invalid or unsuitable for the method.
+    #[error("auth: {0}")]
+    Key(String),
 }

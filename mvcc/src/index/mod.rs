@@ -201,7 +201,7 @@ impl Index {
     /// Whether `of` selects an entry from the history of any key.
     pub(crate) fn any(&self, main: i64, of: &dyn Fn(&History) -> Option<Entry>) -> bool {
         let mut found = false;
-        let mut walk = Walk::new(self, Span { start: b"", end: None }, main, false);
+        let mut walk = Walk::new(self, Span { start: b"", end: None }, main);
         while walk.next_leaves(WALK_KEYS, &mut |leaf, mut inside| {
             let visited = inside.len();
             found = inside.any(|at| of(leaf.history(at)).is_some());

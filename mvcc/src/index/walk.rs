@@ -36,9 +36,14 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// A walk over the keys of `span` that are live at `at`, which must be pinned.
-    pub(crate) fn new(index: &'a Index, span: Span<'a>, at: impl Into<At>, descending: bool) -> Self {
-        Walk { index, span, at: at.into(), descending, modified_from: 0, skips: None, next: None, steps: 0 }
+    /// An ascending walk over the keys of `span` that are live at `at`, which must be pinned.
+    pub(crate) fn new(index: &'a Index, span: Span<'a>, at: impl Into<At>) -> Self {
+        Walk { index, span, at: at.into(), descending: false, modified_from: 0, skips: None, next: None, steps: 0 }
+    }
+
+    /// Reverses the direction of the walk if `descending` is set.
+    pub(crate) fn descending_if(self, descending: bool) -> Self {
+        Walk { descending, ..self }
     }
 
     /// Allows the walk to leave out keys that were last modified before `revision`.

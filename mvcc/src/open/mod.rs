@@ -50,7 +50,9 @@ impl Store {
         let interrupted = scheduled.filter(|scheduled| *scheduled > compacted);
         let compaction = interrupted.map(|revision| {
             shared.pins.compact(revision);
-            Compaction::new(shared.clone(), revision, compacted, false)
+            // Some records are gone already, so the hash would differ from that of an uninterrupted member.
+            let is_hash_comparable = false;
+            Compaction::new(shared.clone(), revision, compacted, is_hash_comparable)
         });
         Ok((Store { shared }, compaction))
     }
@@ -59,7 +61,7 @@ impl Store {
 /// Reports each live key that has a lease to `leased`. `leases` lists the lease of each leased record, sorted by
 /// revision.
 fn attachments(shared: &Shared, leases: &[(Revision, LeaseId)], leased: &mut dyn FnMut(&[u8], LeaseId)) {
-    let mut walk = Walk::new(&shared.index, Span { start: b"", end: None }, i64::MAX, false);
+    let mut walk = Walk::new(&shared.index, Span { start: b"", end: None }, i64::MAX);
     while walk.next(crate::index::WALK_KEYS, |key, key_version| {
         if key_version.leased
             && let Ok(at) = leases.binary_search_by_key(&key_version.revision, |(revision, _)| *revision)

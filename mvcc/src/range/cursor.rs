@@ -67,7 +67,7 @@ impl Cursor {
 
     /// The number of live keys from here to the end of the range, regardless of limit and filters.
     pub(crate) fn count(&self, index: &Index, work: &Work<'_>) -> i64 {
-        Walk::new(index, self.span(), self.at, false).count(work)
+        Walk::new(index, self.span(), self.at).count(work)
     }
 
     fn span(&self) -> Span<'_> {
@@ -86,7 +86,7 @@ impl Cursor {
             return;
         }
         let (mut left, mut more, mut refused) = (self.left, false, None);
-        let walk = Walk::new(index, self.span(), self.at, self.descending);
+        let walk = Walk::new(index, self.span(), self.at).descending_if(self.descending);
         walk.modified_from(self.filters.modified_from()).run(work, |key, key_version| {
             if !self.filters.pass(&key_version) {
                 return ControlFlow::Continue(());

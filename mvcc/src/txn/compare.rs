@@ -68,7 +68,7 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
             // Most comparisons that fail do so at once, so the first batch is small.
             let (mut start, mut batch) = (Some(span.start.to_vec()), FIRST_BATCH_RECORDS);
             while let Some(from) = start.take() {
-                let walk = Walk::new(&view.shared.index, Span { start: &from, ..span }, view.current, false);
+                let walk = Walk::new(&view.shared.index, Span { start: &from, ..span }, view.current);
                 walk.modified_from(holds_before(compare)).skipping(&holds_for_leaf).run(
                     view.work,
                     |key, key_version| {

@@ -88,7 +88,7 @@ impl Store {
             Some(Request::RequestDeleteRange(delete)) if returns_range(delete) => {
                 if let Target::Span(span) = Target::new(&delete.key, &delete.range_end) {
                     // The newest versions need no pin.
-                    Walk::new(&self.shared.index, span, i64::MAX, false).run(work, |_, version| {
+                    Walk::new(&self.shared.index, span, i64::MAX).run(work, |_, version| {
                         *bytes += version.len as usize;
                         if *bytes > Limit::DeferredBytes.cap(PREVIOUS_BYTES) {
                             ControlFlow::Break(())

@@ -110,7 +110,7 @@ impl Prefetch<'_> {
         match Target::new(key, range_end) {
             Target::Key(key) => drop(index.get(key, main).map(|found| add(found.revision))),
             Target::Span(span) => {
-                let mut walk = Walk::new(index, span, main, false);
+                let mut walk = Walk::new(index, span, main);
                 let _ = (0..WALKS_MAX).all(|_| walk.next(WALK_KEYS, |_, found| add(found.revision)));
             }
         }

@@ -1,5 +1,6 @@
 //! The table of built-in storage engines. Cargo features decide which of them are compiled in.
 
+use crate::DatadirError;
 use oxetcd_storage::{Engine, Memory, Result};
 use oxetcd_storage_bolt::Bolt;
 use std::{path::Path, sync::Arc};
@@ -231,6 +232,28 @@ fn rocksdb_options(
     let spare_bytes = limit_bytes - options.cache_bytes - 3 * options.write_buffer_bytes;
     let extra_files = tuning.extra_files.min(u16::try_from(spare_bytes / BYTES_PER_FILE).unwrap_or(u16::MAX));
     (options, oxetcd_storage_rocksdb::MemberOptions { keeps_token: tuning.is_resuming, extra_files })
+}
+
+/// Rejects an unknown engine name.
+pub(crate) fn check_known(name: &str) -> std::result::Result<(), DatadirError> {
+    let known = known_names();
+    if known.contains(&name) {
+        Ok(())
+    } else {
+        Err(DatadirError::UnknownEngine { name: name.to_owned(), known })
+    }
+}
+
+/// Checks that `name` is an engine that this binary was built with.
+///
+/// # Errors
+/// When the name is unknown or the engine was not compiled in.
+pub fn validate_engine(name: &str) -> std::result::Result<(), DatadirError> {
+    check_known(name)?;
+    if is_compiled_out(name) {
+        return Err(DatadirError::EngineNotCompiled { name: name.to_owned() });
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -13,8 +13,7 @@
 use crate::{
     DatadirError,
     dirs::is_mount_point,
-    engine::{AUTO, BOLT, DATABASE, EngineOptions, MEMORY, Tuning, directory_engines, open_compiled},
-    engine_name::check_known,
+    engine::{AUTO, BOLT, DATABASE, EngineOptions, MEMORY, Tuning, check_known, directory_engines, open_compiled},
     index_cache::IndexCache,
     scratch::Scratch,
 };

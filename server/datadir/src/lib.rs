@@ -9,7 +9,6 @@ mod deprecated;
 mod dirs;
 mod engine;
 mod engine_home;
-mod engine_name;
 mod error;
 mod export;
 mod file_engine;
@@ -32,7 +31,6 @@ mod ownership;
 mod recovery;
 mod replacement;
 mod restore;
-mod restore_source;
 mod scratch;
 mod survivor;
 mod v2_membership;
@@ -49,11 +47,10 @@ pub use deprecated::{
     read_v2_tree,
 };
 pub use dirs::{make_dir, sync_name};
-pub use engine::EngineOptions;
+pub use engine::{EngineOptions, validate_engine};
 #[doc(hidden)]
 pub use engine::{record_footprint, reserve_bytes};
 pub use engine_home::{EngineHome, Opened, remove};
-pub use engine_name::validate_engine;
 pub use error::{DatadirError, MigrateError, OwnershipError, ReplaceError};
 #[doc(hidden)]
 pub use export::SnapshotFile;
@@ -75,8 +72,7 @@ pub use ownership::keep_ownership;
 pub use oxetcd_machine::Member;
 pub use recovery::{Loss, Recovery, Window, short_log_end};
 pub use replacement::{FileAccess, Replacement, is_foreign, replace_file};
-pub use restore::Restore;
-pub use restore_source::RestoreSource;
+pub use restore::{Restore, RestoreSource};
 pub use survivor::Survivor;
 #[doc(hidden)]
 pub use v2_tree::load_logged_v2_tree;

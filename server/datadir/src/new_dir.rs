@@ -12,7 +12,7 @@ use crate::{
     DatadirError, OwnershipError,
     dirs::LOST_AND_FOUND,
     make_dir,
-    ownership::{change_owner, warn_if_refused},
+    ownership::{Depth, change_owner, warn_if_refused},
     sync_name,
 };
 use oxetcd_consensus::{OsDisk, Wal, WalOptions};
@@ -141,9 +141,9 @@ impl NewDir {
 
     /// Gives all that was created to `owner`.
     fn change_owner(&self, owner: Ownership) -> Result<(), OwnershipError> {
-        self.wal_files().iter().try_for_each(|file| change_owner(file, false, owner))?;
-        self.made.iter().rev().try_for_each(|dir| change_owner(dir, true, owner))?;
-        self.wal_parents.iter().try_for_each(|dir| change_owner(dir, false, owner))
+        self.wal_files().iter().try_for_each(|file| change_owner(file, Depth::PathOnly, owner))?;
+        self.made.iter().rev().try_for_each(|dir| change_owner(dir, Depth::Recursive, owner))?;
+        self.wal_parents.iter().try_for_each(|dir| change_owner(dir, Depth::PathOnly, owner))
     }
 
     fn make(&mut self, dir: &Path) -> Result<(), DatadirError> {

@@ -64,10 +64,19 @@ pub(crate) fn warn_if_refused(outcome: Result<(), OwnershipError>) -> Result<(),
     }
 }
 
-/// Gives `path`, and all below it if `recursive`, to the owner and group of `owner`. Modes stay.
-pub(crate) fn change_owner(path: &Path, recursive: bool, owner: Ownership) -> Result<(), OwnershipError> {
+/// Which files [`change_owner`] changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    /// Only the named file or directory.
+    PathOnly,
+    /// The named directory and everything below it.
+    Recursive,
+}
+
+/// Gives `path` to the owner and group of `owner`. File modes stay as they are.
+pub(crate) fn change_owner(path: &Path, depth: Depth, owner: Ownership) -> Result<(), OwnershipError> {
     let mut found = Vec::new();
-    walk(path.to_owned(), recursive, &mut found);
+    walk(path.to_owned(), depth == Depth::Recursive, &mut found);
     // Innermost first: the owner can enter a directory only when its contents are done.
     found
         .iter()

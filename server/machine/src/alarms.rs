@@ -45,7 +45,7 @@ impl Alarms {
     /// Raises an alarm. Returns it, also if it had been raised before.
     pub fn raise(&self, step: &Step<'_>, member: AlarmMember) -> AlarmMember {
         if self.raised.write().insert((member.alarm, member.member_id)) {
-            step.put(Table::Alarm, record(&member), Bytes::new());
+            step.put(Table::Alarm, member.encode_to_vec(), Bytes::new());
         }
         self.update_kinds();
         member
@@ -56,7 +56,7 @@ impl Alarms {
         let was = self.raised.write().remove(&(member.alarm, member.member_id));
         self.update_kinds();
         was.then(|| {
-            step.delete(Table::Alarm, record(&member));
+            step.delete(Table::Alarm, member.encode_to_vec());
             member
         })
     }
@@ -87,10 +87,6 @@ impl Alarms {
         let kinds = self.raised.read().iter().fold(0, |bits, (kind, _)| bits | bit(*kind));
         self.kinds.store(kinds, Ordering::Relaxed);
     }
-}
-
-fn record(member: &AlarmMember) -> Vec<u8> {
-    member.encode_to_vec()
 }
 
 #[cfg(test)]

@@ -14,14 +14,14 @@ pub(crate) fn apply(
     index: u64,
     change: &mut Option<AuthChange>,
 ) -> Result<Response, AuthError> {
-    let is_open = match request {
+    let is_allowed_without_root = match request {
         Request::AuthStatus(_) | Request::Authenticate(_) => true,
         // Users may read their own record and their roles.
         Request::AuthUserGet(get) => get.name == permissions.name(),
         Request::AuthRoleGet(get) => store.has_role(permissions.name(), &get.role),
         _ => false,
     };
-    if !is_open {
+    if !is_allowed_without_root {
         permissions.admin()?;
     }
     Ok(match request {

@@ -8,19 +8,19 @@
 //! and replayed from the log.
 
 use crate::{
-    ApplyError, Effects, Failure, Machine, MemberChange, Outcome, Permissions, Response, auth,
-    cluster_request, go_strings,
+    ApplyError, Downgrade, Effects, Failure, Machine, MemberChange, Outcome, Permissions, Response, auth,
+    go_strings,
     kind::Request,
     meta::{self, Applied},
     v2_apply, v2_request,
 };
 use bytes::Bytes;
 use oxetcd_api::{
-    LeaseId,
+    EventBatch, LeaseId,
     etcdserverpb::{
-        AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse, DeleteRangeRequest,
+        AlarmMember, AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse, InternalRaftRequest,
         LeaseCheckpointRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
-        LeaseRevokeResponse, PutRequest, RequestHeader, ResponseHeader, TxnRequest,
+        LeaseRevokeResponse, RequestHeader, ResponseHeader, TxnRequest,
         alarm_request::AlarmAction,
     },
 };
@@ -29,6 +29,7 @@ use oxetcd_lease::{LeaseBook, LeaseError};
 use oxetcd_mvcc::{LeaseBinding, Ranges};
 use oxetcd_storage::Step;
 use parking_lot::Mutex;
+use prost::Message;
 
 /// A batch of entries whose changes reach the engine atomically. Dropping it stores the applied index.
 pub struct Turn<'a> {
@@ -85,6 +86,31 @@ impl Machine {
     pub fn begin(&self, now_ms: u64) -> Turn<'_> {
         Turn { machine: self, step: self.buffer().begin(), leases: self.leases(), now_ms, applied: None }
     }
+
+    /// Fetches the records that [`Turn::apply`](crate::Turn::apply) will read for `entries`, and waits through an outage
+    /// to do so. Does nothing on a local engine.
+    ///
+    /// # Errors
+    /// When this member must stop.
+    pub fn prefetch(
+        &self,
+        entries: impl Iterator<Item = Bytes>,
+        awaited: &dyn Fn(u64) -> bool,
+    ) -> Result<(), Failure> {
+        let Some(mut prefetch) = self.store().prefetch() else { return Ok(()) };
+        for request in entries.filter_map(|data| InternalRaftRequest::decode(data).ok()) {
+            let id = request.header.as_ref().map_or(request.id, |header| header.id);
+            match Request::of(&request) {
+                Request::Put(put) => prefetch.put(put),
+                Request::DeleteRange(delete) => prefetch.delete_range(delete),
+                Request::Txn(txn) => {
+                    prefetch.txn(txn, if awaited(id) { Ranges::Execute } else { Ranges::Skip })
+                }
+                _ => {}
+            }
+        }
+        oxetcd_storage::retrying(|| prefetch.run()).map_err(Failure::Store)
+    }
 }
 
 impl Turn<'_> {
@@ -116,10 +142,11 @@ impl Turn<'_> {
         }
         let request = go_strings::decode_request(&data).map_err(damaged)?;
         let id = request.header.as_ref().map_or(request.id, |header| header.id);
-        let (request, header) = (Request::of(&request), request.header.as_ref());
+        let header = request.header.as_ref();
+        let request = Request::of(&request);
         effects.kind = request.kind();
         let revision = self.machine.store().revision();
-        match self.execute(at.index, (request, header), &|| awaited(id), &mut effects) {
+        match self.execute(at.index, request, header, &|| awaited(id), &mut effects) {
             Err(ApplyError::Store(error)) if !error.is_deterministic() => {
                 self.step.fail(&error);
                 Err(Failure::Store(error))
@@ -127,7 +154,7 @@ impl Turn<'_> {
             outcome => {
                 let raised_by = self.machine.store().revision() - revision;
                 assert!(
-                    raised_by <= i64::from(outcome.is_ok()),
+                    (0..=i64::from(outcome.is_ok())).contains(&raised_by),
                     "an entry makes at most one revision, and a refused one none"
                 );
                 self.applied = Some(at);
@@ -160,7 +187,8 @@ impl Turn<'_> {
     fn execute(
         &mut self,
         index: u64,
-        (request, header): (Request<'_>, Option<&RequestHeader>),
+        request: Request<'_>,
+        header: Option<&RequestHeader>,
         awaited: &dyn Fn() -> bool,
         effects: &mut Effects,
     ) -> Outcome {
@@ -168,16 +196,25 @@ impl Turn<'_> {
         let permissions = || Permissions::of_entry(machine.auth(), header);
         self.check_alarms(request)?;
         if machine.auth().is_enabled() {
-            self.permit(request, &permissions()).map_err(ApplyError::Auth)?;
+            self.check_permissions(request, &permissions()).map_err(ApplyError::Auth)?;
         }
+        let store = machine.store();
+        let bindings = &mut Bindings(self.leases);
         match request {
-            Request::Put(put) => self.put(put, effects),
-            Request::Txn(txn) => {
-                self.txn(txn, if awaited() { Ranges::Execute } else { Ranges::Skip }, effects)
+            Request::Put(put) => {
+                write_outcome(store.apply_put(&self.step, put, bindings), Response::Put, effects)
             }
-            Request::DeleteRange(delete) => self.delete_range(delete, effects),
+            Request::Txn(txn) => {
+                // Ranges change no state, so a member may skip them if no local client waits for the response.
+                let ranges = if awaited() { Ranges::Execute } else { Ranges::Skip };
+                write_outcome(store.apply_txn(&self.step, txn, bindings, ranges), Response::Txn, effects)
+            }
+            Request::DeleteRange(delete) => {
+                let deleted = store.apply_delete_range(&self.step, delete, bindings);
+                write_outcome(deleted, Response::DeleteRange, effects)
+            }
             Request::Range(range) => {
-                let found = machine.store().range(range).and_then(|result| result.to_message());
+                let found = store.range(range).and_then(|result| result.to_message());
                 found.map(Response::Range).map_err(ApplyError::Store)
             }
             Request::Compaction(compaction) => self.compact(compaction, effects),
@@ -185,11 +222,18 @@ impl Turn<'_> {
             Request::LeaseRevoke(revoke) => self.revoke(revoke, effects),
             Request::LeaseCheckpoint(checkpoint) => self.checkpoint(checkpoint),
             Request::Alarm(alarm) => Ok(self.alarm(alarm)),
-            Request::ClusterVersionSet(_)
-            | Request::ClusterMemberAttrSet(_)
-            | Request::DowngradeInfoSet(_) => {
-                let counted = cluster_request::apply(machine.members(), &self.step, request);
-                v2_apply::members_changed(machine, &self.step, counted);
+            // Only members propose the next three requests, so they need no permission and never fail.
+            Request::ClusterVersionSet(set) => {
+                v2_apply::set_cluster_version(machine, &self.step, set.ver.clone());
+                Ok(Response::Done)
+            }
+            Request::ClusterMemberAttrSet(set) => {
+                let attributes = set.member_attributes.clone().unwrap_or_default();
+                v2_apply::set_attributes(machine, &self.step, set.member_id, attributes.name, attributes.client_urls);
+                Ok(Response::Done)
+            }
+            Request::DowngradeInfoSet(set) => {
+                machine.members().set_downgrade(&self.step, Downgrade::of(set.enabled, set.ver.clone()));
                 Ok(Response::Done)
             }
             Request::DowngradeVersionTest(_) | Request::Other => Err(ApplyError::Unsupported("this request")),
@@ -212,7 +256,7 @@ impl Turn<'_> {
     }
 
     /// Checks the user's permissions on a request's keys.
-    fn permit(&self, request: Request<'_>, permissions: &Permissions<'_>) -> Result<(), AuthError> {
+    fn check_permissions(&self, request: Request<'_>, permissions: &Permissions<'_>) -> Result<(), AuthError> {
         let keys_of = &|id| self.leases.lock().keys_of(id);
         match request {
             Request::Put(put) => permissions.put_with(put, keys_of),
@@ -225,36 +269,6 @@ impl Turn<'_> {
         }
     }
 
-    fn put(&mut self, put: &PutRequest, effects: &mut Effects) -> Outcome {
-        let (response, events) = self
-            .machine
-            .store()
-            .apply_put(&self.step, put, &mut Bindings(self.leases))
-            .map_err(ApplyError::Store)?;
-        effects.events = events;
-        Ok(Response::Put(response))
-    }
-
-    fn txn(&mut self, txn: &TxnRequest, ranges: Ranges, effects: &mut Effects) -> Outcome {
-        let (response, events) = self
-            .machine
-            .store()
-            .apply_txn(&self.step, txn, &mut Bindings(self.leases), ranges)
-            .map_err(ApplyError::Store)?;
-        effects.events = events;
-        Ok(Response::Txn(response))
-    }
-
-    fn delete_range(&mut self, delete: &DeleteRangeRequest, effects: &mut Effects) -> Outcome {
-        let (response, events) = self
-            .machine
-            .store()
-            .apply_delete_range(&self.step, delete, &mut Bindings(self.leases))
-            .map_err(ApplyError::Store)?;
-        effects.events = events;
-        Ok(Response::DeleteRange(response))
-    }
-
     fn compact(&mut self, request: &CompactionRequest, effects: &mut Effects) -> Outcome {
         let compaction =
             self.machine.store().compact(&self.step, request.revision).map_err(ApplyError::Store)?;
@@ -263,7 +277,7 @@ impl Turn<'_> {
     }
 
     fn grant(&mut self, grant: &LeaseGrantRequest) -> Outcome {
-        let ttl = self.leases.lock().grant(&self.step, self.now_ms, grant.id, grant.ttl).map_err(refusal)?;
+        let ttl = self.leases.lock().grant(&self.step, self.now_ms, grant.id, grant.ttl).map_err(lease_error)?;
         let header = self.header();
         Ok(Response::LeaseGrant(LeaseGrantResponse { header, id: grant.id, ttl, error: String::new() }))
     }
@@ -280,7 +294,7 @@ impl Turn<'_> {
         // Locked across both, so that the lease and its keys disappear at once.
         let mut leases = self.leases.lock();
         effects.events = txn.end();
-        leases.revoke(&self.step, revoke.id).map_err(refusal)?;
+        leases.revoke(&self.step, revoke.id).map_err(lease_error)?;
         Ok(Response::LeaseRevoke(LeaseRevokeResponse { header: self.header() }))
     }
 
@@ -298,7 +312,7 @@ impl Turn<'_> {
     fn alarm(&mut self, request: &AlarmRequest) -> Response {
         let alarms = self.machine.alarms();
         let kind = AlarmType::try_from(request.alarm).ok().filter(|kind| *kind != AlarmType::None);
-        let member = oxetcd_api::etcdserverpb::AlarmMember {
+        let member = AlarmMember {
             member_id: request.member_id,
             alarm: kind.map_or(0, |kind| kind as i32),
         };
@@ -333,7 +347,18 @@ impl Drop for Turn<'_> {
     }
 }
 
-/// Whether a transaction may put something.
+/// Converts the store's result for a write into an outcome, and adds the write's events to `effects`.
+fn write_outcome<R>(
+    result: oxetcd_mvcc::Result<(R, Option<EventBatch>)>,
+    to_response: fn(R) -> Response,
+    effects: &mut Effects,
+) -> Outcome {
+    let (response, events) = result.map_err(ApplyError::Store)?;
+    effects.events = events;
+    Ok(to_response(response))
+}
+
+/// Whether either branch of a transaction contains a put, at any depth.
 fn txn_grows(txn: &TxnRequest) -> bool {
     use oxetcd_api::etcdserverpb::request_op::Request;
     txn.success.iter().chain(&txn.failure).any(|op| match &op.request {
@@ -343,7 +368,7 @@ fn txn_grows(txn: &TxnRequest) -> bool {
     })
 }
 
-fn refusal(error: LeaseError) -> ApplyError {
+fn lease_error(error: LeaseError) -> ApplyError {
     match error {
         LeaseError::Exists => ApplyError::LeaseExists,
         LeaseError::TtlTooLarge => ApplyError::LeaseTtlTooLarge,

@@ -12,16 +12,9 @@ use oxetcd_v2::{Elsewhere, Tree};
 
 /// Applies a request.
 pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> Outcome {
-    let members = machine.members();
     match v2_request::change(request) {
-        V2Change::Attributes { id, name, client_urls } => {
-            let known = members.set_attributes(step, id, name, client_urls);
-            members_changed(machine, step, if known { &[Elsewhere::Set] } else { &[] });
-        }
-        V2Change::ClusterVersion(version) => {
-            members.set_versions(step, version);
-            members_changed(machine, step, &[Elsewhere::Set]);
-        }
+        V2Change::Attributes { id, name, client_urls } => set_attributes(machine, step, id, name, client_urls),
+        V2Change::ClusterVersion(version) => set_cluster_version(machine, step, version),
         V2Change::None => {
             let mut tree = machine.v2().lock();
             let done = tree.apply(request);
@@ -32,13 +25,25 @@ pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> 
     Ok(Response::Done)
 }
 
+/// Stores the name and client URLs that a member has published. An unknown member is ignored, because it may
+/// have been removed since it proposed the request.
+pub(crate) fn set_attributes(machine: &Machine, step: &Step<'_>, id: u64, name: String, client_urls: Vec<String>) {
+    if machine.members().set_attributes(step, id, name, client_urls) {
+        members_changed(machine, step, &[Elsewhere::Set]);
+    }
+}
+
+/// Stores the cluster version. etcd also keeps it in the v2 tree, so the v2 index advances.
+pub(crate) fn set_cluster_version(machine: &Machine, step: &Step<'_>, version: String) {
+    machine.members().set_versions(step, version);
+    members_changed(machine, step, &[Elsewhere::Set]);
+}
+
 /// Advances the v2 index for membership changes, because etcd stores its members in the v2 tree.
 pub(crate) fn members_changed(machine: &Machine, step: &Step<'_>, changes: &[Elsewhere]) {
     let mut tree = machine.v2().lock();
     changes.iter().for_each(|change| tree.count_elsewhere(*change));
-    if !changes.is_empty() {
-        V2Records::store(step, &mut tree);
-    }
+    V2Records::store(step, &mut tree);
 }
 
 /// Replays a normal log entry on a tree that was loaded from an earlier snapshot. For configuration changes see

@@ -34,9 +34,8 @@ pub enum V2Change {
     None,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(default)]
-#[derive(Default)]
 struct Attributes {
     name: String,
     #[serde(rename = "clientURLs")]

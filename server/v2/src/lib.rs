@@ -2,7 +2,6 @@
 
 mod apply;
 mod change;
-mod decode_error;
 mod deprecated;
 mod edit;
 mod error;
@@ -23,10 +22,9 @@ mod tree;
 mod view;
 
 pub use change::Change;
-pub use decode_error::DecodeError;
 #[allow(deprecated)]
 pub use deprecated::cluster_files;
-pub use error::{Code, V2Error};
+pub use error::{Code, DecodeError, V2Error};
 pub use event::{Action, Event};
 pub use files::File;
 pub use history::CAPACITY as HISTORY_CAPACITY;

@@ -70,7 +70,7 @@ pub fn establish(
     if is_takeover {
         take_over(buffer, files, occasion, &mut found)?;
     } else {
-        check_own(buffer, files, applied, &mut found)?;
+        read_own_database(buffer, files, applied, &mut found)?;
     }
     match (found.membership.mismatch(), occasion) {
         (Some(_), Occasion::ForcedStart(_)) => {
@@ -94,7 +94,7 @@ pub fn establish(
 }
 
 /// Reads a database that oxetcd wrote last.
-fn check_own(
+fn read_own_database(
     buffer: &Buffer,
     files: &RaftFiles<'_>,
     applied: Applied,
