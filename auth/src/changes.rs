@@ -23,7 +23,8 @@ fn check_length(name: &str) -> Result {
     if name.len() > limits::AUTH_NAME_BYTES { Err(AuthError::InvalidManagement) } else { Ok(()) }
 }
 
-/// The most permissions that every release of etcd sorts stably. Those built with Go 1.19 or later do so for 12.
+/// The largest number of permissions that every release of etcd sorts stably. Releases built with Go 1.19 or
+/// later sort up to 12 stably.
 const STABLY_SORTED: usize = 6;
 
 /// Changes an [`AuthStore`], and passes each change to an [`AuthStorage`]; see [`AuthStore::edit`].
@@ -38,10 +39,12 @@ impl AuthStore {
         AuthEditor { auth: self, storage }
     }
 
-    /// Whether `role` would keep a right on the very range of `grant` that `grant` does not include.
+    /// Whether `role` would still have a right on exactly the range of `grant` that `grant` does not include.
+    /// Such a grant looks as if it lowered the permission, but does not.
     ///
-    /// [`AuthEditor::grant_permission`] can replace only the first of the permissions with the same key, so the others stay.
-    /// In a large role, another of them may be the first at an official member, so any of them may stay.
+    /// [`AuthEditor::grant_permission`] can replace only the first of the permissions with the same key, so
+    /// the others stay. etcd sorts a large role unstably, so a member that runs etcd may have another of them
+    /// first, and any of them may stay.
     #[doc(hidden)]
     pub fn would_keep_right(&self, role: &str, grant: &Permission) -> bool {
         let state = self.state.read();
@@ -69,6 +72,7 @@ impl AuthEditor<'_> {
         if !has_root_role(root) {
             return Err(AuthError::RootRoleMissing);
         }
+        // As in etcd, enabling does not increment the revision, although disabling does.
         self.storage.save(AuthChange::Enabled(true));
         self.auth.enabled.store(true, Ordering::Release);
         Ok(())
@@ -117,7 +121,7 @@ impl AuthEditor<'_> {
     /// Removes a user.
     ///
     /// # Errors
-    /// When there is no such user, or it is root and auth is on.
+    /// When there is no such user, or it is root and authentication is enabled.
     pub fn user_delete(&mut self, name: &str) -> Result {
         if self.auth.is_enabled() && name == ROOT {
             return Err(AuthError::InvalidManagement);
@@ -149,6 +153,7 @@ impl AuthEditor<'_> {
     /// # Errors
     /// When there is no such user or role.
     pub fn grant_role(&mut self, name: &str, role: &str) -> Result {
+        // A repeated grant returns before `change`, so that it does not increment the revision.
         if self.auth.has_role(name, role) {
             let known = role == ROOT || self.auth.state.read().roles.contains_key(role);
             return if known { Ok(()) } else { Err(AuthError::RoleNotFound) };
@@ -169,7 +174,7 @@ impl AuthEditor<'_> {
     /// Revokes a role from a user.
     ///
     /// # Errors
-    /// When there is no such user, or it does not have the role, or root would lose its own while auth is on.
+    /// When there is no such user, or it does not have the role, or root would lose its own while authentication is enabled.
     pub fn revoke_role(&mut self, name: &str, role: &str) -> Result {
         if self.auth.is_enabled() && name == ROOT && role == ROOT {
             return Err(AuthError::InvalidManagement);
@@ -210,7 +215,7 @@ impl AuthEditor<'_> {
     /// Removes a role, also from the users that have it.
     ///
     /// # Errors
-    /// When there is no such role, or it is root and auth is on.
+    /// When there is no such role, or it is root and authentication is enabled.
     pub fn role_delete(&mut self, name: &str) -> Result {
         if self.auth.is_enabled() && name == ROOT {
             return Err(AuthError::InvalidManagement);

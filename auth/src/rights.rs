@@ -54,6 +54,7 @@ impl RightsIndex {
         index
     }
 
+    /// Returns a user's rights, and merges them first if a change has invalidated them.
     pub(crate) fn get(
         &self,
         name: &str,
@@ -68,6 +69,7 @@ impl RightsIndex {
         self.by_user.get(name).map(|entry| entry.revision)
     }
 
+    /// Sets the revision that the following invalidations record.
     pub(crate) fn begin_change(&mut self, revision: u64) {
         self.revision = revision;
     }

@@ -1,7 +1,11 @@
 //! The replicated store of users and roles.
 //!
-//! Everything is held in memory, and an `AuthStorage` persists it. The enabled flag and the revision are atomics, so with auth
-//! disabled a request costs one load.
+//! Everything is held in memory, and an `AuthStorage` persists it. The enabled flag and the revision are
+//! atomics, so a request costs one load while authentication is disabled.
+//!
+//! The *auth revision* counts the changes of users and roles. A [`Caller`] carries the revision at which it
+//! was authenticated, and its key accesses are refused after any later change. All members must reach the
+//! same verdict for a log entry, so the checks follow etcd's rules exactly.
 
 use crate::{
     AuthChange, AuthError, AuthStorage, StoredAuth,
@@ -69,7 +73,7 @@ impl AuthStore {
         }
     }
 
-    /// Whether auth is on.
+    /// Whether authentication is enabled.
     pub fn is_enabled(&self) -> bool {
         self.enabled.load(Ordering::Acquire)
     }
@@ -86,6 +90,8 @@ impl AuthStore {
         self.revision.store(next, Ordering::Release);
     }
 
+    /// Runs `change` under the state lock, and increments the revision if it succeeds. There is no rollback,
+    /// so `change` must fail before it modifies anything.
     pub(crate) fn change<T>(
         &self,
         storage: &mut dyn AuthStorage,
@@ -158,7 +164,7 @@ impl AuthStore {
     /// The hash of a user's password, and the revision at which it was read.
     ///
     /// # Errors
-    /// When auth is off, or there is no such user, or it has no password.
+    /// When authentication is disabled, or there is no such user, or it has no password.
     pub fn password_of(&self, name: &str) -> Result<(Vec<u8>, u64)> {
         if !self.is_enabled() {
             return Err(AuthError::NotEnabled);
@@ -174,7 +180,7 @@ impl AuthStore {
     /// Checks that a user whose password was verified can still log in.
     ///
     /// # Errors
-    /// When auth is off, or the user is gone or has no password.
+    /// When authentication is disabled, or the user is gone or has no password.
     pub fn may_log_in(&self, name: &str) -> Result {
         self.password_of(name).map(drop).map_err(|error| match error {
             AuthError::NoPasswordUser => AuthError::Failed,
@@ -206,6 +212,8 @@ impl AuthStore {
             return Err(AuthError::UserEmpty);
         }
         let state = self.state.read();
+        // Any change since the authentication may have replaced the user or its password. The revision is
+        // read under the lock, so it matches the permissions that are checked below.
         if caller.revision < self.revision() {
             return Err(AuthError::OldRevision);
         }
@@ -215,7 +223,8 @@ impl AuthStore {
         }
     }
 
-    /// Checks that the caller has the role root. Always succeeds while auth is disabled.
+    /// Checks that the caller has the role root. Always succeeds while authentication is disabled. As in
+    /// etcd, the caller's revision is not checked here.
     ///
     /// # Errors
     /// The reason why it is denied.

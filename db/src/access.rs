@@ -7,8 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// An *active* database writes of its own accord: it expires leases, enforces its retention, and stores the leases' times
-/// when it closes. One on a backup becomes active with the program's first write, and one on a read-only engine never.
+/// An *active* database writes by itself: it expires leases, enforces its retention, and stores the leases'
+/// times when it closes. A database on a backup becomes active with its user's first write, because any
+/// commit destroys the backup's checksum. A database on a read-only engine never becomes active.
 pub(crate) struct Access {
     is_read_only: bool,
     active_since: OnceLock<Instant>,

@@ -1,6 +1,8 @@
 //! The store as readers and watchers see it: up to the last revision that is durable.
 //!
-//! The store itself shows a write before it is committed, because the server has a log. Here there is none.
+//! The store itself shows a write before the engine has committed it. That is safe in the server, whose log
+//! has already made the write durable. Here there is no log, so every read is served at the last committed
+//! revision.
 
 use crate::{Error, Result};
 use bytes::Bytes;
@@ -119,7 +121,8 @@ impl Committed {
                 }
                 let revision = if request.revision > 0 { request.revision } else { current };
                 match read(store, &RangeRequest { revision, ..request.clone() }, current) {
-                    // A write and a compaction have overtaken this read.
+                    // A write and a compaction have overtaken this read. The caller asked for the current
+                    // revision, so the read is repeated at the new one.
                     Err(Error::Compacted) if request.revision <= 0 => {}
                     found => return found,
                 }

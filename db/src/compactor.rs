@@ -1,11 +1,13 @@
 //! The compactions in progress, and the share of them that writers do.
 //!
-//! A thread that compacts beside the writers gets one turn among many, and falls behind without limit. So a commit that
-//! adds records owes work in proportion, which is done ahead of a later one. The history then stays bounded however the
-//! threads are scheduled, and no write waits for a whole compaction.
+//! A background thread would compete with all writers for the write lock, and could fall behind without
+//! limit. So each commit that adds records owes a proportional amount of compaction work, which is done
+//! before a later commit. The history then stays bounded however the threads are scheduled, and no write
+//! waits for a whole compaction.
 //!
-//! **A compaction's deletions never share a commit with writes.** Engines give their reserve to any small batch that
-//! deletes. Puts would use it up, and a full disk could then not be compacted.
+//! **A compaction's deletions never share a commit with writes.** Engines keep a *reserve* of space, which
+//! any small batch that deletes may use. Puts in such a batch would use up the reserve, and a full disk could
+//! then not be compacted.
 
 use crate::{Result, Retention};
 use oxetcd_api::EventBatch;

@@ -1,12 +1,13 @@
 //! Group commit: writes that wait at the same time share one sync.
 //!
-//! * **A lone blocking write commits on its own thread**, which spares it two thread switches. All others, and every
-//!   future, wait in a queue for the commit thread.
-//! * **Every outcome waits for the commit**, also an error or a failed comparison: it may depend on an earlier write of
-//!   the group, which a crash would lose.
-//! * **Gathering.** Writers in a loop return just after the next commit has begun, so they would form two groups that
-//!   take turns, at half the rate. The commit thread therefore waits for as many writes as it has last seen, for a small
-//!   part of a commit's duration. One writer never waits.
+//! * **A lone blocking write commits on its own thread**, which saves two thread switches. All other writes,
+//!   and every future, wait in a queue for the commit thread.
+//! * **Every outcome waits for the commit**, even an error or a failed comparison. It may depend on an
+//!   earlier write of the group, which a crash would lose.
+//! * **The commit thread gathers writes.** Threads that write in a loop submit their next write just after
+//!   the next commit has begun. They would form two alternating groups, at half the rate. The commit thread
+//!   therefore waits for as many writes as it saw last time, but only for a small part of a commit's
+//!   duration. A single writer never waits.
 
 use crate::{
     Error, Result,
@@ -107,6 +108,8 @@ impl Queue {
         async move {
             match receiver.await {
                 Ok(outcome) => outcome,
+                // A job is dropped only when the database is stopping. The cause may not be recorded yet, so
+                // this waits for it.
                 Err(oneshot::Canceled) => {
                     committed.stopped().await;
                     committed.check().and(Err(Error::Closed))

@@ -1,4 +1,4 @@
-//! Gets a compaction through a full engine.
+//! Lets a compaction commit although the engine is full.
 //!
 //! Engines keep a small reserve for batches that delete. That is not enough by itself, so a batch that was refused as
 //! full is tried again in three ways:
@@ -8,7 +8,8 @@
 //! * **After a defragmentation.** A log-structured engine frees nothing before that, nor does a tree whose pages all keep
 //!   some records.
 //!
-//! Other writes must leave the reserve alone. A revocation would get it for deleting its lease, and fill it with tombstones.
+//! Other writes must not use the reserve. A revocation deletes its lease, so it would qualify, and then fill
+//! the reserve with the tombstones of its keys. Such a batch explicitly forgoes the reserve.
 
 use bytes::Bytes;
 use oxetcd_storage::{

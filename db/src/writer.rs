@@ -1,4 +1,8 @@
-//! The one path of all writes: apply, commit and sync, and only then show them to readers, watchers and callers.
+//! The path of all writes: apply them, commit and sync them, and only then show them to readers, watchers and
+//! callers.
+//!
+//! There is no write-ahead log, so a write is durable only after the engine's synced commit. Anyone who saw
+//! it earlier could act on a write that a crash then loses.
 
 use crate::{
     Error, Result,
@@ -35,6 +39,8 @@ impl Writer {
     /// Runs `change` as one commit. A failure of the engine or a panic stops the database.
     pub(crate) fn commit<T>(&mut self, change: impl FnOnce(&mut Write<'_>) -> Result<T>) -> Result<T> {
         let commit = |store: &Store| {
+            // Compaction work gets a commit of its own, so that these writes cannot use the space that a full
+            // engine reserves for deletions.
             self.compactor.commit_share(store)?;
             let mut write = Write {
                 store,
@@ -45,8 +51,12 @@ impl Writer {
                 leases: Vec::new(),
             };
             let outcome = change(&mut write)?;
+            // A database on a backup stays inactive, and writes nothing by itself, until the first write of
+            // its user.
             let is_first_write = !self.access.is_active() && store.buffer().pending().ops > 0;
-            // An active database has deleted these at its open: see `take_lease_times`.
+            // The leases' remaining times were stored at the last close, and become outdated once leases can
+            // be renewed. After a crash they would cut a lease short. An active database has already deleted
+            // them when it opened.
             if is_first_write && store.buffer().engine().get(Table::Meta, meta::LEASE_TIMES)?.is_some() {
                 write.step().delete(Table::Meta, meta::LEASE_TIMES);
             }
@@ -55,6 +65,7 @@ impl Writer {
             if is_first_write {
                 self.access.activate();
             }
+            // The commit is durable, so its leases, its revision and its events may become visible.
             self.deadlines.apply(write.leases, || self.committed.advance(store));
             self.hub.publish(write.events);
             Ok(outcome)
@@ -106,6 +117,7 @@ impl<'a> Write<'a> {
         loop {
             // Random, so that an id from before a restart does not name another lease.
             let id = fastrand::i64(1..);
+            // The TTL is valid and the id is not 0, so the grant fails only if the id is taken.
             if self.book.grant(&self.step(), 0, id, ttl_s).is_ok() {
                 self.leases.push(LeaseChange::Granted { id, ttl_s });
                 return Ok(id);

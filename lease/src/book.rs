@@ -1,4 +1,8 @@
-//! The replicated half of the book: the leases and their attached keys.
+//! The replicated half of the lease book: the leases and their attached keys.
+//!
+//! Every member applies the same grants, revocations and checkpoints, so their results must depend only on
+//! this state, and never on a clock. Only the *primary*, the member that decides about expiry, also has
+//! deadlines; `expiry.rs` manages those.
 
 use crate::{
     LeaseError, LeaseKeys, LeaseSnapshot, LeaseStore, MAX_TTL_S, StoredLease,
@@ -10,7 +14,7 @@ use crate::{
 };
 use oxetcd_api::LeaseId;
 
-/// All leases of a member. See the crate's front page.
+/// All leases of a member, with their attached keys and, on the primary, their deadlines.
 #[derive(Debug)]
 pub struct LeaseBook {
     pub(crate) config: LeaseConfig,
@@ -124,8 +128,9 @@ impl LeaseBook {
         Ok(keys)
     }
 
-    /// Detaches up to `limit` keys of a lease, and returns whether it has more. A caller that shares the book uses this before it
-    /// revokes a large lease, and releases its lock in between.
+    /// Detaches up to `limit` keys of a lease, and returns whether the lease has more. A caller that shares
+    /// the book between threads calls this repeatedly before it revokes a large lease. It releases its lock
+    /// between the calls, so that renewals are not held up.
     pub fn detach_some(&mut self, id: LeaseId, limit: usize) -> bool {
         let Some(lease) = self.leases.get_mut(id) else { return false };
         self.attached.remove_some(&mut lease.keys, limit);

@@ -1,4 +1,13 @@
-//! The primary's half of the book: deadlines, renewals and checkpoints.
+//! The primary's half of the lease book: deadlines, renewals and checkpoints.
+//!
+//! The *primary* is the one member that decides when leases expire, normally the leader. Its deadlines are in
+//! memory only, because renewals are too frequent to log. A new primary therefore starts each lease again
+//! from its full TTL, or from its last *checkpoint*: a replicated record of the remaining TTL, which keeps
+//! elections from extending an abandoned lease for ever.
+//!
+//! Invariant: a lease may end late, but never before the time that a grant or a renewal promised. So
+//! checkpoints are rounded up, a promotion only postpones deadlines, and a renewal must clear its lease's
+//! checkpoint before the client gets a response.
 
 use crate::{LeaseBook, LeaseError, lease::Lease};
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseCheckpoint};
@@ -21,8 +30,9 @@ impl LeaseBook {
         self.start_clock(now_ms, extend_ms, Lease::stored_ms);
     }
 
-    /// As [`LeaseBook::promote`], for a primary whose predecessors may have renewed leases without clearing their checkpoints.
-    /// Unless `are_valid`, every lease gets its full TTL.
+    /// As [`LeaseBook::promote`], for a primary whose predecessors may have renewed leases without clearing
+    /// their checkpoints. `are_valid` says whether the stored checkpoints can be trusted. If they cannot,
+    /// every lease gets its full TTL.
     ///
     /// Returns the stored checkpoints if `are_valid`, and otherwise checkpoints of 0 that clear them. The caller
     /// replicates them as it does those of [`LeaseBook::checkpoint_due`].
@@ -39,6 +49,8 @@ impl LeaseBook {
                 return Some(LeaseCheckpoint { id, remaining_ttl: 0 });
             }
             let lease = self.leases.get_mut(id)?;
+            // The repeated checkpoint is in flight from now on, so a renewal must clear it. The time is at
+            // least 1, because 0 means that there is none.
             lease.checkpoint_requested_ms = now_ms.max(1);
             Some(checkpoint(id, lease.stored_ms()))
         };
@@ -76,9 +88,12 @@ impl LeaseBook {
         }
         let lease = self.leases.get(id).ok_or(LeaseError::NotFound)?;
         if lease.deadline_ms <= now_ms {
+            // The revocation may already be in the log, so a renewal could not keep its promise.
             return Err(LeaseError::Expired);
         }
         let (ttl_s, ttl_ms) = (lease.ttl_s, lease.ttl_ms());
+        // A checkpoint that is still in flight counts too: it may commit after this renewal, and would then
+        // shorten the lease under the next primary.
         let clear_checkpoint = lease.remaining_s != 0 || lease.checkpoint_requested_ms != 0;
         self.refresh(now_ms, id, ttl_ms);
         Ok(Renewal { ttl_s, clear_checkpoint })
@@ -100,6 +115,7 @@ impl LeaseBook {
     /// Reports that the checkpoint of 0 requested by the renewal at `renewed_ms` has been applied. Later renewals need
     /// not clear older checkpoints, which either preceded it in the log or will never commit.
     pub fn checkpoint_cleared(&mut self, renewed_ms: u64, id: LeaseId) {
+        // A checkpoint that was requested after that renewal is not covered by the clearing, and stays noted.
         if let Some(lease) = self.leases.get_mut(id)
             && lease.checkpoint_requested_ms <= renewed_ms
         {
@@ -116,9 +132,10 @@ impl LeaseBook {
             && let Some((at_ms, id, lease)) = self.expiry.pop_due(now_ms, &mut self.leases, |lease| &mut lease.expiry_slot)
         {
             if lease.deadline_ms > at_ms {
-                // Renewed since: its entry was early.
+                // The lease was renewed after this entry was scheduled. Renewals do not update the schedule.
                 self.expiry.at_latest(&mut lease.expiry_slot, lease.deadline_ms, id);
             } else {
+                // The proposed revocation may be lost, so the lease stays scheduled until it is revoked.
                 self.expiry.at_latest(&mut lease.expiry_slot, retry_at, id);
                 expired.push(id);
             }
@@ -132,14 +149,15 @@ impl LeaseBook {
         self.expiry.first().map(|(at_ms, _)| at_ms)
     }
 
-    /// Up to `limit` checkpoints that are due: see the crate's front page. A checkpoint that is not applied is due again
-    /// after an interval.
+    /// Returns up to `limit` checkpoints, for the leases that have aged by
+    /// [`checkpoint_ms`](crate::LeaseConfig::checkpoint_ms) since their remaining TTL was last stored. A
+    /// checkpoint that is not applied is due again after that interval.
     ///
     /// The checkpoints must reach the log before any later renewal that clears them, so the caller keeps the book
     /// locked until they are proposed.
     ///
-    /// The remaining TTL is encoded as a negative number, which etcd's lessor treats as "no checkpoint". A positive one
-    /// would cap every later renewal by an official leader, unless that writes checkpoints itself.
+    /// The remaining TTL is encoded as a negative number, which etcd treats as "no checkpoint". A leader that
+    /// runs etcd would cap every later renewal at a positive value, unless it writes checkpoints itself.
     pub fn checkpoint_due(&mut self, now_ms: u64, limit: usize) -> Vec<LeaseCheckpoint> {
         let interval_ms = self.config.checkpoint_ms;
         let mut due = Vec::new();
@@ -147,10 +165,12 @@ impl LeaseBook {
             && let Some((_, id, lease)) = self.checkpoints.pop_due(now_ms, &mut self.leases, |lease| &mut lease.checkpoint_slot)
         {
             let left_ms = lease.deadline_ms.saturating_sub(now_ms);
+            // An expired lease awaits its revocation, and needs no checkpoint.
             if left_ms == 0 {
                 continue;
             }
-            // The moment at which the lease will have aged by an interval since it was last stored.
+            // A checkpoint is due when the remaining TTL is one interval below the stored value. A renewal
+            // moves that moment, so a lease that is renewed often is never checkpointed.
             let due_ms = (now_ms + left_ms).saturating_sub(lease.stored_ms()).saturating_add(interval_ms);
             let next_ms = if due_ms <= now_ms {
                 due.push(checkpoint(id, left_ms));
@@ -189,6 +209,7 @@ impl LeaseBook {
         lease.deadline_ms = now_ms.saturating_add(span_ms);
         self.expiry.at_latest(&mut lease.expiry_slot, lease.deadline_ms, id);
         let interval_ms = self.config.checkpoint_ms;
+        // A lease that ends within one interval expires before a checkpoint would be due.
         if span_ms > interval_ms {
             self.checkpoints.at_latest(&mut lease.checkpoint_slot, now_ms.saturating_add(interval_ms), id);
         }

@@ -13,7 +13,8 @@ pub(crate) struct Lease {
     pub(crate) ttl_s: i64,
     /// Remaining TTL as last checkpointed, in seconds and with the sign of the checkpoint; 0 when there is none.
     pub(crate) remaining_s: i64,
-    /// When the primary last requested a checkpoint that may still be in flight, by its clock; 0 if there is none.
+    /// When the primary last requested a checkpoint that may still be in flight, by the primary's clock; 0 if
+    /// there is none. A renewal must clear such a checkpoint although it is not stored yet.
     pub(crate) checkpoint_requested_ms: u64,
     /// When it expires, on the primary's clock.
     pub(crate) deadline_ms: u64,

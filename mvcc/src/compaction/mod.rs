@@ -1,12 +1,17 @@
-//! Compaction: removal of superseded versions.
+//! Compaction: the removal of superseded versions.
 //!
-//! One log entry schedules it: from then on reads below its revision fail, and a marker in `meta` records that it is
-//! pending. The caller then runs it in batches of up to `limit` records, in revision order. Each record that is not
-//! visible at the compacted revision is deleted from the table and the index. The records are hashed along the way, for
-//! members to compare. After a crash the marker makes the compaction start again.
+//! The store keeps one *record* for each version of a key, in the engine and in revision order. The *key
+//! index* in memory lists the versions of each key. A compaction at a revision removes from both whatever a
+//! read at that revision or later cannot see.
 //!
-//! That scan reads the whole store, only for the sake of the hash. [Without the hash](Compaction::skip_hash), and always on a remote
-//! engine, the index names the superseded records instead: see [`walk`].
+//! One log entry schedules a compaction. From then on, reads below its revision fail, and a marker in the
+//! table `meta` records that it is pending. The caller then runs it in batches. Records are deleted in
+//! revision order, so a key's tombstone outlasts its older puts, and a crash cannot revive a deleted key.
+//! After a crash the marker makes the compaction start again.
+//!
+//! By default the compaction scans all records up to its revision, and hashes them so that members can
+//! compare their data. Only the hash needs that scan. [Without the hash](Compaction::skip_hash), and always
+//! on a remote engine, the superseded records are found in the index instead: see [`walk`].
 
 pub(crate) mod marks;
 mod walk;
@@ -72,6 +77,8 @@ impl Store {
         if revision > self.revision() {
             return Err(Error::FutureRevision);
         }
+        // If an earlier compaction is unfinished, this member's hash may differ from the others' for that
+        // reason alone. Such a hash is not kept, because it could raise a false corruption alarm.
         let scheduled = marks::read(step.buffer(), marks::SCHEDULED)?;
         let idle = scheduled == marks::read(step.buffer(), marks::FINISHED)?;
         #[cfg(feature = "failpoints")]
@@ -151,6 +158,7 @@ impl Compaction {
         if let Some(hasher) = self.hasher.as_ref().filter(|_| self.is_hash_comparable) {
             shared.hashes.add(hasher.finish());
         }
+        // The index and the records agree again.
         shared.has_unindexed_records.store(false, Ordering::Relaxed);
         if self.walks_index {
             shared.drift.lock().names_removed_records = false;
@@ -202,6 +210,8 @@ impl Compaction {
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("compactBeforeCommitBatch");
         self.removed += removed.len() as u64;
+        // Small chunks keep the index lock and each step short, because writes wait for both. The index is
+        // pruned first, so that it never names a deleted record.
         for chunk in removed.chunks(STEP_RECORDS) {
             shared.index.compact(chunk.iter().map(|(_, key)| &**key), self.revision);
             let step = shared.buffer.begin();

@@ -1,8 +1,8 @@
 //! Finds a compaction's superseded records in the index, and deletes them oldest first.
 //!
-//! The index is in key order and the engine in revision order. A list of all deletions may not fit into memory, so they are made in
-//! *groups*. A group of keys would have records all over the engine, and each group would rewrite every page. So a group is an
-//! interval of revisions:
+//! The index is in key order, and the engine is in revision order. A list of all deletions may not fit into
+//! memory, so they are made in *groups*. If a group were a range of keys, its records would lie all over the
+//! engine, and each group would rewrite every page. A group is therefore an interval of revisions:
 //!
 //! 1. One walk through the index samples the superseded revisions, which tells where the groups end.
 //! 2. For each group, another walk moves its versions out of the index. They are sorted, and their records deleted.
@@ -24,9 +24,10 @@ use std::{
 /// The work of deleting a record, and of pruning a key's history. The unit is the visit of one key.
 const DELETION_WORK: usize = 64;
 const PRUNING_WORK: usize = 3;
-/// Collected deletions are made once there are this many, which take 6 MiB, even if their group has more.
+/// The maximum number of collected versions, which take 6 MiB. At this number their records are deleted, even
+/// if the group has more.
 const COLLECTED_MAX: usize = 1 << 18;
-/// The samples among that many versions.
+/// The number of samples taken per `COLLECTED_MAX` superseded versions.
 const SAMPLES: usize = 512;
 
 fn collected_max() -> usize {
@@ -38,7 +39,8 @@ fn sample_rate() -> usize {
     collected_max().div_ceil(SAMPLES)
 }
 
-/// The samples of a group. The margin of an eighth is three standard deviations of its size.
+/// The number of samples in one group. A group aims at seven eighths of the maximum; the margin is three
+/// standard deviations of its size.
 fn group_samples() -> usize {
     (collected_max() * 7).div_ceil(8 * sample_rate())
 }
@@ -56,8 +58,9 @@ pub(super) struct IndexWalk {
     collected: Vec<Entry>,
     /// The versions whose records are being deleted, newest first.
     sorted: Vec<Entry>,
-    /// A remote engine orders the deletions itself, so it needs no groups. It cannot be scanned for the leftovers of an
-    /// abandoned compaction, so a batch deletes all that it has pruned.
+    /// Whether the engine is remote. Such an engine orders the deletions itself, so it needs no groups. It
+    /// cannot be scanned for the records that an abandoned compaction has left, so each batch deletes the
+    /// records of all versions that it has pruned from the index.
     is_remote: bool,
 }
 
@@ -79,7 +82,7 @@ impl IndexWalk {
         !self.group_ends.is_empty() || !self.sorted.is_empty()
     }
 
-    /// Does as much work as `limit` deletions are. Returns the number of deleted records.
+    /// Does work that costs about as much as `limit` deletions. Returns the number of deleted records.
     pub(super) fn run_batch(&mut self, shared: &Shared, limit: usize) -> u64 {
         let mut work_left = limit.max(1).saturating_mul(DELETION_WORK);
         let mut removed = 0;
@@ -177,7 +180,8 @@ impl IndexWalk {
     }
 }
 
-/// Samples by a hash. Every nth version would be of the same age if all keys had n versions.
+/// Whether `entry` is sampled. A hash decides, because taking every nth version would be biased: if all keys
+/// had n versions, all samples would be of the same age.
 fn is_sampled(entry: &Entry) -> bool {
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((entry.main, entry.sub));
     hash.is_multiple_of(sample_rate() as u64)

@@ -29,6 +29,7 @@ impl Store {
         Store::assemble(buffer, contents, leased)
     }
 
+    /// Builds the store from the loaded `contents` and the compaction markers in `buffer`.
     pub(crate) fn assemble(
         buffer: Arc<Buffer>,
         contents: load::Contents,
@@ -49,6 +50,8 @@ impl Store {
         let compacted = shared.pins.compacted();
         let interrupted = scheduled.filter(|scheduled| *scheduled > compacted);
         let compaction = interrupted.map(|revision| {
+            // The interrupted compaction may have deleted records, so reads below it must fail from the
+            // start.
             shared.pins.compact(revision);
             // Some records are gone already, so the hash would differ from that of an uninterrupted member.
             let is_hash_comparable = false;

@@ -30,6 +30,8 @@ impl Pins {
 
     /// Marks everything below `revision` as compacted. It must not decrease.
     pub(crate) fn compact(&self, revision: i64) {
+        // The lock orders this against `pin`: a reader either has its pin already, or sees the new revision.
+        // Otherwise it could pin a revision whose records are being deleted.
         let _pinned = self.pinned.lock();
         assert!(revision >= self.compacted(), "the compacted revision never falls");
         self.compacted.store(revision, Ordering::Release);
@@ -61,6 +63,8 @@ impl Pins {
         if revision < compacted {
             return None;
         }
+        // A compaction at `revision` removes the tombstones of that revision, so the pin is one lower. It
+        // cannot be lower than a compaction that is already scheduled.
         let revision = compacted.max(revision - 1);
         *pinned.entry(revision).or_insert(0) += 1;
         Some(Pin { pins: self.clone(), revision })

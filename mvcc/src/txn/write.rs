@@ -1,4 +1,9 @@
 //! Write transactions.
+//!
+//! A transaction adds its versions to the key index and its records to the write buffer as it goes, all under
+//! the next revision. Readers ignore versions above the store's current revision, so they see nothing until
+//! [`WriteTxn::end`] advances that revision, and then they see everything. Each change has a *sub-revision*,
+//! its position within the transaction.
 
 use crate::{
     Error, RangeResult, Result, Store,
@@ -28,6 +33,7 @@ pub struct WriteTxn<'a> {
     shared: &'a Shared,
     step: &'a Step<'a>,
     leases: &'a mut dyn LeaseBinding,
+    /// The store's revision when the transaction began.
     begin: i64,
     events: Vec<Event>,
     work: Work<'static>,
@@ -95,6 +101,7 @@ impl<'a> WriteTxn<'a> {
         let record =
             record::encode_put(Revision::new(main, i64::from(sub)), created, version, key, value, lease);
         self.record(EventKind::Put, put.key_version.revision, version == 1, record);
+        // The index knows only whether the previous version had a lease, and not which one.
         let old = put.leased_before.map_or(Ok(0), |revision| self.lease_of(key, revision))?;
         if old != lease {
             if old != 0 {
@@ -184,6 +191,7 @@ impl<'a> WriteTxn<'a> {
         Ok((self.begin + 1, sub))
     }
 
+    /// Writes the record of one change to the step, and adds its event for watchers.
     fn record(&mut self, kind: EventKind, revision: Revision, created: bool, record: Record) {
         self.step.put(Table::Key, record.rev_key, record.stored);
         if self.events.is_empty() {

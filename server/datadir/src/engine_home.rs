@@ -7,8 +7,9 @@
 //!   lmdb.tmp                 a generation under construction
 //! ```
 //!
-//! A generation is renamed into place once it is complete and synced, so the one with the highest index is current. The
-//! others are leftovers.
+//! A *generation* is one complete copy of an engine's data. It is renamed into place only when it is complete
+//! and synced, so the generation with the highest index is current. The others are leftovers, which are
+//! removed at startup.
 
 use crate::{
     DatadirError,
@@ -105,7 +106,8 @@ impl EngineHome {
         EngineHome { tuning: Tuning { extra_files, ..self.tuning }, ..self }
     }
 
-    /// Opens bolt or RocksDB without reading its records, if `cache` may spare the store that too. The store must then be opened through `cache`.
+    /// Lets bolt or RocksDB open without reading their records, if `cache` may hold a usable key index. The
+    /// store must then be opened through `cache`.
     #[doc(hidden)]
     #[must_use]
     pub fn with_index_cache(self, cache: &IndexCache) -> Self {
@@ -232,7 +234,7 @@ impl EngineHome {
         removed.map_err(|source| DatadirError::Remove { path: generation.to_owned(), source })
     }
 
-    /// Durably gives a generation the name of a leftover, and returns that.
+    /// Durably renames a generation to the temporary name, which startup removes, and returns the new path.
     pub(crate) fn set_aside(&self, generation: &Path) -> io::Result<PathBuf> {
         let temporary = self.temporary(&self.name);
         remove(&temporary)?;
@@ -278,7 +280,8 @@ impl EngineHome {
             if self.is_in_place() {
                 return Ok(self.install_file(&temporary)?);
             }
-            // A damaged generation may hold less than its name says.
+            // The new generation must get the highest index, or the next startup would delete it. `index`
+            // alone does not ensure that, because a damaged generation may hold less than its name says.
             let newest = self.generations()?.pop();
             let newest = newest.and_then(|path| generation(path.file_name()?.to_str()?, &self.name));
             let index = newest.map_or(index, |newest| index.max(newest.saturating_add(1)));

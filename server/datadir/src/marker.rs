@@ -1,7 +1,9 @@
-//! What a start must remember of earlier ones, because a supervisor restarts whatever exits.
+//! Marker files, which record facts that must survive a restart.
 //!
-//! A refusal needs a witness, and some later start will find none: a peer is down, or the leader has changed. So the refusal leaves a
-//! marker. That is a file which counts by its existence, as a [`Finding`](crate::Finding) does, but it does not say that the data are damaged.
+//! A member with lost or wrong data refuses to run once a peer shows it the problem. A supervisor then
+//! restarts it, and at some later startup that peer is down, or the leader has changed. The member would then
+//! join with its bad data. So a refusal leaves a marker, a file whose existence is the record. Unlike a
+//! [`Finding`](crate::Finding), a marker does not say that the data are damaged.
 
 use crate::sync_name;
 use std::{
@@ -10,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// A fact about an earlier start. All methods take the member's `member/snap`.
+/// A fact about an earlier run. All methods take the member's directory `member/snap`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Marker {
@@ -26,14 +28,14 @@ pub enum Marker {
     Diverged,
     /// A committed entry differs from a leader's. No hash can disprove that: it covers neither leases, nor users, nor v2 keys.
     ConflictingLog,
-    /// This member has founded its cluster alone, and not from a backup.
+    /// This member bootstrapped its cluster alone, and not from a backup.
     FoundedEmpty,
     /// The last start had `--force-new-cluster`.
     Forced,
 }
 
 impl Marker {
-    /// The markers that concern one log, and end with it.
+    /// The markers that describe one log, and no longer apply once that log is replaced.
     pub const OF_LOG: [Marker; 6] = [
         Marker::Disputed,
         Marker::LostEntries,
@@ -43,8 +45,8 @@ impl Marker {
         Marker::FoundedEmpty,
     ];
 
-    /// The path of its file. A log's refusals are in `snap_dir`, and so move with the data. The others are beside it, because
-    /// any file in there counts as data.
+    /// The path of the marker's file. The refusals that concern a log are in `snap_dir`, so they move with
+    /// the data. The other markers are beside that directory, because any file inside it counts as data.
     pub fn path(self, snap_dir: &Path) -> PathBuf {
         match self {
             Marker::Wiped => snap_dir.with_file_name("refused.wiped"),
@@ -71,7 +73,8 @@ impl Marker {
         store_file(&self.path(snap_dir))
     }
 
-    /// Stores it durably, and then tries to add `note`. So a full disk still takes the marker.
+    /// Stores the marker durably, and then tries to write `note` into it. The empty file comes first, so that
+    /// the marker is stored even on a full disk.
     ///
     /// # Errors
     /// File system errors, except those of the note.

@@ -127,6 +127,8 @@ impl NewDir {
         }
         let member_dir = self.data_dir.join("member");
         let finish = || {
+            // The directories are synced before the marker is removed. Otherwise a power cut could leave an
+            // incomplete directory that looks complete.
             for dir in &self.made {
                 sync_name(dir)?;
             }
@@ -135,6 +137,7 @@ impl NewDir {
             sync_name(&mark)
         };
         finish().map_err(|error| failed(&self.data_dir, error))?;
+        // Forgets what was created, so that `drop` removes nothing.
         (self.made, self.wal_parents, self.mark, self.has_made_wal) = Default::default();
         Ok(())
     }
@@ -217,6 +220,8 @@ pub fn ensure_complete(data_dir: &Path) -> Result<(), DatadirError> {
     })
 }
 
+/// Durably creates the marker. It stays locked while the file is open, which tells a creation in progress
+/// from an interrupted one.
 fn mark(member_dir: &Path) -> io::Result<File> {
     let path = member_dir.join(MARK);
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;

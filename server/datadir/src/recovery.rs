@@ -108,6 +108,8 @@ impl Recovery {
             best,
             losses,
             voters: voters.len(),
+            // An acknowledged entry is on a majority of the voters, so it survives unless a majority is
+            // missing.
             is_complete: !voters.is_empty() && voters.len() - present < majority,
         })
     }

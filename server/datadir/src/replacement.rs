@@ -86,7 +86,11 @@ impl Replacement {
     /// after [`ReplaceError::Pending`].
     pub fn commit(mut self) -> Result<(), ReplaceError> {
         let unsynced = |source| ReplaceError::Sync { path: self.target.clone(), source };
+        // The contents are synced before the rename. Otherwise a power cut could leave an incomplete file
+        // under the final name.
         self.file.sync_all().map_err(unsynced)?;
+        // Without working file locks, another process may have put its own, incomplete file under the
+        // temporary name.
         if !is_at(&self.file, &self.temporary) {
             return Err(ReplaceError::Busy(self.temporary.clone()));
         }
@@ -100,6 +104,8 @@ impl Replacement {
         // NFS may report an error for a rename that it has done.
         if let Some(source) = renamed.err().filter(|_| !is_at(&self.file, &self.target)) {
             let to = self.target.clone();
+            // An SMB share can delete the old file and then fail the rename. The new file is then the only
+            // copy, and must not be removed on drop.
             self.is_only_copy =
                 had_old && (to.symlink_metadata().is_err() || folder::may_have_deleted(&to, &source));
             if self.is_only_copy {
@@ -139,7 +145,7 @@ pub(crate) fn write_and_commit<E: From<ReplaceError>>(
     path: &Path,
     write: impl FnOnce(&File) -> Result<(), E>,
 ) -> Result<(), E> {
-    // A start removes `member/snap/tmp-db`.
+    // With this prefix, the server removes a leftover `member/snap/tmp-db` at startup.
     let new = Replacement::begin(path, "tmp-", "")?;
     write(new.file())?;
     Ok(new.commit()?)
@@ -195,6 +201,7 @@ fn create(path: &Path) -> io::Result<File> {
     lock(&file).map(|()| file)
 }
 
+/// Whether `path` names the open `file`.
 fn is_at(file: &File, path: &Path) -> bool {
     let id = |metadata: Metadata| (metadata.dev(), metadata.ino());
     matches!((file.metadata().map(id), path.symlink_metadata().map(id)), (Ok(open), Ok(named)) if open == named)

@@ -55,9 +55,9 @@ impl Survivor {
         let voters = voters_after(&conf_state.voters, &replay.entries);
         let stored_commit = replay.hard_state.commit().max(replay.start.index());
         let uncommitted = replay.entries.partition_point(|entry| entry.index() <= stored_commit);
-        // A sole voter commits an entry by syncing it, so a forced start keeps its whole log.
-        // The forced start reads the database's member list. This has only the log, where a refused addition
-        // counts as a voter, so it may report fewer entries as kept than the forced start keeps.
+        // A sole voter commits an entry by syncing it, so `--force-new-cluster` keeps its whole log. The
+        // server reads the voters from the database's member list. This function has only the log, in which a
+        // rejected addition counts as a voter, so it may report fewer entries as kept than the server keeps.
         let is_sole_voter = (replay.start.index() == 0 || !conf_state.voters.is_empty())
             && voters_after(&conf_state.voters, &replay.entries[..uncommitted]) == [metadata.node_id()];
         let last_synced = replay.entries.last().filter(|_| is_sole_voter).map_or(0, Entry::index);

@@ -35,6 +35,8 @@ pub(crate) fn apply(
         Request::AuthRoleGet(get) => Response::Permissions(store.permissions_of(&get.role)?),
         Request::Authenticate(login) => {
             store.may_log_in(&login.name)?;
+            // As in etcd, the token ends in the index of the previous entry. Every member must derive the
+            // same token.
             let token = SimpleTokens::token(&login.simple_token, index.saturating_sub(1));
             *change = Some(AuthChange::Login { user: login.name.clone(), token: token.clone() });
             Response::Login { token, revision: store.revision() }
@@ -46,7 +48,8 @@ pub(crate) fn apply(
     })
 }
 
-/// The hash of a user's new password. etcd 3.4 and older log the password instead, and a new member may replay their entries.
+/// Returns the hash of a user's new password. etcd 3.4 and older log the password instead of its hash, and a
+/// new member may replay their entries.
 fn password_hash(user: &str, password: &str, hash: &str, index: u64) -> String {
     match hash.is_empty() && !password.is_empty() {
         true => password::hash_logged(user, &name::to_bytes(password), index),
@@ -54,6 +57,8 @@ fn password_hash(user: &str, password: &str, hash: &str, index: u64) -> String {
     }
 }
 
+/// Applies a request that changes users, roles or the enabled flag, and returns its effect on existing
+/// logins.
 fn alter(
     store: &AuthStore,
     step: &Step<'_>,

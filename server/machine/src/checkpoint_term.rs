@@ -1,14 +1,18 @@
-//! Decides whether the stored lease checkpoints still count.
+//! Decides whether the stored lease checkpoints are still valid.
 //!
-//! Renewals are not logged, so a leader that renews a lease must clear its checkpoint. An official leader does not, and a successor
-//! that continued from the checkpoint would end the lease before the time that the renewal promised. Hence two rules:
+//! A *checkpoint* is a log entry with a lease's remaining TTL, from which a new leader continues. Renewals
+//! are not logged, so a leader that renews a lease must clear the lease's checkpoint. A leader that runs etcd
+//! does not do that. If its successor continued from the checkpoint, the lease would end before the time that
+//! the renewal promised. Two rules prevent this:
 //!
-//! * **All stored checkpoints are of one term.** The first checkpoint of a term deletes those of earlier terms.
-//! * **They count only for the leader of the next term in the log.** Their own leader has cleared each one that it renewed, and
-//!   any leader in between has left an entry. The new leader logs them again in its own term.
+//! * **All stored checkpoints are from one term.** The first checkpoint of a term deletes those of earlier
+//!   terms.
+//! * **They are valid only for the leader of the next term in the log.** The leader that logged them has
+//!   cleared the checkpoint of every lease that it renewed. Any leader in between may run etcd, and has left
+//!   at least one entry in the log. The new leader logs the checkpoints again in its own term.
 //!
-//! In doubt a lease gets its full TTL. Each member can safely decide that alone, whatever the other members
-//! have stored.
+//! When the checkpoints are not known to be valid, every lease gets its full TTL. A lease may always end
+//! late, so each member can decide this alone, whatever the other members have stored.
 
 use crate::meta::{self, CHECKPOINT_TERM};
 use oxetcd_storage::{Buffer, Result, Step, Table};
@@ -52,6 +56,8 @@ impl CheckpointTerm {
     /// Whether the leader of `term`, having applied all earlier entries, may continue from the checkpoints.
     pub(crate) fn counts_in(&self, term: u64) -> bool {
         let (logged_in, current) = (self.logged_in.load(Relaxed), self.current.load(Relaxed));
+        // The leader may or may not have applied an entry of its own term yet. Just after a restart
+        // `previous` is 0, which matches no checkpoint, so leases get their full TTL.
         let predecessor = if current == term { self.previous.load(Relaxed) } else { current };
         logged_in != 0 && (logged_in == predecessor || logged_in == term)
     }

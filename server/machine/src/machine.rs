@@ -51,7 +51,8 @@ impl Machine {
     ) -> Result<(Self, Option<Compaction>), Failure> {
         let mut leases = LeaseBook::open(&buffer, leases)?;
         let (store, compaction) = open_store(buffer.clone(), &mut |key: &[u8], lease: LeaseId| {
-            // A key may name a lease that no longer exists.
+            // A lease's record lists no keys, so the attachments are rebuilt from the keys' records. A key
+            // may name a lease that no longer exists; that key stays, without an attachment.
             let _ = leases.attach(lease, key);
         })
         .map_err(Failure::Store)?;
@@ -79,8 +80,8 @@ impl Machine {
         &self.leases
     }
 
-    /// Whether the leader of `term` may continue from the stored lease checkpoints: no official member can have renewed a lease
-    /// since they were logged.
+    /// Whether the leader of `term` may continue from the stored lease checkpoints. It may only if no member
+    /// that runs etcd can have renewed a lease since they were logged.
     #[doc(hidden)]
     pub fn checkpoints_count_in(&self, term: u64) -> bool {
         self.checkpoint_term.counts_in(term)

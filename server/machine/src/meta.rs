@@ -12,10 +12,11 @@ const CONF_STATE: &[u8] = b"confState";
 pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 /// Key of the storage version.
 pub const STORAGE_VERSION: &[u8] = b"storageVersion";
-/// Key that marks a database which etcd may have written last, or which came from another member. etcd lets some records go stale,
-/// those of the v2 tree among them; they are rebuilt from the snapshot file and the log, and the key is then deleted.
+/// Key that marks a database which etcd may have written last, or which came from another member. etcd does
+/// not keep all records up to date, such as those of the v2 tree. They are rebuilt from the snapshot file and
+/// the log, and this key is then deleted.
 pub const V2_STALE: &[u8] = b"staleV2Records";
-/// Key of the term in which the stored lease checkpoints were logged. Without it they do not count.
+/// Key of the term in which the stored lease checkpoints were logged. Without it the checkpoints are ignored.
 #[doc(hidden)]
 pub const CHECKPOINT_TERM: &[u8] = b"leaseCheckpointTerm";
 /// The first storage version that is recorded in the database.
@@ -34,6 +35,7 @@ pub(crate) fn number(value: Option<bytes::Bytes>) -> u64 {
     value.map_or(0, |value| decode_number(&value))
 }
 
+/// Decodes a big-endian number. A value that is not eight bytes long reads as 0, as a missing one does.
 fn decode_number(value: &[u8]) -> u64 {
     value.try_into().map_or(0, u64::from_be_bytes)
 }
@@ -121,6 +123,7 @@ pub fn storage_version(buffer: &Buffer) -> Result<Option<String>> {
     let text = |value: bytes::Bytes| String::from_utf8_lossy(&value).into_owned();
     match buffer.get(Table::Meta, STORAGE_VERSION)? {
         Some(named) => Ok(Some(text(named))),
+        // etcd 3.5 and older store no storage version, so it is inferred from the cluster version.
         None => Ok(buffer
             .get(Table::Cluster, CLUSTER_VERSION)?
             .map(text)
@@ -135,6 +138,7 @@ pub(crate) fn storage_version_under(cluster_version: &str) -> &str {
     if is_unrecorded(cluster_version) { "3.5.0" } else { cluster_version }
 }
 
+/// Whether `version` is older than 3.6, and so stores no storage version.
 fn is_unrecorded(version: &str) -> bool {
     version_parts(version).is_some_and(|version| version < FIRST_RECORDED_VERSION)
 }

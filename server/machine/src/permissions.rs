@@ -112,7 +112,8 @@ impl<'a> Permissions<'a> {
         }
     }
 
-    /// Checks a lease's revocation, which deletes its keys.
+    /// Checks a lease's revocation, which deletes its keys and so needs write access to all of them. An
+    /// unknown lease passes, so that the request fails with "lease not found" instead.
     pub(crate) fn revoke(&self, id: LeaseId, keys_of: KeysOf<'_>) -> Verdict {
         if id == 0 || self.admin().is_ok() {
             return Ok(());
@@ -132,6 +133,8 @@ impl<'a> Permissions<'a> {
     }
 }
 
+/// Runs the check `may` on each key. One check of the keys' common prefix comes first: it usually passes,
+/// which saves visiting the keys of a large lease.
 fn checks(keys: &LeaseKeys, may: impl Fn(&[u8], &[u8]) -> Verdict) -> impl Iterator<Item = Verdict> {
     let all = RangeRequest::prefix(Bytes::copy_from_slice(keys.common_prefix()));
     let unchecked = may(&all.key, &all.range_end).is_err().then(|| keys.iter());

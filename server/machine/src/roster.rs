@@ -1,8 +1,9 @@
 //! The subset of the membership needed to validate changes.
 //!
-//! A membership change is validated twice: by the proposer, for a prompt response, and by every member when it is
-//! committed, since an earlier change may have invalidated it. The second check is authoritative. It must precede
-//! raft's own application of the change, so it runs on this subset, once all earlier entries are applied.
+//! A membership change is validated twice. The proposer validates it to give a prompt response. Every member
+//! validates it again when it is committed, because an earlier change may have invalidated it, and only this
+//! check is authoritative. It runs once all earlier entries are applied, and before raft applies the change
+//! to its own configuration.
 //!
 //! The rules are exactly etcd's: a member that accepted a change which another rejects would have different voters.
 

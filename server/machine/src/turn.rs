@@ -1,11 +1,21 @@
-//! Applies entries in batches, called turns.
+//! Applies committed log entries to the state machine, in batches.
 //!
-//! A turn is one step of the write buffer, so everything that its entries change (records, leases, alarms, members and
-//! the applied index) reaches the engine atomically.
+//! A [`Turn`] is one batch. It holds one *step* of the write buffer, which is a group of changes that reaches
+//! the storage engine in a single commit. The *applied index*, the index of the last completely applied
+//! entry, is written in the same step as the records, leases, alarms and members. After a crash the member
+//! replays its log from the stored applied index, so no entry is lost or applied twice.
 //!
-//! The applied index is that of the last completely applied entry. An entry that this member cannot apply stops it, and
-//! is the first one replayed after a restart. If an engine error or a panic interrupted it, the whole step is discarded
-//! and replayed from the log.
+//! Every member applies the same entries and must reach the same state. An entry can therefore fail in two
+//! ways, which must never be confused:
+//!
+//! * An [`ApplyError`], such as a missing lease or permission, depends only on the entry and on replicated
+//!   state. Every member gets it. The entry counts as applied, and the error is its response.
+//! * A [`Failure`] is local, such as a disk error. The other members may have applied the entry, so skipping
+//!   it would make this member diverge. The member stops instead, and applies the entry again after a
+//!   restart.
+//!
+//! The store has no rollback. If an engine error or a panic interrupts an entry halfway, the whole step is
+//! discarded, and all entries of the batch are replayed from the log.
 
 use crate::{
     ApplyError, Downgrade, Effects, Failure, Machine, MemberChange, Outcome, Permissions, Response, auth,
@@ -35,10 +45,11 @@ use prost::Message;
 pub struct Turn<'a> {
     machine: &'a Machine,
     step: Step<'a>,
-    /// Locked for single operations only, so that renewals never wait for a turn.
+    /// The lease book. It is locked for one operation at a time, so that a renewal never waits for a whole
+    /// batch.
     leases: &'a Mutex<LeaseBook>,
     now_ms: u64,
-    /// The last completely applied entry.
+    /// The last completely applied entry; `None` until this batch has applied one.
     applied: Option<Applied>,
 }
 
@@ -51,6 +62,8 @@ impl LeaseBinding for Bindings<'_> {
     }
 
     fn lease_of(&self, key: &[u8]) -> Option<LeaseId> {
+        // The book knows every attachment, so a missing one means lease 0 (none). Returning `None` would make
+        // the store read the key's record.
         Some(self.0.lock().lease_of(key).unwrap_or(0))
     }
 
@@ -78,17 +91,19 @@ impl LeaseBinding for Revoking {
     }
 }
 
-/// Keys that a revocation detaches while it holds the lease book's lock.
+/// The number of keys that a revocation detaches each time it locks the lease book. Renewals run in between.
 const DETACH_KEYS: usize = 512;
 
 impl Machine {
-    /// Begins a turn at `now_ms` of the member's clock. Blocks while another turn is open.
+    /// Begins a batch at `now_ms` of the member's clock. Blocks while another step is open. The time only
+    /// sets the deadlines of new leases, which are not replicated.
     pub fn begin(&self, now_ms: u64) -> Turn<'_> {
         Turn { machine: self, step: self.buffer().begin(), leases: self.leases(), now_ms, applied: None }
     }
 
-    /// Fetches the records that [`Turn::apply`](crate::Turn::apply) will read for `entries`, and waits through an outage
-    /// to do so. Does nothing on a local engine.
+    /// Fetches the records that [`Turn::apply`] will read for `entries`, so that the batch does not wait for
+    /// a remote engine while it holds its locks. This call waits through an outage of the engine. It does
+    /// nothing on a local engine. `awaited` is as in [`Turn::apply`].
     ///
     /// # Errors
     /// When this member must stop.
@@ -98,6 +113,7 @@ impl Machine {
         awaited: &dyn Fn(u64) -> bool,
     ) -> Result<(), Failure> {
         let Some(mut prefetch) = self.store().prefetch() else { return Ok(()) };
+        // Prefetching changes no state, so an entry that does not decode here is left to `Turn::apply`.
         for request in entries.filter_map(|data| InternalRaftRequest::decode(data).ok()) {
             let id = request.header.as_ref().map_or(request.id, |header| header.id);
             match Request::of(&request) {
@@ -134,12 +150,15 @@ impl Turn<'_> {
         }
         let damaged =
             |error: prost::DecodeError| Failure::Entry { index: at.index, message: error.to_string() };
+        // v2 and v3 requests share one entry type, and only their encoding tells them apart.
         if let Some(request) = v2_request::decode(&data) {
             let request = request.map_err(damaged)?;
             let outcome = v2_apply::request(self.machine, &self.step, &request);
             self.applied = Some(at);
             return Ok((request.id(), outcome, effects));
         }
+        // An entry that cannot be decoded has changed nothing, so the earlier entries of the step may still
+        // commit. The applied index stays before it.
         let request = go_strings::decode_request(&data).map_err(damaged)?;
         let id = request.header.as_ref().map_or(request.id, |header| header.id);
         let header = request.header.as_ref();
@@ -148,6 +167,8 @@ impl Turn<'_> {
         let revision = self.machine.store().revision();
         match self.execute(at.index, request, header, &|| awaited(id), &mut effects) {
             Err(ApplyError::Store(error)) if !error.is_deterministic() => {
+                // The entry may be half applied. Failing the step keeps that half out of the engine;
+                // otherwise the replay after a restart would apply it twice.
                 self.step.fail(&error);
                 Err(Failure::Store(error))
             }
@@ -163,8 +184,9 @@ impl Turn<'_> {
         }
     }
 
-    /// Applies a configuration change: the new raft configuration as JSON, and the membership change, which is `None`
-    /// if it was rejected.
+    /// Applies a configuration change. `conf_state` is raft's resulting configuration as JSON. `change` is
+    /// the change of the member list, or `None` if it was rejected; a rejected change still advances the
+    /// applied index.
     pub fn apply_conf_change(&mut self, at: Applied, change: Option<MemberChange>, conf_state: Vec<u8>) {
         self.begin_entry(at);
         if let Some(change) = change {
@@ -176,6 +198,9 @@ impl Turn<'_> {
         self.applied = Some(at);
     }
 
+    /// Notes the term of the entry at `at`. Every entry passes here, empty ones too: a leader's empty first
+    /// entry may be the only sign that it has led, and that decides whether lease checkpoints are still
+    /// valid.
     fn begin_entry(&self, at: Applied) {
         debug_assert!(
             self.applied.is_none_or(|last| last.index < at.index),
@@ -184,6 +209,8 @@ impl Turn<'_> {
         self.machine.checkpoint_term.note_entry(at.term);
     }
 
+    /// Runs the v3 request at log index `index`. Alarms and permissions are checked here, whatever the
+    /// proposer has checked, because an earlier entry may have changed them since the proposal.
     fn execute(
         &mut self,
         index: u64,
@@ -237,13 +264,15 @@ impl Turn<'_> {
                 Ok(Response::Done)
             }
             Request::DowngradeVersionTest(_) | Request::Other => Err(ApplyError::Unsupported("this request")),
+            // All remaining requests concern users, roles or logins.
             _ => auth::apply(machine.auth(), &self.step, request, &permissions(), index, &mut effects.auth)
                 .map_err(ApplyError::Auth),
         }
     }
 
-    /// Rejects a request that an active alarm forbids. As in etcd, an alarm is reported before a missing
-    /// permission.
+    /// Rejects a request that an active alarm forbids. `NOSPACE` lets deletions, revocations and compactions
+    /// pass, because they are how an operator frees space. Alarm requests always pass, or no alarm could be
+    /// disarmed. As in etcd, an alarm is reported before a missing permission.
     fn check_alarms(&self, request: Request<'_>) -> Result<(), ApplyError> {
         match request {
             Request::Put(_) | Request::LeaseGrant(_) => self.may_grow(),
@@ -269,6 +298,7 @@ impl Turn<'_> {
         }
     }
 
+    /// Schedules a compaction. Its records are deleted in the background, so that later entries do not wait.
     fn compact(&mut self, request: &CompactionRequest, effects: &mut Effects) -> Outcome {
         let compaction =
             self.machine.store().compact(&self.step, request.revision).map_err(ApplyError::Store)?;
@@ -287,18 +317,25 @@ impl Turn<'_> {
         let keys = self.leases.lock().keys_of(revoke.id).ok_or(ApplyError::LeaseNotFound)?;
         let mut bindings = Revoking(revoke.id);
         let mut txn = self.machine.store().begin(&self.step, &mut bindings);
+        // The order of the deletions sets their sub-revisions, so it must be the same on every member. The
+        // book's own order depends on when the member last restarted; sorted order does not.
         txn.delete_keys(&keys.sorted(&|| {})).map_err(ApplyError::Store)?;
         // `keys` is a copy-on-write snapshot. While it lives, detaching would copy the lease's key set.
         drop(keys);
         while self.leases.lock().detach_some(revoke.id, DETACH_KEYS) {}
-        // Locked across both, so that the lease and its keys disappear at once.
+        // The book stays locked while the deletions become visible and the lease is removed. Otherwise a
+        // client could see that the keys are gone, and still find their lease.
         let mut leases = self.leases.lock();
         effects.events = txn.end();
         leases.revoke(&self.step, revoke.id).map_err(lease_error)?;
         Ok(Response::LeaseRevoke(LeaseRevokeResponse { header: self.header() }))
     }
 
+    /// Stores the remaining TTLs of leases. A remaining TTL of 0 clears the checkpoint of its lease.
     fn checkpoint(&mut self, request: &LeaseCheckpointRequest) -> Outcome {
+        // Only one term is stored for all checkpoints, so the first checkpoint of a term clears the older
+        // ones. They would otherwise pass for checkpoints of this term, although a later renewal may have
+        // outdated them.
         let sets_any = request.checkpoints.iter().any(|checkpoint| checkpoint.remaining_ttl != 0);
         if sets_any && self.machine.checkpoint_term.note_checkpoint(&self.step) {
             self.leases.lock().clear_checkpoints_in(&mut &self.step);
@@ -309,6 +346,7 @@ impl Turn<'_> {
         Ok(Response::Done)
     }
 
+    /// Lists, raises or disarms alarms. An unknown action does nothing, and an unknown type is never raised.
     fn alarm(&mut self, request: &AlarmRequest) -> Response {
         let alarms = self.machine.alarms();
         let kind = AlarmType::try_from(request.alarm).ok().filter(|kind| *kind != AlarmType::None);
@@ -329,10 +367,12 @@ impl Turn<'_> {
         Some(ResponseHeader { revision: self.machine.store().revision(), ..Default::default() })
     }
 
+    /// Fails while a `CORRUPT` alarm is active.
     fn may_write(&self) -> Result<(), ApplyError> {
         if self.machine.alarms().corrupt() { Err(ApplyError::Corrupt) } else { Ok(()) }
     }
 
+    /// Fails while a `CORRUPT` or `NOSPACE` alarm is active.
     fn may_grow(&self) -> Result<(), ApplyError> {
         self.may_write()?;
         if self.machine.alarms().no_space() { Err(ApplyError::NoSpace) } else { Ok(()) }
@@ -341,6 +381,7 @@ impl Turn<'_> {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
+        // Fields are dropped after this runs, so the step is still open, and the index commits with the data.
         if let Some(applied) = self.applied {
             meta::set_applied(&self.step, applied);
         }
@@ -368,6 +409,8 @@ fn txn_grows(txn: &TxnRequest) -> bool {
     })
 }
 
+/// Converts an error of a grant or a revocation. Neither of them returns `NotPrimary` or `Expired`, which
+/// depend on local state.
 fn lease_error(error: LeaseError) -> ApplyError {
     match error {
         LeaseError::Exists => ApplyError::LeaseExists,

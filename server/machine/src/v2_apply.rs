@@ -18,6 +18,7 @@ pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> 
         V2Change::None => {
             let mut tree = machine.v2().lock();
             let done = tree.apply(request);
+            // The tree is stored even if the request failed, because failures are counted.
             V2Records::store(step, &mut tree);
             return done.map(Response::V2).map_err(ApplyError::V2);
         }
@@ -39,7 +40,8 @@ pub(crate) fn set_cluster_version(machine: &Machine, step: &Step<'_>, version: S
     members_changed(machine, step, &[Elsewhere::Set]);
 }
 
-/// Advances the v2 index for membership changes, because etcd stores its members in the v2 tree.
+/// Advances the v2 index for membership changes. etcd stores its members in the v2 tree, so its index counts
+/// them. The index names in-order keys, which would otherwise differ between the members of a mixed cluster.
 pub(crate) fn members_changed(machine: &Machine, step: &Step<'_>, changes: &[Elsewhere]) {
     let mut tree = machine.v2().lock();
     changes.iter().for_each(|change| tree.count_elsewhere(*change));

@@ -44,6 +44,7 @@ impl V2Records {
     /// When the engine cannot be read.
     pub fn in_checkpoint(checkpoint: &dyn Checkpoint) -> Result<Self> {
         let mut found = V2Records::default();
+        // `MEMBER_CHANGES` sorts before `PREFIX`, so one scan finds both. `take` ignores the keys in between.
         checkpoint.scan(Table::Meta, MEMBER_CHANGES, &mut |key, value| {
             found.take(key, value);
             if key < END { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }

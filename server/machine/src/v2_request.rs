@@ -52,6 +52,8 @@ pub(crate) fn decode(data: &Bytes) -> Option<Result<Request, prost::DecodeError>
     rest = rest.strip_prefix(&[METHOD])?;
     let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
     match rest.get(..length)? {
+        // A method name cannot begin with the tag of the id field, so this is a `Request` inside an
+        // `InternalRaftRequest`.
         wrapped if wrapped.first() == Some(&ID) => Some(decode_v2_request(&data.slice_ref(wrapped))),
         _ => Some(decode_v2_request(data)),
     }

@@ -1,4 +1,15 @@
-//! The one function that decides who the members are, at a start and when a snapshot arrives.
+//! Determines the cluster's membership, at startup and when a leader's snapshot arrives.
+//!
+//! The membership has two halves that must agree. The *member list* holds names, URLs and removed ids. Raft's
+//! *configuration* holds the ids of voters and learners. A difference between them is a *mismatch*. A member
+//! that trusted the wrong half would count its quorums wrongly, and could lose committed writes.
+//!
+//! A *takeover* opens a database that etcd wrote last, or that another member sent. Each release of etcd lets
+//! the records that it does not read go stale, so each half is taken from where the last writer reads it:
+//!
+//! * etcd 3.5 and older read both halves from the `.snap` file and the log after it.
+//! * etcd 3.6 reads the list from the database, and the configuration as 3.5 does.
+//! * etcd 3.7 reads the list from the database, and derives the configuration from it.
 
 use super::{EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, repair, replay::BOOTSTRAP_TERM};
 use crate::encode_state;
@@ -17,9 +28,10 @@ const OUTDATED_SNAPSHOT: &[u8] = b"outdatedSnapshot";
 /// When the membership is established.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
-    /// A start of the member with this id.
+    /// The startup of the member with this id.
     Start(u64),
-    /// A start with `--force-new-cluster`. The other members are gone, so a mismatch is settled by the list.
+    /// A startup with `--force-new-cluster`. The other members are gone, so the member list settles a
+    /// mismatch.
     ForcedStart(u64),
     /// A leader's snapshot. Raft has already adopted its configuration, so a mismatch is kept, for the caller to report.
     Snapshot,
@@ -36,7 +48,7 @@ pub struct Established {
     pub warnings: Vec<String>,
 }
 
-/// The releases of etcd, by where they read the membership; see the module's table.
+/// The releases of etcd, grouped by where they read the membership. `V35` includes all older releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Release {
     V35,
@@ -77,6 +89,8 @@ pub fn establish(
             found.membership.raft = found.membership.listed_roles();
             found.is_snapshot_outdated = true;
         }
+        // Only a takeover is refused, because etcd can still run on the directory, and the operator can
+        // repair it there. Any other mismatch is returned for the caller to report.
         (Some(mismatch), Occasion::Start(_)) if is_takeover => return Err(Refusal::Mismatch(mismatch).into()),
         _ => {}
     }
@@ -84,6 +98,8 @@ pub fn establish(
     let Membership { members, removed, raft } = &mut found.membership;
     removed.retain(|id| !members.contains_key(id) || !raft.has(*id));
     store(buffer, &found.membership)?;
+    // The mark is stored, so that a restart before the next snapshot does not forget it. It names one
+    // snapshot, and so lapses when a newer one is written.
     let index = files.log.snapshot_index.to_be_bytes();
     if found.is_snapshot_outdated {
         buffer.begin().put(Table::Meta, OUTDATED_SNAPSHOT, index.to_vec());
@@ -105,7 +121,7 @@ fn read_own_database(
         // Early releases of oxetcd stored no raft configuration after taking over from etcd 3.4.
         stored.raft = stored.listed_roles();
     }
-    // A mismatch in the founding term is normal: raft's configuration has all initial members before the
+    // A mismatch in the bootstrap term is normal: raft's configuration has all initial members before the
     // member list does.
     if let Some(mismatch) = stored.mismatch().filter(|_| applied.term != BOOTSTRAP_TERM)
         && let Some(proven) = repair::proven(&stored, files, applied.index)
@@ -143,7 +159,9 @@ fn take_over(
                     .push(format!("the newest .snap file is unusable; replayed the log from entry {index}"));
             }
             store_tree(buffer, &mut replayed.tree, release, &mut found.warnings)?;
-            // etcd 3.6 cannot raise the cluster version while it lists members that no longer exist, so it may run at 3.5 for years.
+            // The stored version can be too low. etcd 3.6 cannot raise the cluster version while it lists
+            // members that no longer exist, so it may run at version 3.5 for years. The way in which this
+            // member last published its name shows whether it ran 3.6 or later.
             let is_newer = matches!(occasion, Occasion::Start(id) | Occasion::ForcedStart(id) if replayed.newer_than_3_5.contains(&id));
             match if is_newer { release.max(Release::V36) } else { release } {
                 _ if is_fresh_restore => from_v2_store(buffer, replayed, &listed)?,
@@ -167,6 +185,7 @@ fn take_over(
             listed
         }
     };
+    // Raft has already adopted the snapshot's configuration, so that configuration must be the stored one.
     if occasion == Occasion::Snapshot {
         found.membership.raft = Roles::of(&files.log.conf_state);
     }

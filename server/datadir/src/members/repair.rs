@@ -1,4 +1,8 @@
-//! Repairs a membership that an earlier release of ours took from stale records, and has stored since.
+//! Repairs a membership that an earlier release of oxetcd took from etcd's stale records, and has stored
+//! since.
+//!
+//! The membership has two halves, the member list and raft's configuration, and here they disagree. Replaying
+//! the log from a snapshot in which they still agreed gives a third opinion.
 //!
 //! That release validated later changes against its wrong list, so a replay is a proof only if it confirms
 //! either the stored member list or the stored raft configuration. Otherwise nothing is changed.
@@ -7,7 +11,7 @@ use super::{Membership, RaftFiles, Roles};
 
 /// The right membership as of entry `applied`, if the files prove it and adopting it is safe.
 pub(super) fn proven(stored: &Membership, files: &RaftFiles<'_>, applied: u64) -> Option<Membership> {
-    // Snapshots that were written since the takeover repeat the mismatch, and are passed over.
+    // Snapshots that were written since the takeover repeat the mismatch, so the replay skips them.
     let agrees = |found: &Membership| !found.members.is_empty() && found.mismatch().is_none();
     let replayed = files.replay(applied, stored, agrees).ok()??;
     let proof = replayed.membership;
@@ -22,12 +26,15 @@ pub(super) fn proven(stored: &Membership, files: &RaftFiles<'_>, applied: u64) -
         .then(|| Membership { raft: proof.raft, ..stored.clone() })
 }
 
-/// Whether every quorum under the configuration `used` holds a majority of the true voters. If not, an entry may have been committed
-/// by a minority, and under the right configuration the others could overwrite it, or already have other entries in its place.
+/// Whether every quorum under the configuration `used` contains a majority of the voters of `right`. If not,
+/// a minority may have committed an entry. Under the right configuration, the other members could overwrite
+/// that entry, or may already have another in its place.
 fn needed_true_majority(used: &Roles, right: &Roles) -> bool {
     let quorum = |roles: &Roles| roles.voters.len() / 2 + 1;
     // Only real members are counted: any other id cannot have acknowledged an entry.
     let members = used.voters.iter().filter(|id| right.has(**id)).count();
     let learners = used.voters.intersection(&right.learners).count();
+    // Either no quorum could form at all, or a quorum that includes every miscounted learner still has enough
+    // true voters.
     members < quorum(used) || quorum(used) >= quorum(right) + learners
 }

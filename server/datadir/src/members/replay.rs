@@ -45,9 +45,10 @@ pub(crate) struct Replayed {
 }
 
 impl RaftFiles<'_> {
-    /// Replays the entries up to `last`. As etcd does, it begins with the newest snapshot that can be read and that the log
-    /// continues, or else with the first entry; results that are not `usable` are passed over too. `stored` is the database's
-    /// membership.
+    /// Replays the entries up to `last`. As etcd does, it begins with the newest snapshot that can be read
+    /// and that the log continues, or else with the first entry. It also skips a snapshot if `usable` rejects
+    /// the resulting membership, and returns `None` if that happens to the newest one and no other works.
+    /// `stored` is the database's membership.
     ///
     /// # Errors
     /// If there is no such snapshot. The error says why the newest one was unusable.
