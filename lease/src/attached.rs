@@ -4,7 +4,7 @@
 //! number, and a doubly linked list through the nodes of each lease. Attaching and detaching are O(1), and a key costs
 //! its length plus about 64 bytes. The hash table is sharded, so that growing it never rehashes all keys at once.
 
-use crate::nodes::{NIL, KeyNode, KeyNodes};
+use crate::nodes::{KeyNode, KeyNodes, NIL};
 use hashbrown::{DefaultHashBuilder, HashTable};
 use oxetcd_api::LeaseId;
 use std::hash::BuildHasher;

@@ -129,7 +129,8 @@ impl LeaseBook {
         let mut expired = Vec::new();
         let retry_at = now_ms.saturating_add(self.config.retry_ms.max(1));
         while expired.len() < limit
-            && let Some((at_ms, id, lease)) = self.expiry.pop_due(now_ms, &mut self.leases, |lease| &mut lease.expiry_slot)
+            && let Some((at_ms, id, lease)) =
+                self.expiry.pop_due(now_ms, &mut self.leases, |lease| &mut lease.expiry_slot)
         {
             if lease.deadline_ms > at_ms {
                 // The lease was renewed after this entry was scheduled. Renewals do not update the schedule.
@@ -162,7 +163,8 @@ impl LeaseBook {
         let interval_ms = self.config.checkpoint_ms;
         let mut due = Vec::new();
         while due.len() < limit
-            && let Some((_, id, lease)) = self.checkpoints.pop_due(now_ms, &mut self.leases, |lease| &mut lease.checkpoint_slot)
+            && let Some((_, id, lease)) =
+                self.checkpoints.pop_due(now_ms, &mut self.leases, |lease| &mut lease.checkpoint_slot)
         {
             let left_ms = lease.deadline_ms.saturating_sub(now_ms);
             // An expired lease awaits its revocation, and needs no checkpoint.

@@ -137,7 +137,10 @@ impl Compaction {
         let shared = self.shared.clone();
         shared.buffer.check_outside_step("a compaction batch")?;
         // No new reader can pin an older revision, so the check of the pins below stays true during the batch.
-        assert!(self.revision <= shared.pins.compacted(), "reads are refused before their records are deleted");
+        assert!(
+            self.revision <= shared.pins.compacted(),
+            "reads are refused before their records are deleted"
+        );
         if shared.pins.any_below(self.revision) {
             return Ok(Progress::Waiting);
         }

@@ -38,7 +38,16 @@ pub(crate) struct Walk<'a> {
 impl<'a> Walk<'a> {
     /// An ascending walk over the keys of `span` that are live at `at`, which must be pinned.
     pub(crate) fn new(index: &'a Index, span: Span<'a>, at: impl Into<At>) -> Self {
-        Walk { index, span, at: at.into(), descending: false, modified_from: 0, skips: None, next: None, steps: 0 }
+        Walk {
+            index,
+            span,
+            at: at.into(),
+            descending: false,
+            modified_from: 0,
+            skips: None,
+            next: None,
+            steps: 0,
+        }
     }
 
     /// Reverses the direction of the walk if `descending` is set.

@@ -43,7 +43,9 @@ pub enum Error {
     #[error("the member no longer holds the log entry at which the base snapshot was taken")]
     BaseOutsideLog,
     #[doc(hidden)]
-    #[error("the store accepted {0}, but does not list it; a WebDAV server must list directories to any depth")]
+    #[error(
+        "the store accepted {0}, but does not list it; a WebDAV server must list directories to any depth"
+    )]
     NotListed(String),
     #[doc(hidden)]
     #[error(

@@ -14,7 +14,9 @@
 use crate::{
     DatadirError,
     dirs::is_mount_point,
-    engine::{AUTO, BOLT, DATABASE, EngineOptions, MEMORY, Tuning, check_known, directory_engines, open_compiled},
+    engine::{
+        AUTO, BOLT, DATABASE, EngineOptions, MEMORY, Tuning, check_known, directory_engines, open_compiled,
+    },
     index_cache::IndexCache,
     scratch::Scratch,
 };

@@ -28,9 +28,9 @@ use bytes::Bytes;
 use oxetcd_api::{
     EventBatch, LeaseId,
     etcdserverpb::{
-        AlarmMember, AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse, InternalRaftRequest,
-        LeaseCheckpointRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
-        LeaseRevokeResponse, RequestHeader, ResponseHeader, TxnRequest,
+        AlarmMember, AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse,
+        InternalRaftRequest, LeaseCheckpointRequest, LeaseGrantRequest, LeaseGrantResponse,
+        LeaseRevokeRequest, LeaseRevokeResponse, RequestHeader, ResponseHeader, TxnRequest,
         alarm_request::AlarmAction,
     },
 };
@@ -256,7 +256,13 @@ impl Turn<'_> {
             }
             Request::ClusterMemberAttrSet(set) => {
                 let attributes = set.member_attributes.clone().unwrap_or_default();
-                v2_apply::set_attributes(machine, &self.step, set.member_id, attributes.name, attributes.client_urls);
+                v2_apply::set_attributes(
+                    machine,
+                    &self.step,
+                    set.member_id,
+                    attributes.name,
+                    attributes.client_urls,
+                );
                 Ok(Response::Done)
             }
             Request::DowngradeInfoSet(set) => {
@@ -285,7 +291,11 @@ impl Turn<'_> {
     }
 
     /// Checks the user's permissions on a request's keys.
-    fn check_permissions(&self, request: Request<'_>, permissions: &Permissions<'_>) -> Result<(), AuthError> {
+    fn check_permissions(
+        &self,
+        request: Request<'_>,
+        permissions: &Permissions<'_>,
+    ) -> Result<(), AuthError> {
         let keys_of = &|id| self.leases.lock().keys_of(id);
         match request {
             Request::Put(put) => permissions.put_with(put, keys_of),
@@ -307,7 +317,8 @@ impl Turn<'_> {
     }
 
     fn grant(&mut self, grant: &LeaseGrantRequest) -> Outcome {
-        let ttl = self.leases.lock().grant(&self.step, self.now_ms, grant.id, grant.ttl).map_err(lease_error)?;
+        let ttl =
+            self.leases.lock().grant(&self.step, self.now_ms, grant.id, grant.ttl).map_err(lease_error)?;
         let header = self.header();
         Ok(Response::LeaseGrant(LeaseGrantResponse { header, id: grant.id, ttl, error: String::new() }))
     }
@@ -350,10 +361,7 @@ impl Turn<'_> {
     fn alarm(&mut self, request: &AlarmRequest) -> Response {
         let alarms = self.machine.alarms();
         let kind = AlarmType::try_from(request.alarm).ok().filter(|kind| *kind != AlarmType::None);
-        let member = AlarmMember {
-            member_id: request.member_id,
-            alarm: kind.map_or(0, |kind| kind as i32),
-        };
+        let member = AlarmMember { member_id: request.member_id, alarm: kind.map_or(0, |kind| kind as i32) };
         let alarms = match AlarmAction::try_from(request.action) {
             Ok(AlarmAction::Get) => alarms.list(kind),
             Ok(AlarmAction::Activate) if kind.is_some() => vec![alarms.raise(&self.step, member)],

@@ -13,7 +13,9 @@ use oxetcd_v2::{Elsewhere, Tree};
 /// Applies a request.
 pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> Outcome {
     match v2_request::change(request) {
-        V2Change::Attributes { id, name, client_urls } => set_attributes(machine, step, id, name, client_urls),
+        V2Change::Attributes { id, name, client_urls } => {
+            set_attributes(machine, step, id, name, client_urls)
+        }
         V2Change::ClusterVersion(version) => set_cluster_version(machine, step, version),
         V2Change::None => {
             let mut tree = machine.v2().lock();
@@ -28,7 +30,13 @@ pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> 
 
 /// Stores the name and client URLs that a member has published. An unknown member is ignored, because it may
 /// have been removed since it proposed the request.
-pub(crate) fn set_attributes(machine: &Machine, step: &Step<'_>, id: u64, name: String, client_urls: Vec<String>) {
+pub(crate) fn set_attributes(
+    machine: &Machine,
+    step: &Step<'_>,
+    id: u64,
+    name: String,
+    client_urls: Vec<String>,
+) {
     if machine.members().set_attributes(step, id, name, client_urls) {
         members_changed(machine, step, &[Elsewhere::Set]);
     }

@@ -11,7 +11,7 @@
 //!
 //! Here 171..180 is listed but not reachable. Segments may also overlap, because two members can upload at once.
 
-use super::objects::{Flow, Directory, Object, Objects};
+use super::objects::{Directory, Flow, Object, Objects};
 use crate::{
     error::Error,
     format::{HistoryId, Mark, Part, Segment},

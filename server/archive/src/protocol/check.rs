@@ -73,7 +73,9 @@ impl Check {
             _ => Select::Skip,
         };
         let mut catalog = Catalog::new(self.head.history);
-        catalog.list(store, Directory::Bases(self.head.history, self.known_base.unwrap_or(0)), select).await?;
+        catalog
+            .list(store, Directory::Bases(self.head.history, self.known_base.unwrap_or(0)), select)
+            .await?;
         catalog.bases.retain(|base| base.0.iter().all(|part| part.bytes > 0));
         Ok(catalog)
     }

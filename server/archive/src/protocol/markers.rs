@@ -7,7 +7,7 @@
 use super::{
     catalog::Stored,
     host::Host,
-    objects::{Flow, Directory, Object, Objects},
+    objects::{Directory, Flow, Object, Objects},
 };
 use crate::{
     error::Error,

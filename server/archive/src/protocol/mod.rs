@@ -31,7 +31,7 @@ mod uploader;
 pub(crate) use catalog::{Catalog, Stored};
 pub(crate) use cursor::Cursor;
 pub(crate) use host::{Done, Host, Job, Keys, Settings};
-pub(crate) use objects::{Flow, Directory, Object, Objects, complete};
+pub(crate) use objects::{Directory, Flow, Object, Objects, complete};
 pub use plan::Target;
 pub(crate) use plan::{Plan, ambiguous, choose_history, is_before, unreachable};
 pub(crate) use survey::{Scope, survey};

@@ -64,7 +64,11 @@ pub(crate) trait Objects {
     async fn histories(&self) -> Result<Vec<HistoryId>, Error>;
 
     /// Visits objects in any order. Those that are written or deleted meanwhile may be left out.
-    async fn list(&self, directory: Directory, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error>;
+    async fn list(
+        &self,
+        directory: Directory,
+        visit: &mut dyn FnMut(Stored<Object>) -> Flow,
+    ) -> Result<(), Error>;
 
     /// Writes the marker for `head`. Writing it again renews its modification time.
     async fn put_head(&self, head: Segment) -> Result<(), Error>;

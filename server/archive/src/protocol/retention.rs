@@ -11,7 +11,7 @@
 use super::{
     Rule,
     catalog::{Base, Catalog, Select, Stored},
-    objects::{Flow, Directory, Object, Objects},
+    objects::{Directory, Flow, Object, Objects},
 };
 use crate::{
     error::Error,

@@ -120,7 +120,8 @@ impl Archive {
     ) -> Result<Archive, Error> {
         let store = store.for_reader();
         let url = store.url().to_owned();
-        let versions = store.directories("")?.into_iter().filter_map(|name| name.strip_prefix('v')?.parse().ok());
+        let versions =
+            store.directories("")?.into_iter().filter_map(|name| name.strip_prefix('v')?.parse().ok());
         for version in versions.filter(|version: &u32| *version > 1 && history.is_empty()) {
             let mut has_heads = false;
             store.list_names(&format!("v{version}/heads"), None, &mut |_, _, _| {

@@ -4,7 +4,7 @@ use super::{Store, retry::Cause};
 use crate::{
     error::Error,
     format::{HEADS, HistoryId, ROOT, Segment},
-    protocol::{Flow, Directory, Object, Objects, Stored},
+    protocol::{Directory, Flow, Object, Objects, Stored},
 };
 use bytes::Bytes;
 
@@ -17,7 +17,11 @@ impl Objects for Store {
         Ok(self.directories(ROOT)?.iter().filter_map(|name| HistoryId::parse(name)).collect())
     }
 
-    async fn list(&self, directory: Directory, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
+    async fn list(
+        &self,
+        directory: Directory,
+        visit: &mut dyn FnMut(Stored<Object>) -> Flow,
+    ) -> Result<(), Error> {
         let (directory, index) = match directory {
             Directory::Heads => (HEADS.to_owned(), 0),
             Directory::HeadsOf(history, index) => (format!("{HEADS}/{history}"), index),

@@ -4,7 +4,7 @@ use super::{Context, Source, View, base, witness::witness};
 use crate::{
     error::{Error, catch_panic},
     format::{self, Mark, Record, Segment},
-    protocol::{Done, Flow, Directory, Host, Job, Now, Object, Objects, Stored, Tail, complete},
+    protocol::{Directory, Done, Flow, Host, Job, Now, Object, Objects, Stored, Tail, complete},
     store::Store,
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -67,7 +67,8 @@ impl Member {
             is_listed |= listed.object == Object::Segment(segment) && listed.bytes == bytes;
             Flow::Continue
         };
-        let listing = self.store().list(Directory::Log(segment.history, segment.last.index), &mut visit).await;
+        let listing =
+            self.store().list(Directory::Log(segment.history, segment.last.index), &mut visit).await;
         listing.is_ok() && is_listed
     }
 }

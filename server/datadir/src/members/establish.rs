@@ -11,7 +11,9 @@
 //! * etcd 3.6 reads the list from the database, and the configuration as 3.5 does.
 //! * etcd 3.7 reads the list from the database, and derives the configuration from it.
 
-use super::{EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, repair, replay::BOOTSTRAP_TERM};
+use super::{
+    EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, repair, replay::BOOTSTRAP_TERM,
+};
 use crate::encode_state;
 use oxetcd_machine::{
     Member, Members, V2Records,

@@ -5,7 +5,7 @@ use crate::{
     error::Error,
     format::Segment,
     format::{HistoryId, Record},
-    protocol::{Flow, Directory, Object, Objects, SECOND, Stored},
+    protocol::{Directory, Flow, Object, Objects, SECOND, Stored},
 };
 use fastrand::Rng;
 use std::{
@@ -214,11 +214,17 @@ impl Objects for Client {
         Ok(all)
     }
 
-    async fn list(&self, directory: Directory, visit: &mut dyn FnMut(Stored<Object>) -> Flow) -> Result<(), Error> {
+    async fn list(
+        &self,
+        directory: Directory,
+        visit: &mut dyn FnMut(Stored<Object>) -> Flow,
+    ) -> Result<(), Error> {
         let world = &self.world;
         let is_within = |object: &Object| match (directory, object) {
             _ if world.faults.borrow().lists_nothing => false,
-            (Directory::Bases(id, index), Object::Part(part)) => part.history == id && part.mark.index >= index,
+            (Directory::Bases(id, index), Object::Part(part)) => {
+                part.history == id && part.mark.index >= index
+            }
             (Directory::Log(id, index), Object::Segment(segment)) => {
                 segment.history == id && segment.last.index >= index
             }
