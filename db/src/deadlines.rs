@@ -1,7 +1,8 @@
 //! When the committed leases expire, and the sessions that renew them.
 //!
-//! This book is separate from the writer's. So a renewal waits for no write, nobody sees a grant or a revocation that a
-//! crash would lose, and a slow commit does not use up the TTL that it grants.
+//! The deadlines are in a second lease book, which holds only committed leases and is separate from the
+//! writer's book. A renewal therefore waits for no write, no caller sees a grant or a revocation that a crash
+//! would lose, and a slow commit does not use up the TTL that it grants.
 
 use crate::{Error, Result, access::Access, committed::Committed, wait::Signal};
 use futures::channel::mpsc::{self, Receiver, Sender};
@@ -92,6 +93,7 @@ impl Deadlines {
         self.access.check_writable()?;
         // Read this clock before the book's, so that `valid_until` is never later than the lease's deadline.
         let began = Instant::now();
+        // The book's time is rounded down, so one millisecond is added: the lease must not end early.
         let renewal = self.running()?.renew(self.now_ms() + 1, id).map_err(|_| Error::LeaseNotFound)?;
         Ok(Renewal { valid_until: began + Duration::from_secs(renewal.ttl_s.unsigned_abs()) })
     }

@@ -73,6 +73,7 @@ impl Running {
             {
                 _ = other.join();
             }
+            // Waits for the snapshots that are being saved.
             drop(self.saves.write());
             // Release the engine explicitly, because handles may outlive the `Db`.
             self.shared.committed.close();

@@ -63,6 +63,7 @@ impl Shared {
 
     pub(crate) fn compact(&self, revision: i64) -> Result<()> {
         self.access.check_writable()?;
+        // Compactions run in order, so the pending ones finish first.
         self.finish_compactions(self.committed.compacted_revision())?;
         // A commit of its own meets both conditions of `schedule`.
         self.queue.write_alone(|write| write.compactor.schedule(write.store, revision))?;

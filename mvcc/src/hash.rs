@@ -128,6 +128,9 @@ impl Hasher {
             twin.add(scanned, kept, remains)?;
         }
         let main = scanned.revision.main;
+        // Decides whether the record counts for etcd's hash, and for the legacy hash of earlier releases of
+        // oxetcd. The two differ only in a store with a bump marker, the empty record that `--bump-revision`
+        // leaves.
         let (in_etcd, in_legacy) = if main > self.compact_revision {
             (true, true)
         } else if main == self.compact_revision && scanned.tombstone {

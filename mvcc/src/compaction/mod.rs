@@ -5,8 +5,8 @@
 //! read at that revision or later cannot see.
 //!
 //! One log entry schedules a compaction. From then on, reads below its revision fail, and a marker in the
-//! table `meta` records that it is pending. The caller then runs it in batches. Records are deleted in
-//! revision order, so a key's tombstone outlasts its older puts, and a crash cannot revive a deleted key.
+//! table `meta` records that it is pending. The caller then runs it in batches. Versions are deleted oldest
+//! to newest, so a key's tombstone outlasts its older puts, and a crash cannot revive a deleted key.
 //! After a crash the marker makes the compaction start again.
 //!
 //! By default the compaction scans all records up to its revision, and hashes them so that members can

@@ -3,10 +3,12 @@
 //! A cache is a sequence of *segments*. The first holds the whole index up to a revision, and each later one the versions since its
 //! predecessor. Two rules keep deleted keys from coming back:
 //!
-//! * **The first segment is not written during a compaction.** The index is pruned before the deletions are durable, so it would lack
-//!   records that still exist. No later compaction would remove them, but it would remove the tombstones that hide them.
-//! * **No compaction passes the cache's revision.** It could remove a newer tombstone, and leave no trace that a cached key was deleted.
-//!   So the caller adds a segment first. If it has not, the cache is refused.
+//! * **The first segment is not written during a compaction.** A compaction prunes the index before its
+//!   deletions are durable, so after a crash the cache would lack records that still exist. No later
+//!   compaction would remove those records, but it would remove the tombstones that hide them.
+//! * **No compaction passes the cache's revision.** Such a compaction could remove a tombstone that is newer
+//!   than the cache, and leave no trace that a cached key was deleted. So the caller adds a segment before it
+//!   compacts. If it has not, the cache is refused.
 
 mod block;
 mod check;

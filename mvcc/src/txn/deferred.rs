@@ -1,8 +1,9 @@
 //! Takes the reads out of a transaction that writes, so that they do not delay the writes behind it.
 //!
-//! Before the transaction is proposed, its ranges are made `count_only`. That changes neither their permissions nor their
-//! errors. Its response then tells how many changes preceded each range, and the proposer reads the records as of that
-//! point, inside the transaction's revision. A pin keeps them until then.
+//! Before the transaction is proposed, its ranges are made `count_only`. That changes neither the permissions
+//! that they need nor their errors. After the transaction is applied, its response shows how many changes
+//! preceded each range. The proposer then reads the records as they were at that point inside the
+//! transaction's revision. A pin keeps compactions from removing those records in the meantime.
 //!
 //! A deletion with many previous values is likewise proposed without `prev_kv`. That option requires read permission,
 //! so a `count_only` read of the same range is appended to the branch to keep the permission check.
@@ -200,7 +201,7 @@ impl DeferredRanges {
     pub fn open(&self, response: &mut TxnResponse, pause: &dyn Fn()) -> Result<Vec<Option<RangeReader>>> {
         let (mut readers, work) = (Vec::new(), Work::paced(pause));
         self.visit(&self.reads, response, &mut 0, &mut |_, read| {
-            let open = |Due { request, at, revision }| {
+            let open = |DueRead { request, at, revision }| {
                 self.store.open_at(self.pin.clone(), request, at, revision, &work)
             };
             readers.push(read.map(open).transpose()?);
@@ -231,7 +232,7 @@ impl DeferredRanges {
         reads: &Reads,
         response: &mut TxnResponse,
         changes: &mut u32,
-        visitor: &mut impl FnMut(&mut Option<Response>, Option<Due<'_>>) -> Result<()>,
+        visitor: &mut impl FnMut(&mut Option<Response>, Option<DueRead<'_>>) -> Result<()>,
     ) -> Result<()> {
         let reads = if response.succeeded { &reads.success } else { &reads.failure };
         // Drops the counts that were added for deletions.
@@ -268,7 +269,7 @@ impl DeferredRanges {
         request: &'a RangeRequest,
         header: Option<ResponseHeader>,
         changes: Option<u32>,
-    ) -> Result<Due<'a>> {
+    ) -> Result<DueRead<'a>> {
         let revision = header.map_or(0, |header| header.revision);
         let at = match request.revision {
             1.. => At::from(request.revision),
@@ -280,12 +281,12 @@ impl DeferredRanges {
         if at.complete() < self.pin.revision() {
             return Err(Error::Compacted);
         }
-        Ok(Due { request, at, revision })
+        Ok(DueRead { request, at, revision })
     }
 }
 
 /// A deferred read, and the state of the store that it sees.
-struct Due<'a> {
+struct DueRead<'a> {
     request: &'a RangeRequest,
     at: At,
     /// The revision in the header of the read's response.

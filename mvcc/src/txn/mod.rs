@@ -1,7 +1,12 @@
 //! Transactions: comparisons, then one of two lists of operations, which may contain nested transactions.
 //!
-//! All comparisons, nested ones too, are evaluated on the state before the transaction. Their outcomes are recorded in
-//! traversal order, so that validation and execution follow the same path.
+//! A transaction is applied in three passes. `evaluate` runs all comparisons, including nested ones, on the
+//! state before the transaction, and records their outcomes in traversal order. `check` validates the
+//! operations of the chosen branches. `execute` then runs them. The last two passes replay the recorded
+//! outcomes, so they take the same branches.
+//!
+//! The store has no rollback, so everything that can reject a request must be found by `check`, before the
+//! first change.
 
 mod apply;
 mod compare;
@@ -70,7 +75,7 @@ fn evaluate(view: &View<'_>, request: &TxnRequest, outcomes: &mut Vec<bool>) -> 
     Ok(())
 }
 
-/// The next outcome; there is one per transaction visited.
+/// Returns the next recorded outcome. `evaluate` has recorded one for each transaction that a pass visits.
 fn next(outcomes: &mut Iter<'_, bool>) -> bool {
     outcomes.next().copied().unwrap_or_default()
 }
@@ -88,7 +93,9 @@ fn check(txn: &WriteTxn<'_>, request: &TxnRequest, outcomes: &mut Iter<'_, bool>
     Ok(())
 }
 
-/// Inside a transaction a negative revision does not mean the current one: after any compaction it counts as compacted.
+/// Checks a range's revision. Inside a transaction, a negative revision does not mean the current one: after
+/// any compaction it counts as compacted. The check runs even if the range is then skipped, so that every
+/// member rejects the same transactions.
 fn check_range(view: &View<'_>, request: &RangeRequest) -> Result<()> {
     view.revision_of(request)?;
     if request.revision != 0 && request.revision < view.shared.pins.compacted() {
@@ -97,6 +104,7 @@ fn check_range(view: &View<'_>, request: &RangeRequest) -> Result<()> {
     Ok(())
 }
 
+/// Runs the operations of the chosen branches, which `check` has validated.
 fn execute(
     txn: &mut WriteTxn<'_>,
     request: &TxnRequest,

@@ -6,8 +6,9 @@
 //! 2. The new engine's directory is built from `db`, under a temporary name.
 //! 3. Two renames take the old directory out of use and put the new one in its place. Then the old one is removed.
 //!
-//! A failure leaves the member on the old engine. So does an interruption, except between the two renames, where it leaves
-//! it on `bolt` with all its data.
+//! A failure or an interruption leaves the member on the old engine. The exception is an interruption between
+//! the two renames. No engine's directory is then in place, so the member starts on `bolt`, from `db`, with
+//! all its data.
 
 use crate::{
     Altered, DatadirError, EngineHome, Export, Offline,
@@ -122,6 +123,8 @@ impl Conversion<'_> {
         let file_bytes = in_use_bytes(&database, &report);
         let old = EngineHome::beside_others(self.source, self.snap_dir);
         let mut set_aside = None;
+        // Closes the old engine and renames its directory out of use. That is the first of the two renames,
+        // and runs only when the new data is complete.
         let retire = || {
             drop(data);
             let Some(dir) = old.generations()?.pop() else { return Ok(()) };
@@ -136,7 +139,8 @@ impl Conversion<'_> {
             self.import(&database, report.used_bytes, retire)
         };
         if let Some((dir, leftover)) = set_aside {
-            // If either fails, `db` has the data, and the next start removes the leftover.
+            // Removes the old directory after a success, and puts it back after a failure. If that fails too,
+            // `db` still has the data, and the next startup removes the leftover.
             let _ = if after.is_ok() { remove(&leftover) } else { fs::rename(&leftover, dir) };
         }
         Ok((engine_bytes.unwrap_or(file_bytes), after?))
@@ -185,6 +189,8 @@ impl Conversion<'_> {
     ) -> Result<u64, DatadirError> {
         let mut altered = Altered::new(database)?;
         let records = altered.table(Table::Meta)?;
+        // Only the bolt file shows that etcd wrote it last. The copy therefore gets a mark, which makes the
+        // member rebuild the records that etcd lets go stale.
         if !database.is_last_commit_ours()? {
             records.insert(meta::V2_STALE.to_vec(), Vec::new());
         }

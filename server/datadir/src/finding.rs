@@ -1,7 +1,8 @@
 //! Proven corruption, stored so that a restart does not forget it.
 //!
-//! A finding is an empty file in `member/snap`. It is outside the database, which cannot be trusted, but moves with it. Being empty, it
-//! can be made on a full disk, and cannot be torn.
+//! A finding is an empty file in `member/snap`. It is outside the database, because the database cannot be
+//! trusted, but it moves with the database. An empty file can be created on a full disk, and cannot be torn
+//! by a crash.
 
 use crate::marker::{clear_file, store_file};
 use std::{
@@ -9,10 +10,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The check that has proven a member's data wrong. Only the same check can confirm them again.
+/// The check that has proven a member's data wrong. Only a later success of the same check clears the
+/// finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// A majority of the voters has other data.
+    /// The member has diverged from the majority of the voters.
     Outvoted,
     /// The records are not those that the index cache lists.
     CacheMismatch,

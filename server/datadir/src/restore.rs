@@ -64,11 +64,11 @@ impl Restore {
     /// left behind.
     pub fn execute(&self, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
         self.check_target()?;
-        check_hash(&self.snapshot, self.skip_hash_check, progress)?;
-        let reader = Reader::open(&self.snapshot)
-            .map_err(|source| DatadirError::OpenDatabase { path: self.snapshot.clone(), source })?;
+        let source = RestoreSource::open(&self.snapshot, self.skip_hash_check, progress)?;
+        // The snapshot is verified before anything is created. Until `finish`, the directory is marked as
+        // incomplete, so that no member starts from half a restore.
         let mut new = NewDir::begin(&self.data_dir, &self.wal_dir)?;
-        self.make(&reader, &mut new, progress)?;
+        self.make(&source.reader, &mut new, progress)?;
         new.finish()
     }
 
@@ -93,7 +93,7 @@ impl Restore {
         let cluster = InitialCluster::new(self.members.clone(), self.me);
         let damaged = DatadirError::in_database(&self.snapshot);
         let mut altered = Altered::new(reader).map_err(damaged)?;
-        alter(&mut altered, &cluster).map_err(damaged)?;
+        replace_members(&mut altered, &cluster).map_err(damaged)?;
         if self.bump_revision > 0 {
             bump(&self.snapshot, reader, &mut altered, self.bump_revision)?;
         }
@@ -111,8 +111,10 @@ impl Restore {
     }
 }
 
-/// Appends an empty record at the bumped revision, and schedules a compaction up to it.
-pub(crate) fn bump(
+/// Raises the store's revision by `revisions`, so that clients who saw the old cluster's later revisions
+/// never see those numbers reused. It appends an empty record at the new revision, and schedules a compaction
+/// up to it, which makes watchers of older revisions fail and list again.
+fn bump(
     snapshot: &Path,
     reader: &Reader,
     altered: &mut Altered<'_>,
@@ -150,9 +152,9 @@ fn v2_tree(altered: &mut Altered<'_>) -> Result<Tree, DatadirError> {
     Ok(V2Records::in_buffer(&Buffer::new(Arc::new(meta)))?.to_tree()?)
 }
 
-/// Removes the records that hold only for the cluster and the log that a snapshot came from. Every restore begins with this,
-/// and then sets the applied index of its own log.
-pub(crate) fn forget_cluster(altered: &mut Altered<'_>) -> Result<(), oxetcd_storage_bolt::Error> {
+/// Removes the records that are valid only for the cluster and the log that a snapshot came from. Every
+/// restore begins with this, and then sets the applied index of its own log.
+fn forget_cluster(altered: &mut Altered<'_>) -> Result<(), oxetcd_storage_bolt::Error> {
     altered.table(Table::Members)?.clear();
     altered.table(Table::MembersRemoved)?.clear();
     let meta = altered.table(Table::Meta)?;
@@ -163,7 +165,10 @@ pub(crate) fn forget_cluster(altered: &mut Altered<'_>) -> Result<(), oxetcd_sto
 }
 
 /// Replaces the old cluster's members with the new ones.
-fn alter(altered: &mut Altered<'_>, cluster: &InitialCluster) -> Result<(), oxetcd_storage_bolt::Error> {
+fn replace_members(
+    altered: &mut Altered<'_>,
+    cluster: &InitialCluster,
+) -> Result<(), oxetcd_storage_bolt::Error> {
     forget_cluster(altered)?;
     altered.table(Table::Members)?.extend(cluster.records());
     let mut batch = Batch::new();

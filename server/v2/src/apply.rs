@@ -1,12 +1,16 @@
-//! Applies v2 requests from the Raft log.
+//! Applies v2 requests from the raft log.
+//!
+//! Every member must reach the same tree, so nothing here reads a clock. The time comes from the requests,
+//! and keys expire only when the leader logs its time in a `SYNC` request.
 
 use crate::{Condition, Event, Expiry, Tree, V2Error};
 use oxetcd_api::etcdserverpb::Request;
 use std::sync::Arc;
 
 impl Tree {
-    /// Tries `request` without storing anything, if no client has ever written. A failure is counted as [`Tree::apply`]
-    /// would count it.
+    /// Tries `request` without storing anything, if no client has ever written to the tree. The caller does
+    /// not log a request that fails here, because etcd 3.6 and later cannot read a log with any v2 entry. A
+    /// failure is counted as [`Tree::apply`] would count it.
     ///
     /// # Errors
     /// When the tree is not in use, and the request would fail.
@@ -35,6 +39,7 @@ impl Tree {
         let expiry = Expiry { at, refresh: request.refresh() };
         let content = (!request.dir()).then(|| request.val());
         match request.method() {
+            // A `POST` creates an in-order key below `path`.
             "POST" => self.create(path, content, true, expiry, now).map(Some),
             "PUT" => match request.prev_exist {
                 Some(false) => self.create(path, content, false, expiry, now).map(Some),

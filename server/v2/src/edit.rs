@@ -89,6 +89,7 @@ impl Tree {
         let view = node.view(path, now);
         let old = self.find(path).ok().map(|old| (old.id, old.expires, old.bytes(path)));
         if let Some((id, expires, bytes)) = old {
+            // The new node takes the replaced node's id, so its record overwrites the old one.
             node.id = id;
             self.expiring.dequeue(expires, path);
             self.bytes -= bytes;
@@ -195,6 +196,7 @@ impl Tree {
         event
     }
 
+    /// Records the event of a change, and notifies watchers unless the change only refreshed a TTL.
     pub(crate) fn finish(&mut self, mut event: Event, refresh: bool) -> Arc<Event> {
         event.refresh = refresh;
         let event = Arc::new(event);

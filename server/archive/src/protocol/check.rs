@@ -1,4 +1,6 @@
-//! The background job that confirms, by a listing, that a head can be restored.
+//! The background job that confirms, by a listing, that the newest segment of a chain (its *head*) can be
+//! restored. That needs a complete *base*, a snapshot of the database, and every segment from there to the
+//! head.
 //!
 //! It lists only the chain's newest known base and what follows, so the work does not grow with the archive's age where
 //! the store can list a range. It reads no object, and so notices lost and emptied objects but not altered ones.

@@ -1,4 +1,9 @@
-//! The background job that deletes expired objects, in the member's own history only.
+//! The background job that deletes expired objects. It touches only the *history* of the member's own
+//! cluster.
+//!
+//! The archive holds *bases*, which are snapshots of the database, and *segments*, which are runs of log
+//! entries. A *chain* is a series of segments without a gap, together with their bases. Its *head* is its
+//! newest segment.
 //!
 //! An object's age is not enough: a state within the retention window needs the base before it, however old. So the job
 //! finds the *horizon*, the newest complete base that is older than the window, and deletes what precedes it. Two

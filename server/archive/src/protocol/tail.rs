@@ -8,7 +8,9 @@
 //! The entries are consecutive, and each has an *anchor*, a hash that identifies the log up to there (see [`Mark`]). An
 //! anchor derives from the last request id, so after a break the tail starts again only at an entry that has one.
 //!
-//! Invariant: a change that is dropped rather than [released](Tail::release) still counts for the age.
+//! The *age* is the time since the oldest change that is not known to be restorable. Invariant: a change that
+//! is dropped rather than [released](Tail::release) still counts for the age, or the member would report a
+//! backup that it does not have.
 
 use super::{ROUNDING_US, Rule, SECOND, TOLERANCE_US};
 use crate::format::{Mark, Record, SavedTail};

@@ -1,8 +1,14 @@
-//! `member/index-cache`: the key index and the lease attachments, so that a start reads only the newer records.
+//! The file `member/index-cache`, which holds the key index and the lease attachments, so that startup reads
+//! only the records that are newer than the file.
 //!
-//! The file is only a cache. It is valid up to the segment whose random token the database holds, and any
-//! other program's commit voids that token. In any doubt the start reads all records.
+//! The file is only a cache. It is a sequence of *segments*, each of which ends in a random *token*. The
+//! database stores the token of the last segment that matches it, and a commit by any other program
+//! invalidates that token. If there is any doubt, startup reads all records instead.
 //! [`oxetcd_mvcc::index_cache`] has the rules for compactions.
+//!
+//! A member that has started from the cache compares it with the records in the background. If they differ,
+//! the cache becomes *evidence* of corruption. It is then kept, and the member does not start until the
+//! comparison passes.
 
 mod file;
 
@@ -203,7 +209,8 @@ impl IndexCache {
         written
     }
 
-    /// Writes a segment, and then commits its token.
+    /// Writes a segment, and then commits its token to the database. In this order, a crash never leaves a
+    /// token whose segment is missing.
     fn write(
         &mut self,
         mut writer: SegmentWriter,

@@ -1,4 +1,10 @@
-//! Which chain the uploader follows, and how it begins one.
+//! Decides which chain the uploader follows, and begins new chains.
+//!
+//! The archive holds *bases*, which are snapshots of the database, and *segments*, which are runs of log
+//! entries. A *chain* is a series of segments without a gap, together with their bases. Its *head* is its
+//! newest segment, which an empty *marker* object names. A *history* is all the chains of a cluster since its
+//! bootstrap or restore. A *mark* identifies a position in the log, and a *view* is a consistent snapshot of
+//! the member's state at a mark.
 //!
 //! A member follows only a head whose last entry it has applied itself, so a chain never mixes the logs of two
 //! clusters. If there is no such head, or the recipients have changed, an active member begins a chain: it takes a view
@@ -70,8 +76,8 @@ impl<H: Host> Uploader<H> {
         self.markers.newest().filter(is_candidate).collect()
     }
 
-    /// Whether `head` is of the cluster that this member has left by `--force-new-cluster`. That cluster may still run,
-    /// so its history is not continued.
+    /// Whether `head` belongs to the cluster that this member has left by `--force-new-cluster`. That cluster
+    /// may still be running, so its history is not continued.
     fn predates_forced_start(&self, head: &Segment) -> bool {
         self.settings.is_forced
             && self.history != Some(head.history)

@@ -1,4 +1,9 @@
-//! Drains the tail into the store.
+//! Uploads the member's *tail*, the applied entries that are not yet in the archive, to the store.
+//!
+//! The archive holds *bases*, which are snapshots of the database, and *segments*, which are runs of log
+//! entries. A *chain* is a series of segments without a gap, together with their bases. Its *head* is its
+//! newest segment, which an empty *marker* object names. A *history* is all the chains of a cluster since its
+//! bootstrap or restore.
 //!
 //! Every member runs an uploader. It is *linked* if the store has a head whose last entry is in the member's tail, so
 //! that the member can continue that chain. It is *active* if it uploads: as the leader, or as a follower when nobody
@@ -12,8 +17,9 @@
 //! 3. Start the upload of a base if one is due ([`jobs`]).
 //! 4. Upload the tail: each segment, then its marker, then a listing that must show the marker.
 //!
-//! Invariant: the age is zero only if a listing has shown a route from a complete base to a head of this chain, and
-//! another has shown the marker of the head that covers the last change.
+//! The *age* is the time since the oldest change that the member does not know to be restorable. Invariant:
+//! the age is zero only if one listing has shown a complete base and the segments from it to a head of this
+//! chain, and another listing has shown the marker of the head that covers the last change.
 
 mod chain;
 mod jobs;
