@@ -7,8 +7,8 @@
 use crate::{
     LeaseError, LeaseKeys, LeaseSnapshot, LeaseStore, MAX_TTL_S, StoredLease,
     attached::Attached,
-    lease::{FOREVER, Lease},
-    schedule::{Schedule, UNSCHEDULED},
+    lease::{FOREVER, Lease, UNSCHEDULED},
+    schedule::Schedule,
     snapshot,
     table::LeaseTable,
 };

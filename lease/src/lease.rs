@@ -1,10 +1,11 @@
 //! One lease.
 
 use crate::attached::List;
-use crate::schedule::UNSCHEDULED;
 
 /// An infinite deadline, which every lease has on a member that is not the primary.
 pub(crate) const FOREVER: u64 = u64::MAX;
+/// The slot of a lease that has no live entry in a schedule.
+pub(crate) const UNSCHEDULED: u64 = u64::MAX;
 
 /// A lease as the book holds it. Small on purpose: there may be a million of them.
 #[derive(Clone, Debug)]

@@ -5,12 +5,13 @@
 //! time, does not touch the heap: the entry pops too early, and the caller reschedules it. Stale entries are swept when
 //! they are the majority, so the heap is at most twice as large as needed.
 
-use crate::{lease::Lease, table::LeaseTable};
+use crate::{
+    lease::{Lease, UNSCHEDULED},
+    table::LeaseTable,
+};
 use oxetcd_api::LeaseId;
 use std::{cmp::Reverse, collections::BinaryHeap};
 
-/// Slot of a lease that has no live entry.
-pub(crate) const UNSCHEDULED: u64 = u64::MAX;
 /// Below this many stale entries a sweep is not worth its time.
 const SWEEP_MIN: usize = 1024;
 
