@@ -29,6 +29,7 @@ use oxetcd_api::{
     },
 };
 use oxetcd_concurrency::{Kv, Leases, Renewal};
+use std::time::{Duration, Instant};
 
 /// Adapts a watch to the stream type of [`Kv::watch`].
 pub(crate) fn updates(watch: Watch) -> BoxStream<'static, Result<WatchResponse, Error>> {
@@ -70,6 +71,15 @@ impl Kv for Client {
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(work);
         }
+    }
+
+    fn now(&self) -> Instant {
+        // Renewals are timed on tokio's clock, which a test can pause.
+        tokio::time::Instant::now().into_std()
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        tokio::time::sleep(duration).boxed()
     }
 }
 

@@ -1,11 +1,15 @@
 //! The traits that a store must implement.
 
-use futures::{future::BoxFuture, stream::BoxStream};
+use futures::{FutureExt, channel::oneshot, future::BoxFuture, stream::BoxStream};
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse},
 };
-use std::time::Instant;
+use std::{
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
+};
 
 /// A store of keys that can be compared, changed and watched. Cheap to clone.
 pub trait Kv: Clone + Send + Sync + 'static {
@@ -24,6 +28,29 @@ pub trait Kv: Clone + Send + Sync + 'static {
 
     /// Runs a detached task to completion, such as deleting the key of a dropped waiter.
     fn spawn(&self, work: BoxFuture<'static, ()>);
+
+    /// Returns the current time on the clock of [`Kv::sleep`] and [`Renewal::valid_until`]. Code that takes
+    /// its time from here also runs in a simulation, where time is virtual.
+    ///
+    /// The default is the system's monotonic clock. A store that wraps another must forward this method.
+    fn now(&self) -> Instant {
+        Instant::now()
+    }
+
+    /// Returns a future that completes when `duration` has passed since this call.
+    ///
+    /// The default works on any runtime, at the cost of a thread for each sleep. Override it with your
+    /// runtime's timer. A store that wraps another must forward this method.
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        let (elapsed, wait) = oneshot::channel::<()>();
+        let (cancel, canceled) = mpsc::channel::<()>();
+        thread::spawn(move || {
+            // Nothing is ever sent. Dropping the future drops `cancel`, which ends the thread early.
+            _ = canceled.recv_timeout(duration);
+            drop(elapsed);
+        });
+        wait.map(move |_| drop(cancel)).boxed()
+    }
 
     /// Reads a waiter's key at its turn. A store with users can require the permission to write it, which a holder needs
     /// to release it.
@@ -62,7 +89,7 @@ pub trait Leases: Kv {
 /// A confirmed renewal of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Renewal {
-    /// The lease is valid at least until then. Measure it from before the renewal was *sent*, because the store starts
-    /// counting later.
+    /// The lease is valid at least until this time, on the clock of [`Kv::now`]. Measure the TTL from before
+    /// the renewal was *sent*, because the store starts counting later.
     pub valid_until: Instant,
 }

@@ -72,7 +72,7 @@ impl<K: Kv> Session<K> {
     /// renewal was sent, even if the process was paused. `true` may be outdated a moment later. Always `true` for a
     /// [`detached`](Session::detached) session.
     pub fn is_alive(&self) -> bool {
-        self.keep_alive.as_ref().is_none_or(|keep_alive| keep_alive.alive.at(Instant::now()))
+        self.keep_alive.as_ref().is_none_or(|keep_alive| keep_alive.alive.at(self.kv.now()))
     }
 
     /// Resolves when the lease is no longer renewed: it has ended, could not be renewed in time, or was

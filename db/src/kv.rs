@@ -23,7 +23,7 @@ use std::{fmt, sync::Arc, thread};
 ///
 /// Its futures work on any runtime. They wait for writes, locks and events without blocking; only a range reads the engine
 /// on the polling thread. A write that was polled once may commit even if its future is dropped, as by a timeout.
-/// Each session has a thread. Once the database is closed, calls fail with [`Error::Closed`].
+/// Each session and each sleep has a thread. Once the database is closed, calls fail with [`Error::Closed`].
 ///
 /// ```
 /// use oxetcd_db::concurrency::{Error, Mutex, Session};

@@ -8,6 +8,7 @@ use oxetcd_api::{
     etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse},
 };
 use oxetcd_concurrency::{Kv, Leases, Renewal};
+use std::time::{Duration, Instant};
 
 impl Kv for Namespace {
     type Error = Error;
@@ -32,6 +33,14 @@ impl Kv for Namespace {
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
         self.client.spawn(work);
+    }
+
+    fn now(&self) -> Instant {
+        self.client.now()
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.client.sleep(duration)
     }
 }
 
