@@ -12,6 +12,8 @@ mod ops;
 mod ownership;
 mod queue_key;
 mod session;
+#[cfg(feature = "simulation")]
+pub mod simulation;
 mod stm;
 mod turn;
 

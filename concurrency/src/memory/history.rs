@@ -1,13 +1,15 @@
-//! etcd's requests over one sorted map per revision.
+//! etcd's key-value semantics over one sorted map for each revision, shared by `MemoryKv` and the simulation.
+//!
+//! The tests of `oxetcd-db` compare every response and error with those of the real store.
 
-use super::MemoryError;
+use super::{MemoryError, check};
 use bytes::Bytes;
 use oxetcd_api::{
     KeyRange, LeaseId,
     etcdserverpb::{
         Compare, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader,
         ResponseOp, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse,
-        compare::{CompareResult, TargetUnion},
+        compare::{CompareResult, CompareTarget, TargetUnion},
         range_request::{SortOrder, SortTarget},
         request_op::Request,
         response_op::Response,
@@ -15,7 +17,10 @@ use oxetcd_api::{
     },
     mvccpb::{Event, KeyValue, event::EventType},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Ordering,
+    collections::{BTreeMap, BTreeSet},
+};
 
 type Keys = BTreeMap<Bytes, KeyValue>;
 type Result<T> = std::result::Result<T, MemoryError>;
@@ -41,24 +46,28 @@ impl Revision {
     }
 }
 
-pub(super) struct History {
+/// Every revision of the keys, and the leases that exist.
+pub(crate) struct History {
     /// Begins with revision 1, the empty store.
     revisions: Vec<Revision>,
+    /// Revisions below this one cannot be read or watched. It is -1 before the first compaction, as in etcd.
+    compacted: i64,
     leases: BTreeSet<LeaseId>,
     last_lease: LeaseId,
 }
 
 impl History {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let first = Revision { number: 1, ..Revision::default() };
-        History { revisions: vec![first], leases: BTreeSet::new(), last_lease: 0 }
+        History { revisions: vec![first], compacted: -1, leases: BTreeSet::new(), last_lease: 0 }
     }
 
-    pub(super) fn revision(&self) -> i64 {
+    pub(crate) fn revision(&self) -> i64 {
         self.revisions.len() as i64
     }
 
-    fn keys(&self) -> &Keys {
+    /// Returns the current keys.
+    pub(crate) fn keys(&self) -> &Keys {
         &self.revisions[self.revisions.len() - 1].keys
     }
 
@@ -72,8 +81,15 @@ impl History {
         }
     }
 
-    pub(super) fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
-        self.read(request, self.keys(), header(self.revision()))
+    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
+        self.lagging_range(request, 0)
+    }
+
+    /// Reads as a member does that has yet to apply the last `lag` revisions.
+    pub(crate) fn lagging_range(&self, request: &RangeRequest, lag: i64) -> Result<RangeResponse> {
+        check::range(request)?;
+        let applied = (self.revision() - lag).max(self.compacted).max(1);
+        self.read(request, &self.revisions[applied as usize - 1].keys, header(applied))
     }
 
     fn read(
@@ -84,10 +100,22 @@ impl History {
     ) -> Result<RangeResponse> {
         let keys = match request.revision {
             ..=0 => current,
-            past => &self.revisions.get(past as usize - 1).ok_or(MemoryError::FutureRevision)?.keys,
+            past if past > self.revision() => return Err(MemoryError::FutureRevision),
+            past if past < self.compacted => return Err(MemoryError::Compacted),
+            past => &self.revisions[past as usize - 1].keys,
         };
         let mut kvs = select(keys, &request.key, &request.range_end);
         let count = kvs.len() as i64;
+        let filters = [
+            request.min_create_revision,
+            request.max_create_revision,
+            request.min_mod_revision,
+            request.max_mod_revision,
+        ];
+        if request.limit > 0 && request.sort_order() == SortOrder::None && filters == [0; 4] {
+            // Without a sort order, etcd fetches only one key more than the limit before it sorts by the target.
+            kvs.truncate(usize::try_from(request.limit.saturating_add(1)).unwrap_or(usize::MAX));
+        }
         let within = |revision: i64, min, max| revision >= min && (max == 0 || revision <= max);
         kvs.retain(|kv| {
             !request.count_only
@@ -114,22 +142,25 @@ impl History {
         Ok(RangeResponse { header, kvs, more, count })
     }
 
-    pub(super) fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse> {
+    pub(crate) fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse> {
+        check::txn(request)?;
         let mut next = self.begin();
-        let response = self.run(request, &mut next)?;
+        let mut response = self.run(request, &mut next)?;
+        response.header = next.header();
         self.commit(next);
         Ok(response)
     }
 
     fn run(&self, txn: &TxnRequest, next: &mut Revision) -> Result<TxnResponse> {
-        let mut succeeded = true;
-        for compare in &txn.compare {
-            // Nested comparisons also see the keys from before the whole transaction.
-            succeeded &= holds(compare, self.keys())?;
-        }
+        // Nested comparisons also see the keys from before the whole transaction.
+        let succeeded = txn.compare.iter().all(|compare| holds(compare, self.keys()));
         let mut responses = Vec::new();
         for op in if succeeded { &txn.success } else { &txn.failure } {
             let response = match op.request.as_ref().ok_or(MemoryError::Empty)? {
+                // Inside a transaction, etcd does not take a negative revision for the current one.
+                Request::RequestRange(range) if range.revision != 0 && range.revision < self.compacted => {
+                    return Err(MemoryError::Compacted);
+                }
                 Request::RequestRange(range) => {
                     Response::ResponseRange(self.read(range, &next.keys, next.header())?)
                 }
@@ -149,18 +180,23 @@ impl History {
             };
             responses.push(ResponseOp { response: Some(response) });
         }
-        Ok(TxnResponse { header: next.header(), succeeded, responses })
+        // The header of a nested transaction stays empty, as in etcd.
+        Ok(TxnResponse { header: header(0), succeeded, responses })
     }
 
     fn put(&self, put: &PutRequest, next: &mut Revision) -> Result<PutResponse> {
         if put.lease != 0 && !self.has_lease(put.lease) {
             return Err(MemoryError::LeaseNotFound);
         }
-        let before = next.keys.get(&put.key).ok_or(MemoryError::KeyNotFound);
+        if (put.ignore_value || put.ignore_lease) && !self.keys().contains_key(&put.key) {
+            return Err(MemoryError::KeyNotFound);
+        }
+        let before = next.keys.get(&put.key);
+        let kept = before.cloned().unwrap_or_default();
         let kv = KeyValue {
             key: put.key.clone(),
-            value: if put.ignore_value { before?.value.clone() } else { put.value.clone() },
-            lease: if put.ignore_lease { before?.lease } else { put.lease },
+            value: if put.ignore_value { kept.value } else { put.value.clone() },
+            lease: if put.ignore_lease { kept.lease } else { put.lease },
             create_revision: before.map_or(next.number, |kv| kv.create_revision),
             mod_revision: next.number,
             version: before.map_or(1, |kv| kv.version + 1),
@@ -170,8 +206,41 @@ impl History {
         Ok(PutResponse { header: next.header(), prev_kv: prev_kv.filter(|_| put.prev_kv) })
     }
 
-    /// The events that `watch` has not seen, if there are any. Moves its start past them.
-    pub(super) fn advance(&self, watch: &mut WatchCreateRequest) -> Option<WatchResponse> {
+    /// Makes the revisions below `revision` unreadable.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn compact(&mut self, revision: i64) -> Result<()> {
+        if revision <= self.compacted {
+            return Err(MemoryError::Compacted);
+        }
+        if revision > self.revision() {
+            return Err(MemoryError::FutureRevision);
+        }
+        self.compacted = revision;
+        Ok(())
+    }
+
+    /// Validates a watch. If it has no start revision, sets that to the next revision.
+    pub(crate) fn start_watch(&self, watch: &mut WatchCreateRequest) -> Result<()> {
+        if watch.key.is_empty() {
+            // Unlike other requests, a watch takes the empty key for the smallest key.
+            watch.key = Bytes::from_static(&[0]);
+        }
+        if watch.start_revision < 0 || KeyRange::new(watch.key.clone(), watch.range_end.clone()).is_empty() {
+            return Err(MemoryError::InvalidWatch);
+        }
+        if watch.start_revision == 0 {
+            watch.start_revision = self.revision() + 1;
+        }
+        Ok(())
+    }
+
+    /// Returns the events from the start revision of `watch` on, if there are any, and moves that revision past
+    /// them. If the start revision is compacted, returns the response that cancels the watch.
+    pub(crate) fn advance(&self, watch: &mut WatchCreateRequest) -> Option<WatchResponse> {
+        let response = WatchResponse { header: header(self.revision()), ..WatchResponse::default() };
+        if watch.start_revision < self.compacted {
+            return Some(WatchResponse { canceled: true, compact_revision: self.compacted, ..response });
+        }
         let range = KeyRange::new(watch.key.clone(), watch.range_end.clone());
         let is_wanted = |event: &&Event| {
             let filter =
@@ -179,31 +248,31 @@ impl History {
             !watch.filters.contains(&filter.into())
                 && event.kv.as_ref().is_some_and(|kv| range.contains(&kv.key))
         };
-        let unseen = self.revisions.iter().filter(|revision| revision.number >= watch.start_revision);
-        let mut events: Vec<_> =
-            unseen.flat_map(|revision| &revision.events).filter(is_wanted).cloned().collect();
-        if !watch.prev_kv {
-            events.iter_mut().for_each(|event| event.prev_kv = None);
+        let seen = self.revisions.partition_point(|revision| revision.number < watch.start_revision);
+        let unseen = self.revisions[seen..].iter().flat_map(|revision| &revision.events);
+        let mut events: Vec<_> = unseen.filter(is_wanted).cloned().collect();
+        for event in &mut events {
+            // etcd reads the previous value at the revision before the event, which may be compacted.
+            if !watch.prev_kv || event.revision() <= self.compacted {
+                event.prev_kv = None;
+            }
         }
         watch.start_revision = watch.start_revision.max(self.revision() + 1);
-        (!events.is_empty()).then(|| WatchResponse {
-            header: header(self.revision()),
-            events,
-            ..Default::default()
-        })
+        (!events.is_empty()).then_some(WatchResponse { events, ..response })
     }
 
-    pub(super) fn grant(&mut self) -> LeaseId {
+    pub(crate) fn grant(&mut self, ttl_s: i64) -> Result<LeaseId> {
+        check::ttl(ttl_s)?;
         self.last_lease += 1;
         self.leases.insert(self.last_lease);
-        self.last_lease
+        Ok(self.last_lease)
     }
 
-    pub(super) fn has_lease(&self, lease: LeaseId) -> bool {
+    pub(crate) fn has_lease(&self, lease: LeaseId) -> bool {
         self.leases.contains(&lease)
     }
 
-    pub(super) fn revoke(&mut self, lease: LeaseId) -> Result<()> {
+    pub(crate) fn revoke(&mut self, lease: LeaseId) -> Result<()> {
         self.leases.take(&lease).ok_or(MemoryError::LeaseNotFound)?;
         let mut next = self.begin();
         self.keys().values().filter(|kv| kv.lease == lease).for_each(|kv| next.delete(kv));
@@ -221,26 +290,42 @@ fn select(keys: &Keys, key: &Bytes, range_end: &Bytes) -> Vec<KeyValue> {
     keys.values().filter(|kv| range.contains(&kv.key)).cloned().collect()
 }
 
-fn holds(compare: &Compare, keys: &Keys) -> Result<bool> {
-    let target = compare.target_union.as_ref().ok_or(MemoryError::Empty)?;
+/// Returns whether a comparison holds for every key of its range. As in etcd, an operand that is missing or
+/// belongs to another target counts as zero, an unknown target as equal, and an unknown operator as true.
+fn holds(compare: &Compare, keys: &Keys) -> bool {
+    use {CompareTarget as Target, TargetUnion as Operand};
+    let target = Target::try_from(compare.target);
+    let number = match (target, &compare.target_union) {
+        (Ok(Target::Version), Some(Operand::Version(number)))
+        | (Ok(Target::Create), Some(Operand::CreateRevision(number)))
+        | (Ok(Target::Mod), Some(Operand::ModRevision(number)))
+        | (Ok(Target::Lease), Some(Operand::Lease(number))) => *number,
+        _ => 0,
+    };
+    let value = match &compare.target_union {
+        Some(Operand::Value(value)) => &value[..],
+        _ => &[],
+    };
     let matches = |kv: &KeyValue| {
         let order = match target {
-            TargetUnion::Version(version) => kv.version.cmp(version),
-            TargetUnion::CreateRevision(revision) => kv.create_revision.cmp(revision),
-            TargetUnion::ModRevision(revision) => kv.mod_revision.cmp(revision),
-            TargetUnion::Value(value) => kv.value.cmp(value),
-            TargetUnion::Lease(lease) => kv.lease.cmp(lease),
+            Ok(Target::Version) => kv.version.cmp(&number),
+            Ok(Target::Create) => kv.create_revision.cmp(&number),
+            Ok(Target::Mod) => kv.mod_revision.cmp(&number),
+            Ok(Target::Lease) => kv.lease.cmp(&number),
+            Ok(Target::Value) => kv.value[..].cmp(value),
+            Err(_) => Ordering::Equal,
         };
-        match compare.result() {
-            CompareResult::Equal => order.is_eq(),
-            CompareResult::NotEqual => order.is_ne(),
-            CompareResult::Less => order.is_lt(),
-            CompareResult::Greater => order.is_gt(),
+        match CompareResult::try_from(compare.result) {
+            Ok(CompareResult::Equal) => order.is_eq(),
+            Ok(CompareResult::NotEqual) => order.is_ne(),
+            Ok(CompareResult::Less) => order.is_lt(),
+            Ok(CompareResult::Greater) => order.is_gt(),
+            Err(_) => true,
         }
     };
-    Ok(match &select(keys, &compare.key, &compare.range_end)[..] {
+    match &select(keys, &compare.key, &compare.range_end)[..] {
         // A missing key has revisions and a version of 0, but no value.
-        [] => !matches!(target, TargetUnion::Value(_)) && matches(&KeyValue::default()),
+        [] => target != Ok(Target::Value) && matches(&KeyValue::default()),
         kvs => kvs.iter().all(matches),
-    })
+    }
 }

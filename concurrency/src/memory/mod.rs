@@ -1,5 +1,6 @@
 //! A store in memory, for tests of code that locks, elects or transacts.
 
+mod check;
 mod history;
 
 use crate::{Kv, Leases, Renewal};
@@ -9,7 +10,7 @@ use futures::{
     future::{BoxFuture, lazy, ready},
     stream::{self, BoxStream},
 };
-use history::History;
+pub(crate) use history::History;
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse},
@@ -35,15 +36,43 @@ pub enum MemoryError {
     /// The revision has not happened yet.
     #[error("required revision is a future revision")]
     FutureRevision,
-    /// A comparison without a value, or an operation without a request.
-    #[error("a comparison or an operation is empty")]
+    /// An operation of a transaction has no request.
+    #[error("an operation of the transaction is empty")]
     Empty,
+    /// The revision has been compacted, which happens only in a simulation.
+    #[error("required revision has been compacted")]
+    Compacted,
+    /// A request or a comparison has an empty key.
+    #[error("key is not provided")]
+    EmptyKey,
+    /// A put has both a value and `ignore_value`.
+    #[error("value is provided")]
+    ValueProvided,
+    /// A put has both a lease and `ignore_lease`.
+    #[error("lease is provided")]
+    LeaseProvided,
+    /// A transaction puts a key twice, or puts and deletes it.
+    #[error("duplicate key given in txn request")]
+    DuplicateKey,
+    /// A range has an unknown sort order or sort target.
+    #[error("invalid sort option")]
+    InvalidSortOption,
+    /// A transaction is larger than 10 MB.
+    #[error("request is too large")]
+    TooLarge,
+    /// A lease's TTL is not between one second and nine billion seconds.
+    #[error("a lease's TTL must be from 1 to 9000000000 seconds")]
+    InvalidTtl,
+    /// A watch has a negative start revision, or a range that ends before it starts.
+    #[error("a watch needs a range that is not empty, and a start revision that is not negative")]
+    InvalidWatch,
 }
 
 /// A [`Kv`] with [`Leases`] in memory, for tests. Clones share the keys.
 ///
-/// It keeps a copy of every revision and has no size limits. Leases end only by [`Leases::revoke`], so a test decides
-/// when a session expires.
+/// The store gives the same responses as `oxetcd-db`, and refuses the same requests. It keeps a copy of every
+/// revision. Leases end only by [`Leases::revoke`], so a test decides when a session expires. For delays,
+/// faults and virtual time, see the module `simulation`, which the feature of that name enables.
 ///
 /// ```
 /// use futures::executor::block_on;
@@ -115,8 +144,8 @@ impl Kv for MemoryKv {
         &self,
         mut request: WatchCreateRequest,
     ) -> BoxStream<'static, Result<WatchResponse, MemoryError>> {
-        if request.start_revision == 0 {
-            request.start_revision = self.state().history.revision() + 1;
+        if let Err(error) = self.state().history.start_watch(&mut request) {
+            return stream::iter([Err(error)]).boxed();
         }
         let this = self.clone();
         self.wake_ups()
@@ -130,8 +159,8 @@ impl Kv for MemoryKv {
 }
 
 impl Leases for MemoryKv {
-    fn grant(&self, _ttl_s: i64) -> BoxFuture<'static, Result<LeaseId, MemoryError>> {
-        self.change(|history| Ok(history.grant()))
+    fn grant(&self, ttl_s: i64) -> BoxFuture<'static, Result<LeaseId, MemoryError>> {
+        self.change(move |history| history.grant(ttl_s))
     }
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {

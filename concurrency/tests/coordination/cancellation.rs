@@ -1,260 +1,253 @@
-//! Calls cancelled at any await while their session lives on. Their leftover keys are never trusted, and
-//! later calls are unaffected.
+//! Calls that are cancelled at any await while their session stays alive.
 //!
-//! A checker tracks the holders. A holder's key must exist and be first in the queue, unless it was deleted from outside.
-//! Once no session wants a lock, no key may be left, although all leases are alive.
+//! A holder's key must always exist and be first in the queue, unless it was deleted from outside. Once no
+//! session wants the lock, no key may be left, although all leases are alive.
 
-use crate::{
-    memory::{Failure, Fate, Memory, pause},
-    scheduler::Scheduler,
+use crate::support::{config, delete, keys, lease, ms, now, run};
+use futures::{FutureExt, future};
+use oxetcd_api::LeaseId;
+use oxetcd_concurrency::{
+    Election, Error, Kv, Leases, Mutex, Session,
+    simulation::{Cluster, Failure, Fault, Schedule, SimError, SimKv, Simulation},
 };
-use futures::FutureExt;
-use oxetcd_concurrency::{Election, Error, Mutex, Session};
-use proptest::prelude::*;
+use proptest::{collection::vec, prelude::*};
 use std::{
-    collections::BTreeMap,
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
     pin::pin,
-    sync::{Arc, Mutex as StdMutex},
+    rc::Rc,
     task::Poll,
 };
 
-const LINE: &str = "line";
-/// Enough polls for every task that can finish to do so.
-const TURNS: usize = 5_000;
+const NAME: &str = "lock";
+const LOSSES: &[Fault] = &[Fault::LostRequest, Fault::LostResponse, Fault::DelayedWrite];
 
-/// Each holder's key and fence, by lease.
-type Holders = Arc<StdMutex<BTreeMap<i64, (String, i64)>>>;
+/// When a call is dropped.
+#[derive(Clone, Copy, Debug)]
+enum Cancel {
+    Never,
+    /// Instead of its next poll after so many, when it may already have its response.
+    AfterPolls(usize),
+    /// After so many milliseconds, when its request may be in flight.
+    AfterMs(u64),
+}
 
-/// One call, and after how many polls it is dropped.
 #[derive(Clone, Copy, Debug)]
 enum Call {
-    Lock(usize),
-    Try(usize),
-    Campaign(usize, bool),
+    Lock,
+    TryLock,
+    Campaign(&'static str),
     /// Releases the lock or the leadership.
-    Release(usize),
-    Proclaim(usize),
+    Release,
+    Proclaim,
 }
 
-fn calls() -> impl Strategy<Value = Vec<Call>> {
-    // Most waits run to completion: otherwise the lock would never be acquired.
-    let polls = || prop_oneof![3 => 0usize..14, 2 => 14usize..60, 3 => Just(usize::MAX)];
-    let call = prop_oneof![
-        4 => polls().prop_map(Call::Lock),
-        1 => polls().prop_map(Call::Try),
-        3 => (polls(), any::<bool>()).prop_map(|(polls, words)| Call::Campaign(polls, words)),
-        4 => polls().prop_map(Call::Release),
-        1 => polls().prop_map(Call::Proclaim),
+type Program = Vec<(Call, Cancel)>;
+
+fn program() -> impl Strategy<Value = Program> {
+    // Many calls run to completion, or the lock would never be acquired.
+    let cancel = prop_oneof![
+        3 => Just(Cancel::Never),
+        2 => (0usize..6).prop_map(Cancel::AfterPolls),
+        2 => (0u64..4).prop_map(Cancel::AfterMs),
+        1 => (4u64..60).prop_map(Cancel::AfterMs),
     ];
-    prop::collection::vec(call, 1..12)
+    let call = prop_oneof![
+        4 => Just(Call::Lock),
+        1 => Just(Call::TryLock),
+        3 => prop::sample::select(&["one", "two"][..]).prop_map(Call::Campaign),
+        4 => Just(Call::Release),
+        1 => Just(Call::Proclaim),
+    ];
+    vec((call, cancel), 1..12)
 }
 
-/// Drops a future that is not ready after so many polls.
-async fn at_most<T>(polls: usize, future: impl Future<Output = T>) -> Option<T> {
-    let (mut future, mut left) = (pin!(future), polls);
-    futures::future::poll_fn(move |context| {
-        if left == 0 {
-            return Poll::Ready(None);
-        }
-        left -= 1;
-        future.as_mut().poll(context).map(Some)
-    })
-    .await
+/// How a client's calls use its lease.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Sessions {
+    /// All calls share one session.
+    Shared,
+    /// Each call has a detached session of its own, as the calls of the Lock service do.
+    Detached,
+}
+
+#[derive(Default)]
+struct Holders {
+    /// The fencing token of each lease whose client believes that it holds the lock.
+    tokens: BTreeMap<LeaseId, i64>,
+    /// The create revisions of the keys that were deleted from outside.
+    deleted: BTreeSet<i64>,
+    /// The leases of the clients that have made all their calls.
+    finished: BTreeSet<LeaseId>,
 }
 
 /// One client: a lease, and calls one after the other.
 struct Client {
-    memory: Memory,
-    lease: i64,
-    /// Whether each call comes with a session of its own, as those to the lock service do.
-    detached: bool,
-    holders: Holders,
+    cluster: Cluster,
+    kv: SimKv,
+    lease: LeaseId,
+    sessions: Sessions,
+    holders: Rc<RefCell<Holders>>,
 }
 
 impl Client {
-    async fn session(&self) -> Session<Memory> {
-        match self.detached {
-            true => Session::detached(self.memory.clone(), self.lease),
-            false => Session::with_lease(self.memory.clone(), self.lease).await.expect("it lives"),
+    async fn session(&self) -> Session<SimKv> {
+        match self.sessions {
+            Sessions::Detached => Session::detached(self.kv.clone(), self.lease),
+            Sessions::Shared => Session::with_lease(self.kv.clone(), self.lease).await.unwrap(),
         }
     }
 
-    fn holds(&self, key: &[u8], fence: i64) {
-        let key = String::from_utf8(key.to_vec()).expect("text");
-        self.holders.lock().unwrap().insert(self.lease, (key, fence));
+    /// Returns the output of `call`, unless it is cancelled first.
+    async fn until<T>(&self, cancel: Cancel, call: impl Future<Output = T>) -> Option<T> {
+        let mut call = pin!(call);
+        let mut timer =
+            if let Cancel::AfterMs(limit) = cancel { Some(self.kv.sleep(ms(limit))) } else { None };
+        let mut polls = 0;
+        future::poll_fn(|context| {
+            let is_late = timer.as_mut().is_some_and(|timer| timer.poll_unpin(context).is_ready());
+            if is_late || matches!(cancel, Cancel::AfterPolls(limit) if polls == limit) {
+                return Poll::Ready(None);
+            }
+            polls += 1;
+            call.as_mut().poll(context).map(Some)
+        })
+        .await
     }
 
-    fn lets_go(&self) {
-        self.holders.lock().unwrap().remove(&self.lease);
+    fn holds(&self, token: i64) {
+        self.holders.borrow_mut().tokens.insert(self.lease, token);
     }
 
-    async fn run(self, calls: Vec<Call>) {
+    fn releases(&self) {
+        self.holders.borrow_mut().tokens.remove(&self.lease);
+    }
+
+    /// Runs the calls, and releases the lock. Returns the session, which stays alive and must not block others.
+    async fn run(self, program: Program) -> Session<SimKv> {
         let mut session = self.session().await;
-        let mut mutex = Mutex::new(&session, LINE);
-        let mut election = Election::new(&session, LINE);
-        for call in calls {
-            if self.detached {
+        let mut mutex = Mutex::new(&session, NAME);
+        let mut election = Election::new(&session, NAME);
+        for (call, cancel) in program {
+            if self.sessions == Sessions::Detached {
                 session = self.session().await;
             }
             match call {
-                Call::Lock(polls) => {
-                    let mut next = Mutex::new(&session, LINE);
-                    if let Some(Ok(())) = at_most(polls, next.lock()).await {
-                        self.holds(next.key().unwrap(), next.revision().unwrap());
+                Call::Lock => {
+                    let mut next = Mutex::new(&session, NAME);
+                    if let Some(Ok(())) = self.until(cancel, next.lock()).await {
+                        self.holds(next.revision().unwrap());
                         mutex = next;
                     }
                 }
-                Call::Try(polls) => {
-                    let tried = at_most(polls, mutex.try_lock()).await;
+                Call::TryLock => {
+                    let tried = self.until(cancel, mutex.try_lock()).await;
                     assert_ne!(tried, Some(Err(Error::SessionExpired)));
                     if tried == Some(Ok(())) {
-                        self.holds(mutex.key().unwrap(), mutex.revision().unwrap());
+                        self.holds(mutex.revision().unwrap());
                     }
                 }
-                Call::Campaign(polls, words) => {
-                    let words = if words { "one" } else { "two" };
-                    if let Some(Ok(())) = at_most(polls, election.campaign(words)).await {
+                Call::Campaign(value) => {
+                    if let Some(Ok(())) = self.until(cancel, election.campaign(value)).await {
                         let leader = election.leader_key().unwrap();
-                        self.holds(&leader.key, leader.rev);
-                        if !self.memory.was_deleted(leader.rev) {
-                            let said = self.memory.keys()[&leader.key].value.clone();
-                            assert_eq!(said, words, "somebody else's words");
+                        self.holds(leader.rev);
+                        if !self.holders.borrow().deleted.contains(&leader.rev) {
+                            assert_eq!(
+                                self.cluster.get(&leader.key).unwrap().value,
+                                value,
+                                "another call's value"
+                            );
                         }
                     }
                 }
-                Call::Release(polls) => {
-                    self.lets_go();
-                    let _ = at_most(polls, mutex.unlock()).await;
-                    let _ = at_most(polls, election.resign()).await;
+                Call::Release => {
+                    self.releases();
+                    self.until(cancel, mutex.unlock()).await;
+                    self.until(cancel, election.resign()).await;
                 }
-                Call::Proclaim(polls) => {
-                    let _ = at_most(polls, election.proclaim("three")).await;
-                }
+                Call::Proclaim => drop(self.until(cancel, election.proclaim("three")).await),
             }
-            pause().await;
+            self.kv.sleep(ms(0)).await;
         }
-        self.finish(mutex, election).await;
-    }
-
-    /// Unlocks and resigns, retrying after lost responses.
-    async fn finish(self, mut mutex: Mutex<Memory>, mut election: Election<Memory>) {
-        self.lets_go();
-        while mutex.unlock().await == Err(Error::Store(Failure::AnswerLost)) {}
+        self.releases();
+        while mutex.unlock().await == Err(Error::Store(SimError::Unavailable)) {}
         while election.resign().await.is_err() {}
-        // The session lives on, and must not block other sessions.
-        let session = mutex.session().clone();
-        session.done().await;
+        self.holders.borrow_mut().finished.insert(self.lease);
+        session
     }
 }
 
-/// Locks and unlocks with `lease`, which removes its leftover key.
-async fn clear(memory: Memory, lease: i64) {
-    let mut mutex = Mutex::new(&Session::detached(memory, lease), LINE);
-    mutex.lock().await.expect("no answer is lost any more");
-    mutex.unlock().await.expect("no answer is lost any more");
+/// Deletions from outside: the milliseconds before each, and its key, which is mostly the holder's.
+fn deletions() -> impl Strategy<Value = Vec<(u64, usize)>> {
+    vec((prop_oneof![0u64..4, 0u64..40], prop_oneof![Just(0), 0usize..3]), 1..12)
 }
 
-fn fates() -> impl Strategy<Value = Vec<(usize, Fate)>> {
-    let fate = prop_oneof![Just(Fate::LostBefore), Just(Fate::LostAfter), Just(Fate::NeverSent)];
-    prop::collection::vec((0usize..1500, fate), 0..6)
-}
-
-/// The steps at which a key is deleted from outside, and which. Mostly it is the holder's.
-fn deletions() -> impl Strategy<Value = Vec<(usize, usize)>> {
-    prop::collection::vec((0usize..200, prop_oneof![Just(0), 0usize..3]), 1..12)
-}
-
-/// Runs clients under one interleaving.
-fn try_out(
-    detached: bool,
-    calls: Vec<Vec<Call>>,
-    choices: &[usize],
-    fates: &[(usize, Fate)],
-    deletions: &[(usize, usize)],
-) -> Result<(), TestCaseError> {
-    let mut scheduler = Scheduler::default();
-    let memory = Memory::new(&scheduler.left);
-    let (holders, mut leases) = (Holders::default(), Vec::new());
-    for calls in calls {
-        let (memory, lease) = (memory.clone(), memory.lease());
-        leases.push(lease);
-        let client = Client { memory, lease, detached, holders: holders.clone() };
-        scheduler.add(client.run(calls).boxed());
-    }
-    let check = || {
-        let mut holders = holders.lock().unwrap();
-        holders.retain(|_, (_, fence)| !memory.was_deleted(*fence));
-        if holders.is_empty() {
-            return Ok(());
+/// Runs a client for each program, under one schedule.
+fn simulate(
+    sessions: Sessions,
+    programs: Vec<Program>,
+    faults: &[Fault],
+    deletions: &[(u64, usize)],
+    schedule: &Schedule,
+) -> Result<(), Failure> {
+    let test = async |cluster: Cluster| {
+        let holders = Rc::new(RefCell::new(Holders::default()));
+        let leases = Vec::from_iter(programs.iter().map(|_| lease(&cluster)));
+        let _clients = Vec::from_iter(programs.into_iter().zip(&leases).map(|(program, &lease)| {
+            let client =
+                |kv| Client { cluster: cluster.clone(), kv, lease, sessions, holders: holders.clone() };
+            cluster.spawn(format!("client {lease}"), |kv| client(kv).run(program))
+        }));
+        let store = cluster.clone();
+        let observed = holders.clone();
+        cluster.invariant(move || {
+            let Holders { tokens, deleted, .. } = &*observed.borrow();
+            for token in tokens.values().filter(|token| !deleted.contains(token)) {
+                let first = keys(&store).first().map(|kv| kv.create_revision);
+                assert_eq!(first, Some(*token), "a holder's key is gone, or is not the first");
+            }
+        });
+        for (wait_ms, choice) in deletions {
+            cluster.sleep(ms(*wait_ms)).await;
+            holders.borrow_mut().deleted.extend(delete(&cluster, *choice));
         }
-        let keys = memory.keys();
-        prop_assert!(holders.len() <= 1, "two holders: {:?}", holders);
-        for (key, fence) in holders.values() {
-            let there = keys.get(key.as_bytes()).map(|kv| kv.create_revision);
-            prop_assert_eq!(there, Some(*fence), "{} vanished while it was held: {:?}", key, keys);
-            let first = keys.values().map(|kv| kv.create_revision).min();
-            prop_assert_eq!(first, Some(*fence), "{} is not the first: {:?}", key, keys);
+        cluster.sleep(ms(60_000)).await;
+        cluster.settle().await;
+        // Two independent cancelled calls may each leave the key to the other, which blocks waiters. The lease's
+        // owner can always remove the key, by locking and unlocking.
+        for _ in 0..leases.len() {
+            if sessions == Sessions::Shared || keys(&cluster).is_empty() {
+                break;
+            }
+            for &lease in &holders.borrow().finished {
+                let _running = cluster.spawn(format!("owner {lease}"), async move |kv| {
+                    let mut mutex = Mutex::new(&Session::detached(kv, lease), NAME);
+                    mutex.lock().await.unwrap();
+                    mutex.unlock().await.unwrap();
+                });
+            }
+            cluster.settle().await;
         }
-        Ok(())
+        assert_eq!(holders.borrow().finished.len(), leases.len(), "a client waits forever");
+        assert_eq!(keys(&cluster), [], "a key is left although nobody wants it");
     };
-    for (step, choice) in choices.iter().enumerate() {
-        for (_, fate) in fates.iter().filter(|(at, _)| *at == step) {
-            memory.doom(*fate);
-        }
-        for (_, key) in deletions.iter().filter(|(at, _)| *at == step) {
-            memory.delete(*key);
-        }
-        scheduler.step(*choice);
-        check()?;
-    }
-    // Round-robin from here on, so that every task finishes.
-    for turn in 0..TURNS {
-        scheduler.step(turn);
-        check()?;
-    }
-    // Two independent cancelled calls may each leave the key to the other, which blocks waiters. The lease's
-    // owner can always remove the key.
-    for _ in 0..leases.len() {
-        if !detached || memory.keys().is_empty() {
-            break;
-        }
-        memory.mend();
-        for lease in &leases {
-            scheduler.add(clear(memory.clone(), *lease).boxed());
-        }
-        (0..TURNS).for_each(|turn| scheduler.step(turn));
-    }
-    prop_assert!(memory.keys().is_empty(), "left behind though nobody wants it: {:?}", memory.keys());
-    Ok(())
-}
-
-fn choices() -> impl Strategy<Value = Vec<usize>> {
-    prop::collection::vec(0usize..1000, 0..1500)
-}
-
-/// Quick, unless `PROPTEST_CASES` says how many interleavings to try.
-fn config() -> ProptestConfig {
-    match std::env::var_os("PROPTEST_CASES") {
-        Some(_) => ProptestConfig::default(),
-        None => ProptestConfig::with_cases(100),
-    }
+    Simulation::new().only(faults.iter().copied()).run(schedule, test).map(drop)
 }
 
 /// One handle cancels a call, a second handle of the same lease locks, and the first cancels another call.
 #[test]
 fn cancelled_call_keeps_key_claimed_by_another_call() {
-    for (first, second, order) in (1..8).flat_map(|first| {
-        (1..8).flat_map(move |second| (0..12usize).map(move |order| (first, second, order)))
-    }) {
-        let calls = vec![
-            Call::Campaign(first, true),
-            Call::Lock(usize::MAX),
-            Call::Campaign(second, true),
-            Call::Proclaim(usize::MAX),
-        ];
-        let choices: Vec<usize> = (0..200).map(|step| step * step * order / 7).collect();
-        let tried = try_out(true, vec![calls], &choices, &[], &[]);
-        assert!(tried.is_ok(), "given up after {first} and {second} polls, order {order}: {tried:?}");
+    let cancels = [Cancel::AfterMs(0), Cancel::AfterMs(1), Cancel::AfterMs(2), Cancel::AfterPolls(1)];
+    for (first, second) in cancels.into_iter().flat_map(|first| cancels.map(|second| (first, second))) {
+        for seed in 0..30 {
+            let program = vec![
+                (Call::Campaign("one"), first),
+                (Call::Lock, Cancel::Never),
+                (Call::Campaign("one"), second),
+                (Call::Proclaim, Cancel::Never),
+            ];
+            simulate(Sessions::Detached, vec![program], &[], &[], &Schedule::from_seed(seed)).unwrap();
+        }
     }
 }
 
@@ -262,65 +255,59 @@ fn cancelled_call_keeps_key_claimed_by_another_call() {
 #[test]
 fn repeated_withdrawal_spares_a_holder_that_did_not_write() {
     for is_handed_over in [false, true] {
-        let mut scheduler = Scheduler::default();
-        let memory = Memory::new(&scheduler.left);
-        let leases = [(); 3].map(|()| memory.lease());
-        let calls = leases.map(|lease| {
-            let mut mutex = Mutex::new(&Session::detached(memory.clone(), lease), "a/line");
-            let call = scheduler.add(async move { mutex.lock().await.unwrap() }.boxed());
-            (0..TURNS).for_each(|turn| scheduler.step(turn));
-            call
+        run(async move |cluster, kv| {
+            let leases = [(); 3].map(|()| lease(&cluster));
+            let mut calls = Vec::new();
+            for lease in leases {
+                let mut mutex = Mutex::new(&Session::detached(kv.clone(), lease), "a/lock");
+                let (task, call) = async move { mutex.lock().await.unwrap() }.remote_handle();
+                kv.spawn(task.boxed());
+                calls.push(call);
+                cluster.settle().await;
+            }
+            kv.inject(Fault::LostRequest);
+            drop(calls.remove(1));
+            if is_handed_over {
+                now(cluster.kv().revoke(leases[0]));
+            }
+            cluster.settle().await;
+            assert_eq!(keys(&cluster).iter().any(|kv| kv.lease == leases[1]), is_handed_over);
+            assert!(calls.remove(1).now_or_never().is_none(), "two holders");
         });
-        memory.doom(Fate::NeverSent);
-        scheduler.kill(calls[1]);
-        if is_handed_over {
-            memory.expire(leases[0]);
-        }
-        (0..TURNS).for_each(|turn| scheduler.step(turn));
-        assert_eq!(memory.keys().values().any(|kv| kv.lease == leases[1]), is_handed_over);
-        assert!(scheduler.is_running(calls[2]), "two holders");
     }
 }
 
 proptest! {
-    #![proptest_config(config())]
+    #![proptest_config(config(200))]
 
     #[test]
-    fn session_survives_dropped_calls(
-        calls in prop::collection::vec(calls(), 1..4), choices in choices()
-    ) {
-        try_out(false, calls, &choices, &[], &[])?;
+    fn session_survives_dropped_calls(programs in vec(program(), 1..4), schedule: Schedule) {
+        simulate(Sessions::Shared, programs, &[], &[], &schedule)?;
     }
 
     #[test]
-    fn session_survives_lost_responses(
-        calls in prop::collection::vec(calls(), 1..4), choices in choices(), fates in fates()
-    ) {
-        try_out(false, calls, &choices, &fates, &[])?;
+    fn session_survives_lost_responses(programs in vec(program(), 1..4), schedule: Schedule) {
+        simulate(Sessions::Shared, programs, LOSSES, &[], &schedule)?;
     }
 
-    /// As the lock service sees it: calls of one lease that know nothing of each other, perhaps at different members.
+    /// The calls of the Lock service may share a lease and know nothing of each other, perhaps at different members.
     #[test]
-    fn independent_calls_can_share_a_lease(
-        calls in prop::collection::vec(calls(), 1..4), choices in choices(), fates in fates()
-    ) {
-        try_out(true, calls, &choices, &fates, &[])?;
+    fn independent_calls_can_share_a_lease(programs in vec(program(), 1..4), schedule: Schedule) {
+        simulate(Sessions::Detached, programs, LOSSES, &[], &schedule)?;
     }
 
     #[test]
-    fn session_survives_deleted_keys(
-        calls in prop::collection::vec(calls(), 2..4), choices in choices(), deletions in deletions()
-    ) {
-        try_out(false, calls, &choices, &[], &deletions)?;
+    fn session_survives_deleted_keys(programs in vec(program(), 2..4), deletions in deletions(), schedule: Schedule) {
+        simulate(Sessions::Shared, programs, &[], &deletions, &schedule)?;
     }
 
     #[test]
     fn calls_survive_deleted_keys_and_lost_responses(
-        detached in prop::bool::weighted(0.2), calls in prop::collection::vec(calls(), 1..4), choices in choices(),
-        fates in fates(), deletions in deletions()
+        sessions in prop_oneof![4 => Just(Sessions::Shared), 1 => Just(Sessions::Detached)],
+        programs in vec(program(), 1..4),
+        deletions in deletions(),
+        schedule: Schedule,
     ) {
-        // Few transactions are left after the last deletion.
-        let fates = Vec::from_iter(fates.into_iter().map(|(step, fate)| (step % 200, fate)));
-        try_out(detached, calls, &choices, &fates, &deletions)?;
+        simulate(sessions, programs, LOSSES, &deletions, &schedule)?;
     }
 }

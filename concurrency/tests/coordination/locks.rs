@@ -1,163 +1,144 @@
-//! Never two holders, no starved waiter, no key left behind.
+//! A lock never has two holders, starves no waiter, and leaves no key behind.
 
-use crate::{
-    memory::{Memory, pause},
-    scheduler::Scheduler,
+use crate::support::{config, delete, keys, lease, ms, now, put, run};
+use futures::{FutureExt, future};
+use oxetcd_api::etcdserverpb::TxnRequest;
+use oxetcd_concurrency::{
+    Election, Error, Kv, Leases, MemoryKv, Mutex, Session,
+    simulation::{Cluster, Fault, Schedule, SimError, SimKv, Simulation},
 };
-use futures::FutureExt;
-use oxetcd_concurrency::{Election, Error, MemoryKv, Mutex, Session};
-use proptest::prelude::*;
+use proptest::{collection::vec, prelude::*};
 use std::{
-    collections::BTreeMap,
+    cell::RefCell,
+    rc::Rc,
     sync::{Arc, Mutex as StdMutex},
 };
 
-/// The fence of each self-declared holder by lease, and all fences in order of acquisition.
+/// Fencing tokens, as the contenders report them.
 #[derive(Default)]
 struct Holders {
-    now: BTreeMap<i64, i64>,
-    fences: Vec<i64>,
+    /// The tokens of the contenders that believe they hold the lock.
+    current: Vec<i64>,
+    /// The tokens of all holders so far, in order of acquisition.
+    history: Vec<i64>,
 }
 
-type Shared = Arc<StdMutex<Holders>>;
+/// Returns whether the key of the holder with this fencing token still exists.
+fn is_valid(cluster: &Cluster, token: i64) -> bool {
+    cluster.get_prefix("").iter().any(|kv| kv.create_revision == token)
+}
 
-/// Takes the lock, or the leadership, a few times; stops when the session has ended.
-async fn contend(memory: Memory, lease: i64, elects: bool, rounds: usize, holders: Shared) {
-    let Ok(session) = Session::with_lease(memory.clone(), lease).await else { return };
-    for _ in 0..rounds {
-        let (mut mutex, mut election) = (Mutex::new(&session, "line"), Election::new(&session, "line"));
-        let won = if elects { election.campaign("me").await } else { mutex.lock().await };
-        if won.is_err() {
-            return;
+/// Takes the lock, or the leadership, a few times. Stops at the first error.
+async fn contend(
+    cluster: Cluster,
+    kv: SimKv,
+    campaigns: bool,
+    holders: Rc<RefCell<Holders>>,
+) -> Result<(), Error<SimError>> {
+    let session = Session::new(kv.clone(), 10).await?;
+    for _ in 0..4 {
+        let mut mutex = Mutex::new(&session, "lock");
+        let mut election = Election::new(&session, "lock");
+        if campaigns { election.campaign("me").await } else { mutex.lock().await }?;
+        let token = mutex.revision().or(election.leader_key().map(|leader| leader.rev)).unwrap();
+        holders.borrow_mut().current.push(token);
+        // A lease may end while the response that grants the lock is in flight. A client cannot detect that,
+        // which is why it needs fencing.
+        if is_valid(&cluster, token) {
+            holders.borrow_mut().history.push(token);
         }
-        let fence = mutex.revision().or(election.leader_key().map(|leader| leader.rev)).unwrap();
-        {
-            let mut holders = holders.lock().unwrap();
-            holders.now.insert(lease, fence);
-            // A lease may be revoked while the response that grants the lock is in flight. A remote client cannot
-            // detect that; that is what fences are for.
-            if memory.lives(lease) && !memory.was_deleted(fence) {
-                holders.fences.push(fence);
-            }
-        }
-        pause().await;
-        pause().await;
-        holders.lock().unwrap().now.remove(&lease);
-        let ended = if elects { election.resign().await } else { mutex.unlock().await };
-        if ended.is_err() {
-            return;
-        }
+        kv.sleep(ms(3)).await;
+        holders.borrow_mut().current.retain(|held| *held != token);
+        if campaigns { election.resign().await } else { mutex.unlock().await }?;
     }
-}
-
-#[derive(Clone, Debug)]
-enum Step {
-    Poll(usize),
-    /// Kills a contender; its lease stays alive.
-    Kill(usize),
-    /// A lease ends, whatever its contender does.
-    Expire(usize),
-    /// A key is deleted from outside.
-    Delete(usize),
-}
-
-fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let step = prop_oneof![
-        60 => (0usize..1000).prop_map(Step::Poll),
-        1 => (0usize..5).prop_map(Step::Kill),
-        1 => (0usize..5).prop_map(Step::Expire),
-        1 => (0usize..5).prop_map(Step::Delete),
-    ];
-    prop::collection::vec(step, 0..600)
+    Ok(())
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(config(200))]
 
+    /// Besides the schedule's faults, an operator revokes leases and deletes keys.
     #[test]
-    fn at_most_one_holder(steps in steps(), elects in prop::collection::vec(any::<bool>(), 5)) {
-        let mut scheduler = Scheduler::default();
-        let memory = Memory::new(&scheduler.left);
-        let holders = Shared::default();
-        let contenders: Vec<_> = elects.iter().map(|elects| {
-            let lease = memory.lease();
-            let task = contend(memory.clone(), lease, *elects, 4, holders.clone());
-            (lease, scheduler.add(task.boxed()))
-        }).collect();
-        for step in steps {
-            match step {
-                Step::Poll(choice) => scheduler.step(choice),
-                Step::Kill(which) => {
-                    scheduler.kill(contenders[which].1);
-                    // A killed contender no longer counts as a holder.
-                    holders.lock().unwrap().now.remove(&contenders[which].0);
+    fn at_most_one_holder(
+        campaigns in vec(any::<bool>(), 5),
+        interventions in vec((0u64..50, any::<bool>(), 0usize..5), 0..6),
+        schedule: Schedule,
+    ) {
+        Simulation::new().run(&schedule, async |cluster| {
+            let holders = Rc::new(RefCell::new(Holders::default()));
+            let contenders = Vec::from_iter(campaigns.iter().enumerate().map(|(number, campaigns)| {
+                cluster.spawn(format!("client {number}"), |kv| contend(cluster.clone(), kv, *campaigns, holders.clone()))
+            }));
+            let observed = cluster.clone();
+            cluster.invariant(move || {
+                let Holders { current, history } = &*holders.borrow();
+                let valid = current.iter().filter(|token| is_valid(&observed, **token));
+                assert!(valid.count() <= 1, "two holders: {current:?}");
+                assert!(history.is_sorted(), "fencing tokens went back: {history:?}");
+            });
+            for (wait_ms, revokes, choice) in interventions {
+                cluster.sleep(ms(wait_ms)).await;
+                match revokes {
+                    true => drop(cluster.kv().revoke(choice as i64 + 1).await),
+                    false => drop(delete(&cluster, choice)),
                 }
-                Step::Expire(which) => memory.expire(contenders[which].0),
-                Step::Delete(which) => memory.delete(which),
             }
-            let holders = holders.lock().unwrap();
-            let alive: Vec<_> = holders.now.iter().filter(|(lease, fence)| memory.lives(**lease) && !memory.was_deleted(**fence)).collect();
-            prop_assert!(alive.len() <= 1, "two holders: {:?}", alive);
-            prop_assert!(holders.fences.is_sorted(), "fences went back: {:?}", holders.fences);
-        }
-        // The leases of dead contenders expire eventually; all others then finish.
-        for (lease, task) in &contenders {
-            if !scheduler.is_running(*task) {
-                memory.expire(*lease);
-            }
-        }
-        let over = scheduler.run_until(|scheduler| contenders.iter().all(|(_, task)| !scheduler.is_running(*task)));
-        prop_assert!(over, "somebody waits for ever; keys: {:?}", memory.keys());
-        scheduler.run_until(|_| memory.keys().is_empty());
-        prop_assert!(memory.keys().is_empty(), "left behind: {:?}", memory.keys());
+            // A starved waiter would be reported as a deadlock.
+            future::join_all(contenders).await;
+            cluster.settle().await;
+            assert_eq!(keys(&cluster), []);
+        })?;
     }
 
-    /// Wherever a waiter is dropped, its key goes, though its lease lives on.
+    /// Wherever a waiter is dropped, its key is deleted, although its lease stays alive.
     #[test]
-    fn a_dropped_waiter_leaves_no_key(polls in 0usize..30, choices in prop::collection::vec(0usize..100, 30), elects: bool) {
-        let mut scheduler = Scheduler::default();
-        let memory = Memory::new(&scheduler.left);
-        memory.set("line/0", 0);
-        let session = Session::detached(memory.clone(), memory.lease());
-        let waiter = async move {
-            let (mut mutex, mut election) = (Mutex::new(&session, "line"), Election::new(&session, "line"));
-            let _ = if elects { election.campaign("me").await } else { mutex.lock().await };
-        };
-        let waiter = scheduler.add(waiter.boxed());
-        for choice in choices.into_iter().take(polls) {
-            scheduler.step(choice);
-        }
-        prop_assert!(scheduler.is_running(waiter), "it cannot get through");
-        scheduler.kill(waiter);
-        scheduler.run_until(|_| false);
-        prop_assert_eq!(memory.keys().len(), 1, "left behind: {:?}", memory.keys());
+    fn a_dropped_waiter_leaves_no_key(timeout_ms in 0u64..30, campaigns: bool, schedule: Schedule) {
+        Simulation::new().only([]).run(&schedule, async |cluster| {
+            put(&cluster, "lock/0", "");
+            let lease = lease(&cluster);
+            let waiter = cluster.spawn("waiter", async move |kv| {
+                let session = Session::detached(kv.clone(), lease);
+                let mut mutex = Mutex::new(&session, "lock");
+                let mut election = Election::new(&session, "lock");
+                let call = if campaigns { election.campaign("me").boxed() } else { mutex.lock().boxed() };
+                let outcome = future::select(call, kv.sleep(ms(timeout_ms))).await;
+                assert!(matches!(outcome, future::Either::Right(_)), "the lock is held by somebody else");
+            });
+            waiter.await;
+            cluster.settle().await;
+            assert_eq!(keys(&cluster).len(), 1);
+        })?;
     }
 }
 
-/// Runs one task to its end.
-pub(crate) fn run(
-    memory: &Memory,
-    scheduler: &mut Scheduler,
-    task: impl Future<Output = ()> + Send + 'static,
-) {
-    let task = scheduler.add(task.boxed());
-    assert!(scheduler.run_until(|scheduler| !scheduler.is_running(task)), "stuck; keys: {:?}", memory.keys());
+/// `Session` must measure its lease on the store's clock, which is the only one that a pause advances.
+#[test]
+fn a_lock_is_not_reported_as_held_after_its_lease_has_expired() {
+    Simulation::new().only([Fault::Pause, Fault::LostRenewals]).cases(300).check(async |cluster| {
+        let store = cluster.clone();
+        let holder = cluster.spawn("holder", async move |kv| {
+            let mut mutex = Mutex::new(&Session::new(kv.clone(), 3).await?, "lock");
+            mutex.lock().await?;
+            for _ in 0..5 {
+                kv.sleep(ms(900)).await;
+                assert!(!mutex.is_held() || keys(&store).len() == 1);
+            }
+            Ok::<_, Error<SimError>>(())
+        });
+        holder.await;
+    });
 }
 
 #[test]
 fn failed_try_lock_leaves_no_key() {
-    let mut scheduler = Scheduler::default();
-    let memory = Memory::new(&scheduler.left);
-    let (ours, theirs) = (memory.lease(), memory.lease());
-    let store = memory.clone();
-    run(&memory, &mut scheduler, async move {
-        let mut first = Mutex::new(&Session::detached(store.clone(), ours), "l");
+    run(async |cluster, kv| {
+        let mut first = Mutex::new(&Session::detached(kv.clone(), lease(&cluster)), "l");
         first.lock().await.unwrap();
         assert_eq!(first.key().unwrap(), "l/1");
-        let mut second = Mutex::new(&Session::detached(store.clone(), theirs), "l");
+        let mut second = Mutex::new(&Session::detached(kv, lease(&cluster)), "l");
         assert_eq!(second.try_lock().await, Err(Error::Locked));
         assert_eq!((second.is_held(), second.unlock().await), (false, Err(Error::Released)));
-        assert_eq!(store.keys().len(), 1);
+        assert_eq!(keys(&cluster).len(), 1);
         first.unlock().await.unwrap();
         second.try_lock().await.unwrap();
         assert!(second.revision() > Some(2) && second.is_held());
@@ -166,57 +147,42 @@ fn failed_try_lock_leaves_no_key() {
 
 #[test]
 fn lease_expiry_releases_lock() {
-    let mut scheduler = Scheduler::default();
-    let memory = Memory::new(&scheduler.left);
-    let lease = memory.lease();
-    let store = memory.clone();
-    run(&memory, &mut scheduler, async move {
-        let session = Session::with_lease(store.clone(), lease).await.unwrap();
+    run(async |cluster, kv| {
+        let session = Session::new(kv.clone(), 60).await.unwrap();
         let mut mutex = Mutex::new(&session, "l");
-        let holds = async |compare| {
-            let txn = oxetcd_api::etcdserverpb::TxnRequest::when([compare]);
-            oxetcd_concurrency::Kv::txn(&store, txn).await.unwrap().succeeded
-        };
+        let holds = async |compare| kv.txn(TxnRequest::when([compare])).await.unwrap().succeeded;
         assert!(!holds(mutex.fence()).await);
         mutex.lock().await.unwrap();
         assert!(mutex.is_held() && holds(mutex.fence()).await);
-        store.expire(lease);
+        now(cluster.kv().revoke(session.lease()));
         session.done().await;
         assert!(!mutex.is_held() && !session.is_alive());
-        // A transaction guarded by the lock fails too.
-        let compare = vec![mutex.is_owner().unwrap()];
-        let txn = oxetcd_api::etcdserverpb::TxnRequest { compare, ..Default::default() };
-        assert!(!oxetcd_concurrency::Kv::txn(&store, txn).await.unwrap().succeeded);
+        assert!(!holds(mutex.is_owner().unwrap()).await);
     });
 }
 
 #[test]
 fn possibly_expired_lease_cannot_lock() {
-    let mut scheduler = Scheduler::default();
-    let memory = Memory::new(&scheduler.left);
-    let lease = memory.lease();
-    let store = memory.clone();
-    run(&memory, &mut scheduler, async move {
-        store.lapse();
-        let session = Session::with_lease(store, lease).await.unwrap();
-        let (mut mutex, mut election) = (Mutex::new(&session, "l"), Election::new(&session, "e"));
+    run(async |cluster, kv| {
+        // The session's renewals fail for longer than the TTL, but the test keeps the lease alive.
+        let session = Session::with_lease(kv.clone(), lease(&cluster)).await.unwrap();
+        kv.inject(Fault::LostRenewals);
+        session.done().await;
+        let mut mutex = Mutex::new(&session, "l");
+        let mut election = Election::new(&session, "e");
         assert_eq!(mutex.lock().await, Err(Error::SessionExpired));
         assert_eq!(mutex.try_lock().await, Err(Error::SessionExpired));
         assert_eq!(election.campaign("x").await, Err(Error::SessionExpired));
         assert!(!mutex.is_held() && election.leader_key().is_none());
+        cluster.settle().await;
+        assert_eq!(keys(&cluster), []);
     });
-    scheduler.run_until(|_| false);
-    assert!(memory.keys().is_empty(), "left behind: {:?}", memory.keys());
 }
 
 #[test]
 fn election_observe_resume_and_resign_work() {
-    let mut scheduler = Scheduler::default();
-    let memory = Memory::new(&scheduler.left);
-    let (ours, theirs) = (memory.lease(), memory.lease());
-    let store = memory.clone();
-    run(&memory, &mut scheduler, async move {
-        let session = Session::detached(store.clone(), ours);
+    run(async |cluster, kv| {
+        let session = Session::detached(kv.clone(), lease(&cluster));
         let mut election = Election::new(&session, "e");
         assert_eq!(election.leader().await, Err(Error::NoLeader));
         assert_eq!(election.proclaim("x").await, Err(Error::NotLeader));
@@ -229,7 +195,7 @@ fn election_observe_resume_and_resign_work() {
         assert_eq!(election.leader().await.unwrap().kv.value, "two");
         resumed.resign().await.unwrap();
         assert_eq!(election.proclaim("three").await, Err(Error::NotLeader));
-        let mut next = Election::new(&Session::detached(store, theirs), "e");
+        let mut next = Election::new(&Session::detached(kv, lease(&cluster)), "e");
         next.campaign("four").await.unwrap();
         assert_eq!(observer.next().await.unwrap().kv.value, "four");
     });

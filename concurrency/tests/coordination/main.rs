@@ -1,9 +1,11 @@
-//! Locks, elections and transactions over a store in memory, under interleavings drawn at random.
+//! Tests of locks, elections and transactions in the simulation, and of the simulation itself.
 
-mod deleted;
-mod dropped;
-mod lines;
-mod memory;
-mod scheduler;
+mod cancellation;
+mod deleted_keys;
+mod first_test;
+mod locks;
+mod planted_bugs;
 mod shared_lease;
+mod simulation;
+mod support;
 mod transactions;

@@ -1,21 +1,22 @@
 //! The four levels of isolation, against the history of a store that forgets nothing.
 
-use crate::{
-    lines::run,
-    memory::{Failure, Keys, Memory, pause},
-    scheduler::Scheduler,
-};
+use crate::support::{config, delete, ms, now, put, run};
 use bytes::Bytes;
-use futures::FutureExt;
-use oxetcd_concurrency::{Error, Isolation, Stm, transact};
-use proptest::prelude::*;
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
+use futures::future;
+use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
+use oxetcd_concurrency::{
+    Error, Isolation, Kv, Stm,
+    simulation::{Cluster, Fault, Schedule, SimError, SimKv, Simulation},
+    transact,
 };
+use proptest::{collection::vec, prelude::*};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+};
+
+type Keys = BTreeMap<Bytes, KeyValue>;
 
 const LEVELS: [Isolation; 4] = [
     Isolation::SerializableSnapshot,
@@ -38,6 +39,8 @@ enum Op {
 /// The reads and writes of a transaction's final attempt.
 struct Record {
     level: Isolation,
+    /// The reads of every attempt, including those that did not commit.
+    attempts: Vec<Vec<Read>>,
     reads: Vec<Read>,
     writes: Vec<&'static str>,
     /// Revision of its commit.
@@ -77,10 +80,11 @@ fn holds(record: &Record, revisions: &[Keys]) -> bool {
 /// Runs `ops`, and records the reads that reached the store. Reads of the transaction's own writes must
 /// return those writes.
 async fn body(
-    stm: &Stm<Memory>,
+    kv: &SimKv,
+    stm: &Stm<SimKv>,
     ops: &[Op],
     tag: &str,
-) -> Result<(Vec<Read>, Vec<&'static str>), Error<Failure>> {
+) -> Result<(Vec<Read>, Vec<&'static str>), Error<SimError>> {
     let (mut reads, mut writes, mut own) = (Vec::new(), Vec::new(), BTreeMap::new());
     for (at, op) in ops.iter().enumerate() {
         match *op {
@@ -103,7 +107,7 @@ async fn body(
                 writes.push(KEYS[key]);
             }
         }
-        pause().await;
+        kv.sleep(ms(1)).await;
     }
     Ok((reads, writes))
 }
@@ -116,106 +120,108 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
+/// Runs `ops` as one transaction, whose values begin with `tag`.
+async fn record(kv: SimKv, level: Isolation, ops: Vec<Op>, tag: String) -> Record {
+    let attempts = RefCell::new(Vec::new());
+    let attempt = async |stm| {
+        let (reads, writes) = body(&kv, &stm, &ops, &tag).await?;
+        attempts.borrow_mut().push(reads.clone());
+        Ok::<_, Error<SimError>>((reads, writes))
+    };
+    let committed = transact(&kv, level, &attempt).await.unwrap();
+    let (reads, writes) = committed.value;
+    Record { level, attempts: attempts.into_inner(), reads, writes, revision: committed.response.revision() }
+}
+
+/// Returns the keys as of each revision, indexed by revision.
+fn history(cluster: &Cluster) -> Vec<Keys> {
+    let read = |revision| now(cluster.kv().range(RangeRequest { revision, ..RangeRequest::prefix("") }));
+    let keys_at =
+        |revision: i64| read(revision.max(1)).kvs.into_iter().map(|kv| (kv.key.clone(), kv)).collect();
+    (0..=read(0).revision()).map(keys_at).collect()
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(config(200))]
 
     #[test]
-    fn isolation_level_guarantees_hold(
-        programs in prop::collection::vec((0usize..4, prop::collection::vec(op(), 1..6)), 2..7),
-        choices in prop::collection::vec(0usize..1000, 0..300),
-    ) {
-        let mut scheduler = Scheduler::default();
-        let memory = Memory::new(&scheduler.left);
-        let records: Arc<Mutex<Vec<Record>>> = Arc::default();
-        // At the two highest levels every attempt reads a single revision, even if it does not commit.
-        let seen: Arc<Mutex<Vec<Vec<Read>>>> = Arc::default();
-        let tasks: Vec<_> = programs.into_iter().enumerate().map(|(number, (level, ops))| {
-            let (memory, records, seen) = (memory.clone(), records.clone(), seen.clone());
-            scheduler.add(async move {
-                let (level, tag) = (LEVELS[level], format!("t{number}"));
-                let (ops, tag, seen) = (&ops, &tag, &seen);
-                let done = transact(&memory, level, |stm| async move {
-                    let outcome = body(&stm, ops, tag).await?;
-                    if matches!(level, Isolation::SerializableSnapshot | Isolation::Serializable) {
-                        seen.lock().unwrap().push(outcome.0.clone());
-                    }
-                    Ok::<_, Error<Failure>>(outcome)
-                }).await.unwrap();
-                let (reads, writes) = done.value;
-                let revision = done.response.header.unwrap().revision;
-                let changed = memory.revisions()[revision as usize].values().any(|kv| kv.mod_revision == revision && kv.value.starts_with(tag.as_bytes()));
+    fn isolation_level_guarantees_hold(programs in vec((0usize..4, vec(op(), 1..6)), 2..7), schedule: Schedule) {
+        Simulation::new().only([Fault::StaleRead, Fault::SlowMessage]).run(&schedule, async |cluster| {
+            let clients = programs.into_iter().enumerate().map(|(number, (level, ops))| {
+                let tag = format!("t{number}");
+                cluster.spawn(tag.clone(), |kv| record(kv, LEVELS[level], ops, tag))
+            });
+            let records = future::join_all(clients).await;
+            let revisions = history(&cluster);
+            for (number, record) in records.into_iter().map(Option::unwrap).enumerate() {
+                let Record { level, reads, revision, .. } = &record;
+                let is_own = |kv: &KeyValue| kv.mod_revision == *revision && kv.value.starts_with(format!("t{number}").as_bytes());
                 // Deleting a missing key changes nothing, and creates no revision.
-                if changed || writes.is_empty() {
-                    records.lock().unwrap().push(Record { level, reads, writes, revision });
+                if record.writes.is_empty() || revisions[*revision as usize].values().any(is_own) {
+                    assert!(holds(&record, &revisions), "{level:?}: {reads:?} before {revision}");
                 }
-            }.boxed())
-        }).collect();
-        for choice in choices {
-            scheduler.step(choice);
-        }
-        prop_assert!(scheduler.run_until(|scheduler| tasks.iter().all(|task| !scheduler.is_running(*task))), "stuck");
-        let revisions = memory.revisions();
-        for record in records.lock().unwrap().iter() {
-            prop_assert!(holds(record, &revisions), "{:?}: {:?} before {}", record.level, record.reads, record.revision);
-        }
-        for reads in seen.lock().unwrap().iter() {
-            prop_assert!(revisions.iter().any(|keys| all_as_at(reads, keys)), "of no one moment: {:?}", reads);
-        }
+                // At the two highest levels every attempt reads a single revision, even if it does not commit.
+                for reads in record.attempts.iter().filter(|_| LEVELS[..2].contains(level)) {
+                    assert!(revisions.iter().any(|keys| all_as_at(reads, keys)), "of no single revision: {reads:?}");
+                }
+            }
+        })?;
     }
 }
 
-/// Runs one transaction with a concurrent write after its first read. Returns the number of attempts, and whether the
-/// first pair it read was consistent.
+#[test]
+fn a_transaction_runs_again_when_its_snapshot_is_compacted() {
+    let trace = run(async |cluster, kv| {
+        kv.inject(Fault::Compaction);
+        let body = async |stm: Stm<SimKv>| {
+            if stm.get("a").await?.is_none() {
+                put(&cluster, "a", "1");
+            }
+            stm.get("b").await?;
+            stm.get("a").await
+        };
+        let committed = transact(&kv, Isolation::default(), &body).await.unwrap();
+        assert_eq!(committed.value, Some("1".into()));
+    });
+    assert!(trace.to_string().contains("error: required revision has been compacted"), "{trace}");
+}
+
+/// Runs one transaction that reads `first` and `second`, and writes `written`. After its first read, another
+/// client writes the keys `by`. Returns what each attempt has read.
 fn disturbed(
     level: Isolation,
     first: &'static str,
     second: Option<&'static str>,
     written: &'static str,
     by: &'static [&'static str],
-) -> (usize, Vec<Option<Bytes>>) {
-    let mut scheduler = Scheduler::default();
-    let memory = Memory::new(&scheduler.left);
-    for key in KEYS {
-        memory.set(key, 0);
-    }
-    let outcome: Arc<Mutex<(usize, Vec<Option<Bytes>>)>> = Arc::default();
-    let (store, shared) = (memory.clone(), outcome.clone());
-    let task = scheduler.add(
-        async move {
-            let (store, shared) = (&store, &shared);
-            transact(store, level, |stm| async move {
-                let mut reads = vec![stm.get(first).await?];
-                let runs = {
-                    let mut shared = shared.lock().unwrap();
-                    shared.0 += 1;
-                    shared.0
-                };
-                if runs == 1 {
-                    by.iter().for_each(|key| store.set(key, 1));
-                }
-                if let Some(second) = second {
-                    reads.push(stm.get(second).await?);
-                }
-                stm.put(written, "mine");
-                if runs == 1 {
-                    shared.lock().unwrap().1 = reads;
-                }
-                Ok::<_, Error<Failure>>(())
-            })
-            .await
-            .unwrap();
+) -> Vec<Vec<Option<Bytes>>> {
+    let attempts = Rc::new(RefCell::new(Vec::new()));
+    let recorded = attempts.clone();
+    run(async move |cluster, kv| {
+        for key in KEYS {
+            put(&cluster, key, "0");
         }
-        .boxed(),
-    );
-    assert!(scheduler.run_until(|scheduler| !scheduler.is_running(task)));
-    assert_eq!(memory.keys()[written.as_bytes()].value, "mine");
-    let outcome = outcome.lock().unwrap();
-    outcome.clone()
+        let body = async |stm: Stm<SimKv>| {
+            let mut reads = vec![stm.get(first).await?];
+            for key in by.iter().filter(|_| recorded.borrow().is_empty()) {
+                put(&cluster, key, "1");
+            }
+            if let Some(second) = second {
+                reads.push(stm.get(second).await?);
+            }
+            stm.put(written, "mine");
+            recorded.borrow_mut().push(reads);
+            Ok::<_, Error<SimError>>(())
+        };
+        transact(&kv, level, &body).await.unwrap();
+        assert_eq!(cluster.get(written).unwrap().value, "mine");
+    });
+    attempts.take()
 }
 
 #[test]
 fn conflict_retries_depend_on_isolation_level() {
-    let runs = |first, written, by| LEVELS.map(|level| disturbed(level, first, None, written, by).0);
+    let runs = |first, written, by| LEVELS.map(|level| disturbed(level, first, None, written, by).len());
     // A key that was read has changed: all levels but the lowest retry.
     assert_eq!(runs("a", "a", &["a"]), [2, 2, 2, 1]);
     // A key that is only written has changed: only the highest level retries.
@@ -227,7 +233,7 @@ fn conflict_retries_depend_on_isolation_level() {
 #[test]
 fn serializable_levels_read_one_revision() {
     let value = |text: &'static str| Some(Bytes::from_static(text.as_bytes()));
-    let seen = LEVELS.map(|level| disturbed(level, "a", Some("b"), "d", &["a", "b"]).1);
+    let seen = LEVELS.map(|level| disturbed(level, "a", Some("b"), "d", &["a", "b"]).remove(0));
     let (old, torn) = (vec![value("0"), value("0")], vec![value("0"), value("1")]);
     assert_eq!(seen, [old.clone(), old, torn.clone(), torn]);
 }
@@ -236,21 +242,18 @@ fn serializable_levels_read_one_revision() {
 #[test]
 fn deleting_a_key_conflicts_only_if_it_was_read() {
     for is_read in [false, true] {
-        let mut scheduler = Scheduler::default();
-        let memory = Memory::new(&scheduler.left);
-        memory.set("written", 0);
-        let store = memory.clone();
-        run(&memory, &mut scheduler, async move {
-            let (store, runs) = (&store, &AtomicUsize::new(0));
-            let body = |stm: Stm<Memory>| async move {
+        run(async move |cluster, kv| {
+            put(&cluster, "written", "0");
+            let runs = Cell::new(0);
+            let body = async |stm: Stm<SimKv>| {
                 stm.get(if is_read { "written" } else { "other" }).await?;
-                runs.fetch_add(1, Relaxed);
-                store.delete(0);
+                runs.set(runs.get() + 1);
+                delete(&cluster, 0);
                 stm.put("written", "mine");
-                Ok::<_, Error<Failure>>(())
+                Ok::<_, Error<SimError>>(())
             };
-            transact(store, Isolation::SerializableSnapshot, body).await.unwrap();
-            assert_eq!(runs.load(Relaxed), 1 + usize::from(is_read));
+            transact(&kv, Isolation::SerializableSnapshot, &body).await.unwrap();
+            assert_eq!(runs.get(), 1 + usize::from(is_read));
         });
     }
 }
@@ -258,19 +261,18 @@ fn deleting_a_key_conflicts_only_if_it_was_read() {
 #[test]
 fn a_run_that_ignores_a_failed_read_does_not_commit() {
     for (level, failures) in LEVELS.into_iter().flat_map(|level| [(level, 1), (level, 2)]) {
-        let mut scheduler = Scheduler::default();
-        let memory = Memory::new(&scheduler.left);
-        memory.set("from", 7);
-        memory.fail_reads(failures);
-        let store = memory.clone();
-        run(&memory, &mut scheduler, async move {
-            let body = |stm: Stm<Memory>| async move {
+        run(async move |cluster, kv| {
+            put(&cluster, "from", "7");
+            for _ in 0..failures {
+                kv.inject(Fault::LostRequest);
+            }
+            let body = async |stm: Stm<SimKv>| {
                 stm.put("to", stm.get("from").await.unwrap_or_default().unwrap_or_default());
-                Ok::<_, Error<Failure>>(())
+                Ok::<_, Error<SimError>>(())
             };
-            let error = transact(&store, level, body).await.err();
-            assert_eq!(error, (failures > 1).then_some(Error::Store(Failure::AnswerLost)));
-            assert_eq!(value_at(&store.keys(), "to"), (failures == 1).then(|| "7".into()));
+            let error = transact(&kv, level, body).await.err();
+            assert_eq!(error, (failures > 1).then_some(Error::Store(SimError::Unavailable)));
+            assert_eq!(cluster.get("to").map(|kv| kv.value), (failures == 1).then(|| "7".into()));
         });
     }
 }

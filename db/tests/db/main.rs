@@ -11,6 +11,7 @@ mod leases;
 mod model;
 mod read_only;
 mod retention;
+mod simulation;
 mod snapshots;
 mod steady_state;
 mod watches;

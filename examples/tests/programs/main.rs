@@ -10,6 +10,7 @@ mod lease;
 mod locks;
 mod mvcc;
 mod raft;
+mod simulation;
 mod test_member;
 mod watch;
 

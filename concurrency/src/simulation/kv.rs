@@ -1,0 +1,228 @@
+//! A client's connection to the simulated cluster.
+
+use super::{
+    describe,
+    network::{Applied, Call},
+    schedule::Fault,
+    world::{ClientId, TEST, Watch, World},
+};
+use crate::{Kv, Leases, MemoryError, Renewal};
+use futures::{
+    FutureExt, StreamExt, TryStreamExt,
+    channel::{mpsc, oneshot},
+    future::{self, BoxFuture},
+    stream::BoxStream,
+};
+use oxetcd_api::{
+    LeaseId,
+    etcdserverpb::{
+        RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse,
+        request_op::Request,
+    },
+};
+use std::{
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+/// The faults that can happen to any request.
+const ANY_REQUEST: [Fault; 3] = [Fault::SlowMessage, Fault::Pause, Fault::Crash];
+/// The further faults of a write.
+const WRITE: [Fault; 3] = [Fault::LostRequest, Fault::LostResponse, Fault::DelayedWrite];
+
+/// Why a call to the simulated cluster failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SimError {
+    /// The store refused the request, and changed nothing.
+    #[error(transparent)]
+    Refused(MemoryError),
+    /// No response arrived. As with a real cluster, the caller cannot know whether a write has been applied,
+    /// will still be applied, or is lost.
+    #[error("the connection was lost, so the outcome of the request is unknown")]
+    Unavailable,
+}
+
+/// The [`Kv`] and [`Leases`] of one simulated client. Clones, and the tasks that they spawn, belong to the same
+/// client: they pause and crash together.
+#[derive(Clone)]
+pub struct SimKv {
+    pub(super) world: Arc<Mutex<World>>,
+    pub(super) client: ClientId,
+}
+
+impl SimKv {
+    /// Makes `fault` happen to the next request, watch event or renewal of this client that can have it, whatever
+    /// the schedule and the settings say. A pause or an outage of renewals lasts a second longer than the longest
+    /// TTL so far, and any other fault lasts a second.
+    ///
+    /// ```
+    /// use oxetcd_api::etcdserverpb::{PutRequest, TxnRequest};
+    /// use oxetcd_concurrency::Kv;
+    /// use oxetcd_concurrency::simulation::{Fault, Schedule, Simulation};
+    ///
+    /// Simulation::new().run(&Schedule::default(), async |cluster| {
+    ///     cluster.spawn("alice", async |kv| {
+    ///         kv.inject(Fault::LostResponse);
+    ///         assert!(kv.txn(TxnRequest::default().and_then(PutRequest::new("a", "1"))).await.is_err());
+    ///     }).await;
+    ///     assert!(cluster.get("a").is_some());
+    /// })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Panics
+    /// On the handle of [`Cluster::kv`](super::Cluster::kv), which never has faults.
+    #[track_caller]
+    pub fn inject(&self, fault: Fault) {
+        assert!(self.client != TEST, "faults can only be injected into a client of `Cluster::spawn`");
+        self.world().decider.inject(self.client, fault);
+    }
+
+    pub(super) fn world(&self) -> MutexGuard<'_, World> {
+        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn new_call<F>(&self, text: String, faults: &[Fault], apply: F) -> Call<F> {
+        Call { client: self.client, text, faults: [&ANY_REQUEST, faults].concat(), apply }
+    }
+
+    /// Returns a future that sends a request when it is first polled, as a real client's does.
+    fn call<T: Send + 'static>(
+        &self,
+        text: String,
+        faults: &[Fault],
+        apply: impl FnOnce(&mut World, i64) -> Applied<T> + Send + 'static,
+    ) -> BoxFuture<'static, Result<T, SimError>> {
+        let call = self.new_call(text, faults, apply);
+        let kv = self.clone();
+        async move {
+            let (reply, response) = oneshot::channel();
+            kv.world().send(call, reply);
+            match response.await {
+                Ok(result) => result,
+                // The client has crashed, and its tasks are about to be dropped.
+                Err(oneshot::Canceled) => future::pending().await,
+            }
+        }
+        .boxed()
+    }
+}
+
+fn reads_the_past(txn: &TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|operation: &RequestOp| match &operation.request {
+        Some(Request::RequestRange(range)) => range.revision > 0,
+        Some(Request::RequestTxn(nested)) => reads_the_past(nested),
+        _ => false,
+    })
+}
+
+impl Kv for SimKv {
+    type Error = SimError;
+
+    fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, SimError>> {
+        // For a read, a lost response or a late request looks the same as a lost request.
+        let faults: &[Fault] = match (request.revision > 0, request.serializable) {
+            (true, _) => &[Fault::LostRequest, Fault::Compaction],
+            (false, true) => &[Fault::LostRequest, Fault::StaleRead],
+            (false, false) => &[Fault::LostRequest],
+        };
+        self.call(describe::range(&request), faults, move |world, lag| {
+            let response = world.history.lagging_range(&request, lag)?;
+            let text =
+                format!("{} (revision {})", describe::range_result(&request, &response), response.revision());
+            Ok((response, text))
+        })
+    }
+
+    fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, SimError>> {
+        let mut faults = WRITE.to_vec();
+        faults.extend(reads_the_past(&request).then_some(Fault::Compaction));
+        self.call(describe::txn(&request, None), &faults, move |world, _| {
+            let response = world.history.txn(&request)?;
+            let text =
+                format!("{} (revision {})", describe::txn(&request, Some(&response)), response.revision());
+            Ok((response, text))
+        })
+    }
+
+    /// As with a real client, the watch starts some time after this call, when its request reaches the store. The
+    /// request cannot be lost, because a real client would repeat it.
+    fn watch(&self, mut request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, SimError>> {
+        let (responses, receiver) = mpsc::unbounded();
+        let client = self.client;
+        let text = format!("watch {}", describe::keys(&request.key, &request.range_end));
+        let faults: &[Fault] = if request.start_revision > 0 { &[Fault::Compaction] } else { &[] };
+        let call = self.new_call(text.clone(), faults, move |world: &mut World, _| {
+            let origin = if request.start_revision == 0 { "now, which is " } else { "" };
+            world
+                .history
+                .start_watch(&mut request)
+                .inspect_err(|error| _ = responses.unbounded_send(Err(*error)))?;
+            let text = format!("{text} from {origin}revision {}", request.start_revision);
+            world.idle_watches.push(Watch { client, request, responses });
+            Ok(((), text))
+        });
+        self.world().send(call, oneshot::channel().0);
+        let kv = self.clone();
+        // A crash at this request drops the sender. The client must not see that as the end of the watch.
+        let crashed = future::poll_fn(move |_| match kv.world().clients[client].has_crashed {
+            true => std::task::Poll::Pending,
+            false => std::task::Poll::Ready(futures::stream::empty()),
+        });
+        receiver.map_err(SimError::Refused).chain(crashed.flatten_stream()).boxed()
+    }
+
+    fn spawn(&self, work: BoxFuture<'static, ()>) {
+        self.world().spawned.push((self.client, work));
+    }
+
+    fn now(&self) -> Instant {
+        self.world().instant()
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        let elapsed = self.world().sleep(duration);
+        async move {
+            if elapsed.await.is_err() {
+                future::pending().await
+            }
+        }
+        .boxed()
+    }
+
+    fn is_compacted_error(&self, error: &SimError) -> bool {
+        *error == SimError::Refused(MemoryError::Compacted)
+    }
+}
+
+impl Leases for SimKv {
+    fn grant(&self, ttl_s: i64) -> BoxFuture<'static, Result<LeaseId, SimError>> {
+        let client = self.client;
+        let text = format!("grant a lease of {ttl_s}s");
+        self.call(text.clone(), &WRITE, move |world, _| {
+            let (lease, grace) = world.grant(client, ttl_s)?;
+            let late =
+                if grace.is_zero() { String::new() } else { format!(", which will expire {grace:?} late") };
+            Ok((lease, format!("{text} -> lease {lease}{late}")))
+        })
+    }
+
+    fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
+        self.world().keep_alive(self.client, lease).boxed()
+    }
+
+    fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), SimError>> {
+        let text = format!("revoke lease {lease}");
+        self.call(text.clone(), &WRITE, move |world, _| Ok(((), format!("{text}, {}", world.revoke(lease)?))))
+    }
+}
+
+impl fmt::Debug for SimKv {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SimKv")
+            .field("client", &self.world().clients[self.client].name)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,199 @@
+//! Property tests of your own code against a deterministic, faulty etcd (feature `simulation`).
+//!
+//! Code that is generic over [`Kv`](crate::Kv) or [`Leases`](crate::Leases) runs as several clients of a
+//! simulated cluster, on one thread and in virtual time. A [`Schedule`] decides how long each message takes,
+//! and which [`Fault`]s happen. [`Simulation::check`] tries many schedules. When an assertion fails, it
+//! removes every delay and fault that the failure does not need, and prints what happened.
+//!
+//! ```
+//! use oxetcd_api::etcdserverpb::{Compare, PutRequest, TxnRequest};
+//! use oxetcd_concurrency::{Kv, simulation::Simulation};
+//!
+//! /// Registers a user, and returns whether the name was free. The retry is a bug.
+//! async fn register<K: Kv>(kv: K) -> bool {
+//!     let create = TxnRequest::when([Compare::absent("ada")]).and_then(PutRequest::new("ada", "admin"));
+//!     loop {
+//!         if let Ok(response) = kv.txn(create.clone()).await {
+//!             return response.succeeded;
+//!         }
+//!     }
+//! }
+//!
+//! // A test calls `check` instead, which panics with the report.
+//! let failure = Simulation::new().find_failure(async |cluster| {
+//!     let was_free = cluster.spawn("alice", register).await;
+//!     assert_ne!(was_free, Some(false), "nobody else has registered");
+//! });
+//! println!("{}", failure.expect("the first attempt may succeed although its call fails"));
+//! ```
+//!
+//! # What simulated code may not call
+//! A schedule must determine the whole run. Otherwise a failure can neither shrink nor be replayed.
+//!
+//! | Instead of | Use |
+//! |---|---|
+//! | `Instant::now`, `Instant::elapsed`, `SystemTime` | [`Kv::now`](crate::Kv::now) |
+//! | a runtime's timers, `thread::sleep` | [`Kv::sleep`](crate::Kv::sleep) |
+//! | `tokio::spawn`, threads | [`Kv::spawn`](crate::Kv::spawn) |
+//! | `select!`, which picks a branch at random | `future::select`, `select_biased!`, tokio's `biased;` |
+//! | random numbers and ids, the order of a `HashMap` | arguments, a fixed seed, a `BTreeMap` |
+//! | files, sockets, `block_on`, state that outlives a run | a fake that the test creates in each run |
+//!
+//! Async channels and locks work if they need no runtime, as those of `futures` and `tokio::sync` do.
+
+mod cluster;
+mod describe;
+mod executor;
+mod kv;
+mod network;
+mod report;
+mod schedule;
+mod shrink;
+mod world;
+
+pub use cluster::{ClientHandle, Cluster};
+pub use kv::{SimError, SimKv};
+pub use proptest;
+pub use report::{Failure, Trace};
+pub use schedule::{Fault, Schedule};
+pub use shrink::Schedules;
+
+use proptest::test_runner::{Config, TestCaseError, TestError, TestRunner};
+use schedule::Decider;
+use std::{cell::RefCell, panic::Location};
+
+const DEFAULT_CASES: u32 = 1000;
+const DEFAULT_MAX_STEPS: u64 = 100_000;
+const MAX_SHRINK_RUNS: u32 = 5000;
+
+/// The settings of a simulation, and the ways to run a test in it.
+///
+/// A test is an async closure that gets a new, empty [`Cluster`] in each run. It fails if it or a client panics,
+/// or if it cannot finish.
+#[derive(Clone, Debug)]
+#[must_use = "a simulation does nothing until it is given a test"]
+pub struct Simulation {
+    faults: Vec<Fault>,
+    cases: u32,
+    max_steps: u64,
+}
+
+impl Default for Simulation {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Simulation {
+    /// Creates a simulation with every kind of [`Fault`].
+    pub fn new() -> Self {
+        Simulation { faults: Fault::ALL.to_vec(), cases: DEFAULT_CASES, max_steps: DEFAULT_MAX_STEPS }
+    }
+
+    /// Switches one kind of fault off.
+    pub fn without(mut self, fault: Fault) -> Self {
+        self.faults.retain(|enabled| *enabled != fault);
+        self
+    }
+
+    /// Switches all kinds of fault off except `faults`. Messages and tasks are still delayed a little, so
+    /// `only([])` explores interleavings in a healthy cluster.
+    pub fn only(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
+        self.faults = faults.into_iter().collect();
+        self
+    }
+
+    /// Sets the number of schedules to try; the default is 1,000. The variable `PROPTEST_CASES` overrides it.
+    pub fn cases(mut self, cases: u32) -> Self {
+        self.cases = cases;
+        self
+    }
+
+    /// Sets the number of steps after which a run fails as a livelock; the default is 100,000. A call takes
+    /// three steps.
+    pub fn max_steps(mut self, max_steps: u64) -> Self {
+        self.max_steps = max_steps;
+        self
+    }
+
+    /// Runs `test` under many schedules.
+    ///
+    /// A failing case is saved in proptest's regression file for the calling source file, and later runs try it
+    /// first. The variable `PROPTEST_RNG_SEED` makes the whole search repeatable.
+    ///
+    /// # Panics
+    /// When a schedule fails. The message is the [`Failure`] under the shrunk schedule.
+    #[track_caller]
+    pub fn check(&self, test: impl AsyncFn(Cluster)) {
+        let config = Config { source_file: Some(Location::caller().file()), ..Config::default() };
+        if let Some(failure) = self.search(config, &test) {
+            panic!("{failure}");
+        }
+    }
+
+    /// Searches as [`check`](Simulation::check) does, but returns the failure and uses no regression file. Use
+    /// it to show that a test finds a bug that you have planted.
+    #[must_use]
+    pub fn find_failure(&self, test: impl AsyncFn(Cluster)) -> Option<Failure> {
+        self.search(Config { failure_persistence: None, ..Config::default() }, &test)
+    }
+
+    /// Runs `test` once, under `schedule`. Inside `proptest!`, the schedule shrinks along with your own inputs:
+    ///
+    /// ```
+    /// use oxetcd_concurrency::simulation::{Fault, Schedule, Simulation, proptest::prelude::*};
+    /// use oxetcd_concurrency::{Mutex, Session};
+    ///
+    /// proptest!(|(ttl_s in 5..60i64, schedule: Schedule)| {
+    ///     Simulation::new().only([Fault::Crash]).run(&schedule, async |cluster| {
+    ///         cluster.spawn("holder", async move |kv| {
+    ///             let session = Session::new(kv, ttl_s).await.unwrap();
+    ///             Mutex::new(&session, "jobs").lock().await.unwrap();
+    ///         }).await;
+    ///         cluster.settle().await;
+    ///         assert!(cluster.get_prefix("jobs/").is_empty(), "the lock ends with its lease");
+    ///     })?;
+    /// });
+    /// ```
+    ///
+    /// # Errors
+    /// When the test or a client panics, or the test cannot finish.
+    pub fn run(&self, schedule: &Schedule, test: impl AsyncFnOnce(Cluster)) -> Result<Trace, Failure> {
+        let cluster = Cluster::new(Decider::new(schedule, &self.faults));
+        let outcome = executor::run(&cluster, test(cluster.clone()), self.max_steps);
+        let mut world = cluster.world();
+        schedule.record(world.decider.take_log(), outcome.is_err());
+        let trace = std::mem::take(&mut world.trace);
+        match outcome {
+            Ok(()) => Ok(trace),
+            Err(reason) => Err(Failure { reason, trace, schedule: schedule.clone() }),
+        }
+    }
+
+    fn search(&self, mut config: Config, test: &impl AsyncFn(Cluster)) -> Option<Failure> {
+        // proptest has read its variables into `config`, and they take precedence.
+        if std::env::var_os("PROPTEST_CASES").is_none() {
+            config.cases = self.cases;
+        }
+        if std::env::var_os("PROPTEST_MAX_SHRINK_ITERS").is_none() {
+            config.max_shrink_iters = MAX_SHRINK_RUNS;
+        }
+        let last_failure = RefCell::new(None);
+        let outcome = TestRunner::new(config).run(&Schedules(()), |schedule| {
+            let Err(failure) = self.run(&schedule, test) else { return Ok(()) };
+            last_failure.replace(Some(failure));
+            Err(TestCaseError::fail("the simulation failed"))
+        });
+        let mut failure = match (outcome, last_failure.into_inner()) {
+            (Ok(()), _) => return None,
+            (Err(TestError::Fail(..)), Some(failure)) => failure,
+            (Err(error), _) => panic!("proptest could not run the simulation: {error}"),
+        };
+        let again = self.run(&failure.schedule, test);
+        if !again.is_err_and(|again| again.trace == failure.trace) {
+            failure.reason += "\n\nThe test is not deterministic: the same schedule gave a different run. See \
+                \"What simulated code may not call\" in the documentation of `oxetcd_concurrency::simulation`.";
+        }
+        Some(failure)
+    }
+}

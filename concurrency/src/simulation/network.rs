@@ -1,0 +1,213 @@
+//! The way of requests, responses and watch events between the clients and the store.
+//!
+//! The store is linearizable: it applies each request at most once, at a single instant after it was sent.
+//! Requests are independent of each other, since a real client spreads them over several members. A request
+//! that has left its client arrives even if the caller has dropped the call, has seen it fail, or has crashed.
+
+use super::{
+    describe,
+    kv::SimError,
+    schedule::{Disturbance, Fault, Site},
+    world::{ClientId, Event, LATENCY, TEST, Watch, World},
+};
+use crate::MemoryError;
+use futures::channel::oneshot;
+use std::time::Duration;
+
+type Reply<T> = oneshot::Sender<Result<T, SimError>>;
+/// A response, and a description of the request with that response.
+pub(super) type Applied<T> = Result<(T, String), MemoryError>;
+
+/// A call to the store.
+pub(super) struct Call<F> {
+    pub(super) client: ClientId,
+    /// A description of the request.
+    pub(super) text: String,
+    /// The faults that can happen to this kind of request.
+    pub(super) faults: Vec<Fault>,
+    /// Applies the request. Its second argument is how many revisions the serving member is behind.
+    pub(super) apply: F,
+}
+
+impl World {
+    fn deliver_at(&mut self, time: Duration, arrive: impl FnOnce(&mut World) + Send + 'static) {
+        self.queue_at(time, Event::Message(Box::new(arrive)));
+    }
+
+    fn reply_after<T: Send + 'static>(
+        &mut self,
+        delay: Duration,
+        reply: Reply<T>,
+        result: Result<T, SimError>,
+    ) {
+        self.deliver_at(self.now + delay, move |_| drop(reply.send(result)));
+    }
+
+    /// Sends a request. If the client crashes, `reply` is dropped.
+    pub(super) fn send<T, F>(&mut self, call: Call<F>, reply: Reply<T>)
+    where
+        T: Send + 'static,
+        F: FnOnce(&mut World, i64) -> Applied<T> + Send + 'static,
+    {
+        let client = call.client;
+        if self.clients[client].has_crashed {
+            return;
+        }
+        if client == TEST {
+            let (result, text) = self.apply(call, 0);
+            self.log(TEST, text);
+            self.notify_watches();
+            return drop(reply.send(result));
+        }
+        let Some(disturbance) = self.decide(client, Site::Request, &call.faults) else {
+            return self.deliver_at(self.resume_time(client), move |world| world.serve(call, reply, 0));
+        };
+        let duration = disturbance.duration();
+        let text = &call.text;
+        match disturbance.fault {
+            Some(Fault::Crash) => {
+                self.clients[client].has_crashed = true;
+                self.log(client, format!("CRASHES just before it sends: {text}"));
+            }
+            Some(Fault::Pause) => {
+                self.clients[client].paused_until = self.now + duration;
+                self.log(client, format!("PAUSES for {duration:?} just before it sends: {text}"));
+                self.deliver_at(self.now + duration, move |world| world.serve(call, reply, 0));
+            }
+            Some(Fault::LostRequest) => {
+                self.log(
+                    client,
+                    format!("{text}: the REQUEST IS LOST, and the call fails after {duration:?}"),
+                );
+                self.reply_after(duration, reply, Err(SimError::Unavailable));
+            }
+            Some(Fault::LostResponse) => {
+                let (_, text) = self.apply(call, 0);
+                self.log(
+                    client,
+                    format!("{text}, but the RESPONSE IS LOST, and the call fails after {duration:?}"),
+                );
+                self.notify_watches();
+                self.reply_after(duration, reply, Err(SimError::Unavailable));
+            }
+            Some(Fault::DelayedWrite) => {
+                self.log(client, format!("{text}: the call fails, but the WRITE IS STILL IN FLIGHT"));
+                self.reply_after(LATENCY, reply, Err(SimError::Unavailable));
+                self.deliver_at(self.now + LATENCY + duration, move |world| {
+                    let (_, text) = world.apply(call, 0);
+                    world.log_store(format!(
+                        "applies the delayed write of {}: {text}",
+                        world.clients[client].name
+                    ));
+                    world.notify_watches();
+                });
+            }
+            // The lag grows with the duration, so that shrinking reduces it too.
+            Some(Fault::StaleRead) => {
+                self.serve(call, reply, 1 + i64::from(disturbance.duration_ms.ilog10()))
+            }
+            fault => {
+                self.log(client, format!("sends a request that takes {duration:?} to arrive: {text}"));
+                self.deliver_at(self.resume_time(client) + duration, move |world| {
+                    if fault == Some(Fault::Compaction) {
+                        world.compact_all();
+                    }
+                    world.serve(call, reply, 0);
+                });
+            }
+        }
+    }
+
+    fn apply<T>(
+        &mut self,
+        call: Call<impl FnOnce(&mut World, i64) -> Applied<T>>,
+        lag: i64,
+    ) -> (Result<T, SimError>, String) {
+        match (call.apply)(self, lag) {
+            Ok((response, text)) => (Ok(response), text),
+            Err(error) => (Err(SimError::Refused(error)), format!("{} -> error: {error}", call.text)),
+        }
+    }
+
+    /// Applies a request that has arrived, and sends its response.
+    fn serve<T: Send + 'static>(
+        &mut self,
+        call: Call<impl FnOnce(&mut World, i64) -> Applied<T>>,
+        reply: Reply<T>,
+        lag: i64,
+    ) {
+        let client = call.client;
+        let (result, mut text) = self.apply(call, lag);
+        if lag > 0 {
+            text += ", from a MEMBER THAT LAGS";
+        }
+        let mut delay = LATENCY;
+        if !reply.is_canceled()
+            && let Some(disturbance) = self.decide(client, Site::Response, &[Fault::SlowMessage])
+        {
+            delay += disturbance.duration();
+            text += &format!("; the response is {:?} late", disturbance.duration());
+        }
+        self.log(client, text);
+        self.notify_watches();
+        self.reply_after(delay, reply, result);
+    }
+
+    fn compact_all(&mut self) {
+        let revision = self.history.revision();
+        if self.history.compact(revision).is_ok() {
+            self.log_store(format!("COMPACTS its history up to revision {revision}"));
+        }
+    }
+
+    /// Queues a delivery for each idle watch that has something to receive. A watch has at most one delivery in
+    /// flight, so its events arrive in order.
+    pub(super) fn notify_watches(&mut self) {
+        for mut watch in std::mem::take(&mut self.idle_watches) {
+            if watch.responses.is_closed() {
+                continue;
+            }
+            let mut advanced = watch.request.clone();
+            if self.history.advance(&mut advanced).is_none() {
+                // A watch that keeps up is not affected by a compaction of other keys' changes.
+                watch.request = advanced;
+                self.idle_watches.push(watch);
+            } else if watch.client == TEST {
+                self.deliver_events(watch, None);
+            } else {
+                let faults = [Fault::SlowMessage, Fault::Compaction];
+                let disturbance = self.decide(watch.client, Site::WatchEvent, &faults);
+                let time = self.now + LATENCY + disturbance.map_or(Duration::ZERO, Disturbance::duration);
+                self.deliver_at(time, move |world| world.deliver_events(watch, disturbance));
+            }
+        }
+    }
+
+    /// Gives a watch all events that it has not received, or ends it if some of them are compacted. A real client
+    /// sees the same when it resumes a watch after a broken connection.
+    fn deliver_events(&mut self, mut watch: Watch, disturbance: Option<Disturbance>) {
+        if watch.responses.is_closed() {
+            return;
+        }
+        if disturbance.is_some_and(|disturbance| disturbance.fault == Some(Fault::Compaction)) {
+            self.compact_all();
+        }
+        if let Some(response) = self.history.advance(&mut watch.request) {
+            let keys = describe::keys(&watch.request.key, &watch.request.range_end);
+            let late = disturbance.map_or(String::new(), |late| format!(", {:?} late,", late.duration()));
+            let is_canceled = response.canceled;
+            let news = match is_canceled {
+                true => {
+                    format!("that it is canceled: revision {} is compacted", watch.request.start_revision)
+                }
+                false => describe::events(&response),
+            };
+            self.log(watch.client, format!("watch of {keys} reports{late} {news}"));
+            _ = watch.responses.unbounded_send(Ok(response));
+            if is_canceled {
+                return;
+            }
+        }
+        self.idle_watches.push(watch);
+    }
+}

@@ -1,0 +1,358 @@
+//! The state of one run: the virtual clock, the queue of future events, the store, and the clients.
+//!
+//! This is a discrete-event simulation. The executor takes the earliest event from the queue, and the clock
+//! jumps to its time. Events with the same time happen in the order in which they were queued. The world runs
+//! no code of the test and drops none of its futures, so its lock is never taken twice.
+
+use super::{
+    describe,
+    report::Trace,
+    schedule::{Decider, Disturbance, Fault, Site},
+};
+use crate::{MemoryError, Renewal, memory::History};
+use futures::{
+    channel::{mpsc, oneshot},
+    future::BoxFuture,
+};
+use oxetcd_api::{
+    LeaseId,
+    etcdserverpb::{WatchCreateRequest, WatchResponse},
+};
+use std::{
+    collections::BTreeMap,
+    sync::LazyLock,
+    time::{Duration, Instant},
+};
+
+pub(super) type ClientId = usize;
+pub(super) type TaskId = usize;
+
+/// The test itself is the first client. It suffers no delays and no faults.
+pub(super) const TEST: ClientId = 0;
+/// How long a response or a watch event takes at least. Without it, a client that polls would stop the clock.
+pub(super) const LATENCY: Duration = Duration::from_millis(1);
+/// How long `settle` waits for clients that never become idle.
+const SETTLE_TIME: Duration = Duration::from_secs(60);
+/// Longer sleeps never end. The limit keeps virtual time within the range of `Instant` on every platform.
+const END_OF_TIME: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
+/// The `Instant` that stands for the start of every run. The standard library has no other way to make one.
+static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+pub(super) enum Event {
+    /// A task that was woken gets its turn.
+    Poll(TaskId),
+    /// A message arrives, at the store or at a client.
+    Message(Box<dyn FnOnce(&mut World) + Send>),
+    Timer(oneshot::Sender<()>),
+    Renew(KeepAlive),
+    /// A lease expires, unless it has been renewed since this event was queued.
+    Expire(LeaseId),
+}
+
+#[derive(Default)]
+pub(super) struct Client {
+    pub(super) name: String,
+    pub(super) paused_until: Duration,
+    pub(super) has_crashed: bool,
+    /// Whether the function that the client was spawned with has returned.
+    pub(super) has_returned: bool,
+    /// Whether the client's handle has been polled.
+    pub(super) is_awaited: bool,
+}
+
+struct Lease {
+    owner: ClientId,
+    ttl: Duration,
+    /// The store never expires a lease early, but may do so this much late.
+    grace: Duration,
+    renewed_at: Duration,
+}
+
+impl Lease {
+    fn deadline(&self) -> Duration {
+        self.renewed_at + self.ttl + self.grace
+    }
+}
+
+/// A client's renewals of one lease.
+pub(super) struct KeepAlive {
+    client: ClientId,
+    lease: LeaseId,
+    renewals: mpsc::UnboundedSender<Renewal>,
+    /// `None` before the first renewal.
+    valid_until: Option<Duration>,
+    /// Whether the last renewal succeeded and nothing has held up the next one.
+    is_routine: bool,
+}
+
+pub(super) struct Watch {
+    pub(super) client: ClientId,
+    /// Its start revision is the first that the client has not received.
+    pub(super) request: WatchCreateRequest,
+    pub(super) responses: mpsc::UnboundedSender<Result<WatchResponse, MemoryError>>,
+}
+
+pub(super) struct World {
+    pub(super) now: Duration,
+    /// Future events by their time, and then by the order in which they were queued.
+    queue: BTreeMap<(Duration, u64), Event>,
+    queued_count: u64,
+    pub(super) history: History,
+    leases: BTreeMap<LeaseId, Lease>,
+    /// The watches that have received all their events. Any other watch belongs to a queued message.
+    pub(super) idle_watches: Vec<Watch>,
+    pub(super) clients: Vec<Client>,
+    /// Tasks that the executor has yet to adopt.
+    pub(super) spawned: Vec<(ClientId, BoxFuture<'static, ()>)>,
+    /// The calls of `settle`, each with the time at which it stops waiting for the world to become idle.
+    settling: Vec<(Duration, oneshot::Sender<()>)>,
+    pub(super) decider: Decider,
+    pub(super) trace: Trace,
+}
+
+impl World {
+    pub(super) fn new(decider: Decider) -> Self {
+        World {
+            now: Duration::ZERO,
+            queue: BTreeMap::new(),
+            queued_count: 0,
+            history: History::new(),
+            leases: BTreeMap::new(),
+            idle_watches: Vec::new(),
+            clients: vec![Client { name: "test".to_owned(), ..Client::default() }],
+            spawned: Vec::new(),
+            settling: Vec::new(),
+            decider,
+            trace: Trace::default(),
+        }
+    }
+
+    pub(super) fn instant(&self) -> Instant {
+        *ORIGIN + self.now
+    }
+
+    pub(super) fn log(&mut self, client: ClientId, text: String) {
+        self.trace.push(self.now, &self.clients[client].name, text);
+    }
+
+    pub(super) fn log_store(&mut self, text: String) {
+        self.trace.push(self.now, "etcd", text);
+    }
+
+    pub(super) fn queue_at(&mut self, time: Duration, event: Event) {
+        self.queued_count += 1;
+        self.queue.insert((time, self.queued_count), event);
+    }
+
+    /// Takes the next event from the queue, and advances the clock to its time.
+    pub(super) fn next_event(&mut self) -> Option<Event> {
+        loop {
+            let ((time, _), event) = self.queue.pop_first()?;
+            if time > END_OF_TIME {
+                return None;
+            }
+            if !matches!(&event, Event::Timer(timer) if timer.is_canceled()) {
+                self.now = time;
+                return Some(event);
+            }
+        }
+    }
+
+    pub(super) fn sleep(&mut self, duration: Duration) -> oneshot::Receiver<()> {
+        let (timer, elapsed) = oneshot::channel();
+        self.queue_at(self.now.saturating_add(duration), Event::Timer(timer));
+        elapsed
+    }
+
+    /// Returns the earliest time at which the client runs: now, or the end of its pause.
+    pub(super) fn resume_time(&self, client: ClientId) -> Duration {
+        self.now.max(self.clients[client].paused_until)
+    }
+
+    /// Asks the schedule what happens to a client. A paused client cannot pause again or crash, because a request
+    /// that it has queued for the end of its pause would then be sent by a process that is not running.
+    pub(super) fn decide(&mut self, client: ClientId, site: Site, possible: &[Fault]) -> Option<Disturbance> {
+        if client == TEST || self.clients[client].has_crashed {
+            return None;
+        }
+        let is_held_up = matches!(site, Site::Request | Site::WakeUp) && self.resume_time(client) > self.now;
+        self.decider.decide(client, site, if is_held_up { &[] } else { possible })
+    }
+
+    /// Queues the turn of a task that was woken, unless its client crashes first.
+    pub(super) fn wake(&mut self, client: ClientId, task: TaskId, mut delay: Duration) {
+        if let Some(disturbance) = self.decide(client, Site::WakeUp, &[Fault::Pause, Fault::Crash]) {
+            let duration = disturbance.duration();
+            match disturbance.fault {
+                Some(Fault::Crash) => {
+                    self.clients[client].has_crashed = true;
+                    return self.log(client, "CRASHES".to_owned());
+                }
+                Some(_) => {
+                    self.clients[client].paused_until = self.now + duration;
+                    self.log(client, format!("PAUSES for {duration:?}"));
+                }
+                None => {
+                    delay += duration;
+                    self.log(client, format!("has a task that runs {duration:?} late"));
+                }
+            }
+        }
+        self.queue_at(self.resume_time(client) + delay, Event::Poll(task));
+    }
+
+    pub(super) fn grant(&mut self, owner: ClientId, ttl_s: i64) -> Result<(LeaseId, Duration), MemoryError> {
+        let id = self.history.grant(ttl_s)?;
+        self.decider.note_ttl(ttl_s.unsigned_abs());
+        let grace = self.decide(owner, Site::Expiry, &[Fault::SlowMessage]);
+        let grace = grace.map_or(Duration::ZERO, Disturbance::duration);
+        let lease =
+            Lease { owner, ttl: Duration::from_secs(ttl_s.unsigned_abs()), grace, renewed_at: self.now };
+        self.queue_at(lease.deadline(), Event::Expire(id));
+        self.leases.insert(id, lease);
+        Ok((id, grace))
+    }
+
+    /// Ends a lease, and returns a description of the keys that were deleted with it.
+    pub(super) fn revoke(&mut self, id: LeaseId) -> Result<String, MemoryError> {
+        let keys = describe::key_names(self.history.keys().values().filter(|kv| kv.lease == id));
+        self.history.revoke(id)?;
+        self.leases.remove(&id);
+        Ok(format!("which deletes {keys} (revision {})", self.history.revision()))
+    }
+
+    pub(super) fn expire(&mut self, id: LeaseId) {
+        let Some(lease) = self.leases.get(&id) else { return };
+        if lease.deadline() > self.now {
+            return self.queue_at(lease.deadline(), Event::Expire(id));
+        }
+        let owner = self.clients[lease.owner].name.clone();
+        if let Ok(effect) = self.revoke(id) {
+            self.log_store(format!("expires lease {id} of {owner}, {effect}"));
+            self.notify_watches();
+        }
+    }
+
+    pub(super) fn keep_alive(
+        &mut self,
+        client: ClientId,
+        lease: LeaseId,
+    ) -> mpsc::UnboundedReceiver<Renewal> {
+        let (renewals, receiver) = mpsc::unbounded();
+        let keep_alive = KeepAlive { client, lease, renewals, valid_until: None, is_routine: false };
+        self.queue_at(self.now, Event::Renew(keep_alive));
+        receiver
+    }
+
+    /// Renews a lease as `oxetcd-client` does: after each third of the TTL, until the lease is gone or a whole TTL
+    /// has passed without a renewal. Dropping `keep_alive` ends the client's stream of renewals.
+    pub(super) fn renew(&mut self, mut keep_alive: KeepAlive) {
+        let KeepAlive { client, lease: id, valid_until, .. } = keep_alive;
+        if keep_alive.renewals.is_closed() || self.clients[client].has_crashed {
+            return;
+        }
+        keep_alive.is_routine = false;
+        if self.resume_time(client) > self.now {
+            return self.queue_at(self.resume_time(client), Event::Renew(keep_alive));
+        }
+        if let Some(valid_until) = valid_until {
+            if valid_until <= self.now {
+                // An expiry is in the trace already.
+                if self.leases.contains_key(&id) {
+                    self.log(client, format!("gives up on lease {id}, which was not renewed within its TTL"));
+                }
+                return;
+            }
+            if let Some(outage) = self.decide(client, Site::Renewal, &[Fault::LostRenewals]) {
+                self.log(client, format!("CANNOT RENEW lease {id} for {:?}", outage.duration()));
+                return self
+                    .queue_at(valid_until.min(self.now + outage.duration()), Event::Renew(keep_alive));
+            }
+        }
+        let Some(lease) = self.leases.get_mut(&id) else {
+            return self.log(client, format!("renew lease {id} -> error: {}", MemoryError::LeaseNotFound));
+        };
+        lease.renewed_at = self.now;
+        let ttl = lease.ttl;
+        _ = keep_alive
+            .renewals
+            .unbounded_send(Renewal { valid_until: self.instant() + ttl.min(END_OF_TIME) });
+        keep_alive.valid_until = Some(self.now + ttl);
+        keep_alive.is_routine = true;
+        self.queue_at(self.now + ttl / 3, Event::Renew(keep_alive));
+    }
+
+    /// Returns whether nothing more will happen by itself, except that leases are renewed.
+    pub(super) fn is_idle(&self) -> bool {
+        let is_routine = |keep_alive: &KeepAlive| {
+            let client = &self.clients[keep_alive.client];
+            let is_running = !client.has_crashed && client.paused_until <= self.now;
+            let is_wanted = keep_alive.is_routine && !keep_alive.renewals.is_closed();
+            is_running && is_wanted && self.leases.contains_key(&keep_alive.lease)
+        };
+        let is_renewed = |id: LeaseId| {
+            self.queue
+                .values()
+                .any(|event| matches!(event, Event::Renew(keep_alive) if keep_alive.lease == id))
+        };
+        self.queue.range(..(END_OF_TIME, 0)).all(|(_, event)| match event {
+            Event::Poll(_) | Event::Message(_) => false,
+            Event::Timer(timer) => timer.is_canceled(),
+            Event::Renew(keep_alive) => is_routine(keep_alive),
+            Event::Expire(id) => !self.leases.contains_key(id) || is_renewed(*id),
+        })
+    }
+
+    /// Stops the faults, and returns a signal whose sender is dropped when the world has settled.
+    pub(super) fn settle(&mut self) -> oneshot::Receiver<()> {
+        self.decider.stop_faults();
+        let pauses = self.clients.iter().map(|client| client.paused_until);
+        let recovered = pauses.chain(self.leases.values().map(Lease::deadline)).fold(self.now, Duration::max);
+        let (sender, settled) = oneshot::channel();
+        self.settling.push((recovered + SETTLE_TIME, sender));
+        settled
+    }
+
+    /// Completes the calls of `settle` that are due, and returns whether there were any.
+    pub(super) fn finish_settling(&mut self) -> bool {
+        let count = self.settling.len();
+        let is_idle = count > 0 && self.is_idle();
+        self.settling.retain(|(limit, _)| !is_idle && *limit > self.now);
+        self.settling.len() < count
+    }
+
+    /// Says who waits for what, with one line for each client that has not finished.
+    pub(super) fn describe_waits(&self) -> String {
+        let is_unfinished = |client: &Client| !client.has_returned && !client.has_crashed;
+        let mut text = String::new();
+        for (id, client) in self.clients.iter().enumerate().filter(|(_, client)| is_unfinished(client)) {
+            let watches =
+                self.idle_watches.iter().filter(|watch| watch.client == id && !watch.responses.is_closed());
+            let mut waits: Vec<_> = watches.map(|watch| self.describe_watch(&watch.request)).collect();
+            if id == TEST {
+                let awaited = self.clients.iter().filter(|other| other.is_awaited && is_unfinished(other));
+                waits.extend(awaited.map(|other| other.name.clone()));
+            }
+            let waits = match waits.is_empty() {
+                true => {
+                    "something other than a watch, such as a channel, a timer or its session's end".to_owned()
+                }
+                false => waits.join(" and "),
+            };
+            text += &format!("\n  {} waits for {waits}", client.name);
+        }
+        text
+    }
+
+    /// Describes a watch. A waiter for a lock watches the key before its own, so that key's owner is named.
+    fn describe_watch(&self, request: &WatchCreateRequest) -> String {
+        let mut text = format!("a change of {}", describe::keys(&request.key, &request.range_end));
+        if let Some(kv) = self.history.keys().get(&request.key).filter(|_| request.range_end.is_empty())
+            && let Some(lease) = self.leases.get(&kv.lease)
+        {
+            text += &format!(", which has lease {} of {}", kv.lease, self.clients[lease.owner].name);
+        }
+        text
+    }
+}
