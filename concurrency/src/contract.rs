@@ -48,7 +48,7 @@ pub async fn leases(store: &impl Leases) {
     assert!(store.keep_alive(lease).next().await.is_some(), "a live lease is renewed");
     let put = PutRequest::new(key, "").with_lease(lease);
     write(store, put.clone()).await;
-    write(store, ops::op_touch(key.into())).await;
+    write(store, ops::touch(key.into())).await;
     assert_eq!(get(store, key, 0).await.map(|kv| kv.lease), Some(lease), "ignore_lease keeps the lease");
     store.revoke(lease).await.expect("revoke");
     assert_eq!(get(store, key, 0).await, None, "keys end with their lease");
@@ -84,12 +84,8 @@ async fn revisions(store: &impl Kv) {
     );
     let header = store.range(RangeRequest::key(key)).await.expect("range").header;
     assert_eq!(header.map(|header| header.revision), Some(changed), "a read names the current revision");
-    let touched = store.txn(TxnRequest::default().and_then(ops::op_touch(key.into()))).await.expect("txn");
-    assert_eq!(
-        ops::previous_of(touched.responses.first()),
-        Some(&now),
-        "prev_kv returns the key before a put"
-    );
+    let touched = store.txn(TxnRequest::default().and_then(ops::touch(key.into()))).await.expect("txn");
+    assert_eq!(ops::previous_key(&touched), Some(&now), "prev_kv returns the key before a put");
     assert_eq!(get(store, key, 0).await.unwrap_or_default().value, "new", "ignore_value keeps the value");
     write(store, DeleteRangeRequest::key(key)).await;
     assert_eq!(get(store, key, 0).await, None, "a deleted key is gone");
@@ -107,7 +103,11 @@ async fn ranges(store: &impl Kv) {
         created.push(write(store, PutRequest::new(format!("contract/line{name}"), name)).await);
     }
     for (request, wanted, rule) in [
-        (ops::all(&queue), &["/a", "/b", "/c"][..], "a range is in key order, and excludes its end"),
+        (
+            RangeRequest::prefix(queue.clone()),
+            &["/a", "/b", "/c"][..],
+            "a range is in key order, and excludes its end",
+        ),
         (ops::first(&queue), &["/b"], "sorting by creation comes before the limit"),
         (ops::last_up_to(&queue, created[1]), &["/a"], "max_create_revision filters before the limit"),
     ] {
@@ -147,7 +147,7 @@ async fn transactions(store: &impl Kv) {
     );
     let kv = get(store, key, 0).await.expect("the key was created");
     for reply in &replies {
-        let seen = ops::range_of(reply.responses.last()).and_then(|range| range.kvs.first());
+        let seen = ops::found_key(reply);
         assert_eq!(seen, Some(&kv), "a read in either branch sees the writes before it");
     }
     for (result, offset, wanted) in [
@@ -156,7 +156,7 @@ async fn transactions(store: &impl Kv) {
         (CompareResult::Less, 0, false),
         (CompareResult::Less, 1, true),
     ] {
-        let changed = ops::changed(key.into(), result, kv.mod_revision + offset);
+        let changed = ops::compare_mod_revision(key.into(), result, kv.mod_revision + offset);
         let txn = TxnRequest::when([Compare::create_revision_eq(key, kv.create_revision), changed]);
         assert_eq!(
             store.txn(txn).await.expect("txn").succeeded,
@@ -195,7 +195,7 @@ async fn watches(store: &impl Kv) {
 /// Returns the revision of the change.
 async fn write(store: &impl Kv, operation: impl Into<RequestOp>) -> i64 {
     let reply = store.txn(TxnRequest::default().and_then(operation)).await.expect("txn");
-    reply.header.expect("an answer has a header").revision
+    reply.header.expect("a response has a header").revision
 }
 
 async fn get(store: &impl Kv, key: &'static str, revision: i64) -> Option<KeyValue> {

@@ -1,8 +1,11 @@
 //! Leader election: a lock whose holder publishes a value.
 
-use crate::{Error, Kv, Observer, Session, claim::Claim, observe::Proclamation, ops, turn};
+use crate::{Error, Kv, Observer, Session, claim::Claim, observe::Proclamation, ops};
 use bytes::Bytes;
-use oxetcd_api::{etcdserverpb::ResponseHeader, v3electionpb::LeaderKey};
+use oxetcd_api::{
+    etcdserverpb::{Compare, ResponseHeader},
+    v3electionpb::LeaderKey,
+};
 use std::fmt;
 
 /// An election of a name, as one session sees it.
@@ -39,10 +42,10 @@ impl<K: Kv> Election<K> {
         let queue_key = self.session.queue_key(&self.queue);
         let joined = Claim::join(queue_key, &self.queue, Some(value.into())).await?;
         let (key, rev) = (joined.claim.key().clone(), joined.claim.revision());
-        // A leadership under an earlier key is lost.
+        // A new key proves that the key of an earlier leadership was deleted, so that leadership is lost.
         self.leading.take_if(|leader| leader.rev != rev);
-        if !joined.first {
-            turn::wait(&self.session, &self.queue, &joined.claim).await?;
+        if !joined.is_first {
+            joined.claim.wait_until_first(&self.queue, self.session.done()).await?;
         }
         if !self.session.is_alive() {
             self.leading = None;
@@ -106,8 +109,8 @@ impl<K: Kv> Election<K> {
     }
 
     /// A comparison that holds while this session leads, for the transactions of a leader.
-    pub fn is_leader(&self) -> Option<oxetcd_api::etcdserverpb::Compare> {
-        self.leading.as_ref().map(|leader| ops::created_at(leader.key.clone(), leader.rev))
+    pub fn is_leader(&self) -> Option<Compare> {
+        self.leading.as_ref().map(|leader| Compare::create_revision_eq(leader.key.clone(), leader.rev))
     }
 
     /// The header of the last write's response.

@@ -15,7 +15,6 @@ mod session;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod stm;
-mod turn;
 
 pub use election::Election;
 pub use error::Error;

@@ -1,6 +1,10 @@
 //! A lock that one session holds at a time.
 
-use crate::{Error, Kv, Session, claim::Claim, ops, turn};
+use crate::{
+    Error, Kv, Session,
+    claim::{Claim, Joined},
+    ops,
+};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{Compare, ResponseHeader};
 use std::fmt;
@@ -39,9 +43,9 @@ impl<K: Kv> Mutex<K> {
     /// then.
     pub async fn lock(&mut self) -> Result<(), Error<K::Error>> {
         let joined = self.join().await?;
-        let header = match joined.first {
+        let header = match joined.is_first {
             true => joined.header,
-            false => turn::wait(&self.session, &self.queue, &joined.claim).await?,
+            false => joined.claim.wait_until_first(&self.queue, self.session.done()).await?,
         };
         self.take(joined.claim, header)
     }
@@ -52,16 +56,17 @@ impl<K: Kv> Mutex<K> {
     /// [`Error::Locked`] when another session holds it; otherwise those of [`lock`](Mutex::lock).
     pub async fn try_lock(&mut self) -> Result<(), Error<K::Error>> {
         let joined = self.join().await?;
-        if !joined.first {
+        if !joined.is_first {
             joined.claim.withdraw().await?;
             return Err(Error::Locked);
         }
         self.take(joined.claim, joined.header)
     }
 
-    async fn join(&mut self) -> Result<crate::claim::Joined<K>, Error<K::Error>> {
+    /// Claims the session's key in the queue.
+    async fn join(&mut self) -> Result<Joined<K>, Error<K::Error>> {
         let joined = Claim::join(self.session.queue_key(&self.queue), &self.queue, None).await?;
-        // A lock held under an earlier key is lost.
+        // A new key proves that the key of an earlier acquisition was deleted, so that lock is lost.
         self.held.take_if(|held| held.revision != joined.claim.revision());
         Ok(joined)
     }
@@ -100,12 +105,13 @@ impl<K: Kv> Mutex<K> {
     /// A comparison that holds while the lock is held, for the transactions that it protects. `None` when the lock
     /// was not taken, which as a list of comparisons would always hold: prefer [`fence`](Mutex::fence).
     pub fn is_owner(&self) -> Option<Compare> {
-        self.held.as_ref().map(|held| ops::created_at(held.key.clone(), held.revision))
+        self.held.as_ref().map(|held| Compare::create_revision_eq(held.key.clone(), held.revision))
     }
 
     /// A comparison that holds only while the lock is held: also not before it was taken, or after its release.
     pub fn fence(&self) -> Compare {
-        self.is_owner().unwrap_or_else(|| ops::created_at(self.queue.clone(), -1))
+        // No key has a negative create revision, so the fallback never holds.
+        self.is_owner().unwrap_or_else(|| Compare::create_revision_eq(self.queue.clone(), -1))
     }
 
     /// The fencing token, which is higher for each later holder. `None` when the lock was not taken.

@@ -12,7 +12,7 @@ use futures::{
 };
 use oxetcd_api::{
     etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse},
-    mvccpb::{KeyValue, event::EventType},
+    mvccpb::KeyValue,
 };
 use std::{
     collections::VecDeque,
@@ -38,7 +38,7 @@ pub struct Observer<K: Kv> {
 
 impl<K: Kv> Observer<K> {
     pub(crate) fn new(kv: K, queue: Bytes) -> Self {
-        let state = State { kv, queue: queue.clone(), leader: None, ready: VecDeque::new() };
+        let state = ObserverState { kv, queue: queue.clone(), leader: None, ready: VecDeque::new() };
         let values = stream::unfold(state, |mut state| async move { Some((state.next().await, state)) });
         Observer { queue, values: values.boxed() }
     }
@@ -60,31 +60,28 @@ impl<K: Kv> Stream for Observer<K> {
     }
 }
 
-struct State<K: Kv> {
+struct ObserverState<K: Kv> {
     kv: K,
     queue: Bytes,
     /// Changes of the leader's key, once there is one.
     leader: Option<BoxStream<'static, Result<WatchResponse, K::Error>>>,
+    /// Values that were received, and not yet returned.
     ready: VecDeque<Proclamation>,
 }
 
-impl<K: Kv> State<K> {
+impl<K: Kv> ObserverState<K> {
     async fn next(&mut self) -> Result<Proclamation, Error<K::Error>> {
         loop {
             if let Some(ready) = self.ready.pop_front() {
                 return Ok(ready);
             }
             match self.leader.as_mut() {
-                None => self.find().await?,
+                None => self.find_leader().await?,
                 Some(changes) => match changes.next().await {
-                    Some(Ok(change)) => self.take(change),
-                    Some(Err(error)) => {
+                    Some(Ok(change)) => self.record(change),
+                    end => {
                         self.leader = None;
-                        return Err(Error::Store(error));
-                    }
-                    None => {
-                        self.leader = None;
-                        return Err(Error::WatchLost);
+                        return Err(end.and_then(Result::err).map_or(Error::WatchLost, Error::Store));
                     }
                 },
             }
@@ -92,7 +89,7 @@ impl<K: Kv> State<K> {
     }
 
     /// Looks up the leader, or waits until there is one.
-    async fn find(&mut self) -> Result<(), Error<K::Error>> {
+    async fn find_leader(&mut self) -> Result<(), Error<K::Error>> {
         let found = self.kv.range(ops::first(&self.queue)).await?;
         let header = found.header.unwrap_or_default();
         let first = match found.kvs.into_iter().next() {
@@ -112,13 +109,8 @@ impl<K: Kv> State<K> {
 
     /// The first candidate at revision `from` or later; `None` if that history is compacted.
     async fn wait_for_first(&mut self, from: i64) -> Result<Option<Proclamation>, Error<K::Error>> {
-        let whole = ops::all(&self.queue);
-        let request = WatchCreateRequest {
-            key: whole.key,
-            range_end: whole.range_end,
-            start_revision: from,
-            ..WatchCreateRequest::default()
-        };
+        let request =
+            WatchCreateRequest { start_revision: from, ..WatchCreateRequest::prefix(self.queue.clone()) };
         let mut changes = self.kv.watch(request);
         while let Some(change) = changes.next().await {
             let change = change?;
@@ -126,7 +118,7 @@ impl<K: Kv> State<K> {
                 return Ok(None);
             }
             let header = change.header.unwrap_or_default();
-            let put = change.events.into_iter().find(|event| event.r#type() == EventType::Put);
+            let put = change.events.into_iter().find(|event| event.is_put());
             if let Some(kv) = put.and_then(|event| event.kv) {
                 // A response's header has the revision of its last event; use this event's, so that later ones are not
                 // missed.
@@ -139,18 +131,15 @@ impl<K: Kv> State<K> {
         Err(Error::WatchLost)
     }
 
-    fn take(&mut self, change: WatchResponse) {
+    /// Queues the leader's new values. After a deletion or a compaction, the leader has to be looked up again.
+    fn record(&mut self, change: WatchResponse) {
         let header = change.header.unwrap_or_default();
         for event in change.events {
-            let deleted = event.r#type() == EventType::Delete;
-            match event.kv {
-                Some(kv) if !deleted => self.ready.push_back(Proclamation { header, kv }),
-                _ if deleted => {
-                    self.leader = None;
-                    return;
-                }
-                _ => {}
+            if event.is_delete() {
+                self.leader = None;
+                return;
             }
+            self.ready.extend(event.kv.map(|kv| Proclamation { header, kv }));
         }
         if change.compact_revision != 0 {
             self.leader = None;

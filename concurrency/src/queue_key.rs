@@ -18,16 +18,18 @@ use futures::{
 };
 use oxetcd_api::{
     LeaseId,
-    etcdserverpb::{ResponseHeader, TxnRequest, WatchCreateRequest},
-    mvccpb::event::EventType,
+    etcdserverpb::{Compare, PutRequest, RangeRequest, ResponseHeader, TxnRequest, WatchCreateRequest},
 };
 use std::{pin::pin, sync::Arc};
 
-/// The attempts for a failing delete; after that, the key expires with its lease.
+/// How often a failing delete is tried. After that, the key stays until its lease ends.
 const ATTEMPTS: usize = 10;
 
 /// Resolves when a session ends.
 pub(crate) type Done = Shared<oneshot::Receiver<()>>;
+
+/// The result of the first attempt to delete a key in the background.
+pub(crate) type DeleteOutcome<E> = oneshot::Receiver<Result<Option<ResponseHeader>, E>>;
 
 /// Why a key is deleted.
 #[derive(Clone, Copy)]
@@ -45,37 +47,38 @@ pub(crate) struct QueueKey<K> {
     pub(crate) key: Bytes,
     pub(crate) lease: LeaseId,
     pub(crate) ownership: Arc<Ownership>,
-    /// `None`: the lease is kept alive elsewhere, and others may claim keys with it, too.
+    /// The end of the session, or `None` if it is detached.
     pub(crate) done: Option<Done>,
 }
 
 impl<K: Kv> QueueKey<K> {
+    /// Whether the lease is kept alive elsewhere. Other clients may then claim the same key at any time.
+    pub(crate) fn is_detached(&self) -> bool {
+        self.done.is_none()
+    }
+
     /// Whether no local call wants the key created at `created`.
     fn is_unwanted(&self, created: i64) -> bool {
         self.ownership.is_unwanted(&self.key, created)
     }
 
     /// Deletes the key in the background, unless it is claimed again. Yields the first attempt's result.
-    pub(crate) fn clear(
-        &self,
-        at: KeyRevision,
-        removal: Removal,
-    ) -> oneshot::Receiver<Result<Option<ResponseHeader>, K::Error>> {
+    pub(crate) fn spawn_delete(&self, at: KeyRevision, removal: Removal) -> DeleteOutcome<K::Error> {
         let (sender, receiver) = oneshot::channel();
         let queue_key = self.clone();
         let work = async move {
             let mut sender = Some(sender);
             for attempt in 0..ATTEMPTS {
                 let is_awaited = || sender.as_ref().is_some_and(|sender| !sender.is_canceled());
-                let cleared = match removal {
-                    Removal::Withdrawal if attempt > 0 && queue_key.done.is_none() => {
-                        queue_key.withdraw_late(at).await
+                let deleted = match removal {
+                    Removal::Withdrawal if attempt > 0 && queue_key.is_detached() => {
+                        queue_key.repeat_withdrawal(at).await
                     }
                     _ => queue_key.delete(at, removal, is_awaited).await,
                 };
-                let failed = cleared.is_err();
+                let failed = deleted.is_err();
                 // The caller may be gone.
-                let _ = sender.take().map(|sender| sender.send(cleared));
+                let _ = sender.take().map(|sender| sender.send(deleted));
                 if !failed || !queue_key.is_unwanted(at.created) {
                     break;
                 }
@@ -87,11 +90,11 @@ impl<K: Kv> QueueKey<K> {
 
     /// Repeats a detached session's withdrawal, unless the key is first in its queue. By now the lease's owner may hold
     /// it through an official member or Go's client, whose claims of an existing key do not write.
-    async fn withdraw_late(&self, at: KeyRevision) -> Result<Option<ResponseHeader>, K::Error> {
+    async fn repeat_withdrawal(&self, at: KeyRevision) -> Result<Option<ResponseHeader>, K::Error> {
         let response = self.kv.withdraw_claim(ops::delete_waiting(self.key.clone(), at)).await?;
         if self.is_unwanted(at.created) {
             // If the key has stayed, later local calls must treat it as another client's.
-            self.ownership.gone(&self.key, at.created);
+            self.ownership.record_deletion(&self.key, at.created);
         }
         Ok(response.header)
     }
@@ -111,45 +114,44 @@ impl<K: Kv> QueueKey<K> {
                 Removal::Release => self.kv.txn(request).await?,
                 Removal::Withdrawal => self.kv.withdraw_claim(request).await?,
             };
-            let found = ops::range_of(response.responses.first()).and_then(|range| range.kvs.first());
+            let found = ops::found_key(&response);
             let Some(found) = found.filter(|kv| kv.create_revision == at.created) else {
-                self.ownership.gone(&self.key, at.created);
+                self.ownership.record_deletion(&self.key, at.created);
                 return Ok(response.header);
             };
-            let unclaimed = self.done.is_some() || matches!(removal, Removal::Release) && is_awaited();
-            if !unclaimed || !self.is_unwanted(at.created) {
+            let may_retry = !self.is_detached() || matches!(removal, Removal::Release) && is_awaited();
+            if !may_retry || !self.is_unwanted(at.created) {
                 return Ok(response.header);
             }
-            at.changed = found.mod_revision;
+            at.modified = found.mod_revision;
         }
     }
 
-    /// Whether the key created at `created` is still there. Call it only after all older keys of the queue are gone.
-    pub(crate) async fn still_exists(&self, created: i64) -> Result<Option<ResponseHeader>, K::Error> {
-        let found = self.kv.read_claim(ops::get(self.key.clone())).await?;
+    /// Confirms that the key created at `created` still exists, and that no withdrawal can delete it any more.
+    /// Returns `None` if the key is gone. Call it only after all older keys of the queue are gone.
+    pub(crate) async fn confirm(&self, created: i64) -> Result<Option<ResponseHeader>, K::Error> {
+        let found = self.kv.read_claim(RangeRequest::key(self.key.clone())).await?;
         let Some(kv) = found.kvs.first().filter(|kv| kv.create_revision == created) else { return Ok(None) };
-        // Local claimants leave the key alone. Version 1 shows that there has been no other, since every claim writes.
-        // A later one finds the key first in its queue, and so never withdraws it: see `docs/design/locks.md`.
-        if self.done.is_some() || kv.version == 1 {
+        // Other calls of this session see this claim, and so leave the key alone. In a detached session, version 1
+        // proves that there has been no other claim, since every claim writes. A later claim finds the key first
+        // in its queue, and so never withdraws it: see `docs/design/locks.md`.
+        if !self.is_detached() || kv.version == 1 {
             return Ok(Some(found.header.unwrap_or_default()));
         }
         // Another client with the same lease may have claimed the waiting key, and delete it when it gives up. Touching
         // the key makes that conditional delete fail.
-        let request = TxnRequest {
-            compare: vec![ops::created_at(self.key.clone(), created)],
-            success: vec![ops::op_touch(self.key.clone())],
-            failure: Vec::new(),
-        };
+        let request = TxnRequest::when([Compare::create_revision_eq(self.key.clone(), created)])
+            .and_then(ops::touch(self.key.clone()));
         let response = self.kv.txn(request).await?;
         let header = response.header.unwrap_or_default();
         if response.succeeded {
-            self.ownership.changed(&self.key, KeyRevision { created, changed: header.revision });
+            self.ownership.record_write(&self.key, KeyRevision { created, modified: header.revision });
         }
         Ok(response.succeeded.then_some(header))
     }
 
     /// Writes a new value to the key created at `created`. Never overwrites a value written after the caller stopped
-    /// waiting, which `wanted` reports.
+    /// waiting, which `is_awaited` reports.
     ///
     /// # Errors
     /// [`Error::NotLeader`] when the key is gone; [`Error::Canceled`] when the caller has stopped waiting; any error of
@@ -158,45 +160,47 @@ impl<K: Kv> QueueKey<K> {
         &self,
         mut at: KeyRevision,
         value: Bytes,
-        wanted: impl Fn() -> bool,
+        is_awaited: impl Fn() -> bool,
     ) -> Result<ResponseHeader, Error<K::Error>> {
-        while wanted() {
-            let put = ops::op_put(self.key.clone(), value.clone(), self.lease);
+        while is_awaited() {
+            let put = PutRequest::new(self.key.clone(), value.clone()).with_lease(self.lease);
             let response = self.kv.txn(ops::change_as_of(self.key.clone(), at, put)).await?;
             let header = response.header.unwrap_or_default();
             if response.succeeded {
-                self.ownership.changed(&self.key, KeyRevision { changed: header.revision, ..at });
+                self.ownership.record_write(&self.key, KeyRevision { modified: header.revision, ..at });
                 return Ok(header);
             }
-            let found = ops::range_of(response.responses.first()).and_then(|range| range.kvs.first());
+            let found = ops::found_key(&response);
             let Some(found) = found.filter(|kv| kv.create_revision == at.created) else {
-                self.ownership.gone(&self.key, at.created);
+                self.ownership.record_deletion(&self.key, at.created);
                 return Err(Error::NotLeader);
             };
-            at.changed = found.mod_revision;
-            if self.done.is_none() {
-                self.ownership.changed_by_other(&self.key, at);
+            at.modified = found.mod_revision;
+            if self.is_detached() {
+                self.ownership.record_foreign_write(&self.key, at);
             }
         }
         Err(Error::Canceled)
     }
 
-    /// The response to a claim was lost. Its key may exist, or appear later, without an owner: until the session ends,
-    /// the key is deleted whenever it appears, unless a local call wants it.
+    /// Handles a claim whose response was lost. Its key may exist, or appear later, without an owner. So until the
+    /// session ends, a task deletes the key whenever it appears, unless a local call wants it. A detached session
+    /// cannot do that, because the key may be another client's.
     pub(crate) fn mark_uncertain(&self) {
         let Some(done) = self.done.clone() else { return };
-        if self.ownership.mark_uncertain(&self.key, true) {
+        if self.ownership.mark_uncertain(&self.key) {
+            // The task is running already, but may have spared the key because of the claim that has now ended.
             return self.spawn_cleanup();
         }
         let queue_key = self.clone();
         let work = async move {
             select(pin!(queue_key.clean_up_on_put()), done).await;
-            queue_key.ownership.mark_uncertain(&queue_key.key, false);
+            queue_key.ownership.clear_uncertain(&queue_key.key);
         };
         self.kv.spawn(work.boxed());
     }
 
-    /// Deletes the key if it exists and no local call wants it.
+    /// Deletes the key in the background, if it exists and no local call wants it.
     pub(crate) fn spawn_cleanup(&self) {
         let queue_key = self.clone();
         let work = async move {
@@ -209,18 +213,19 @@ impl<K: Kv> QueueKey<K> {
         self.kv.spawn(work.boxed());
     }
 
-    /// Returns the revision up to which nothing is left to delete.
+    /// Deletes the key if no local call wants it. Returns the revision up to which nothing is left to delete.
     async fn delete_unwanted(&self) -> Result<i64, K::Error> {
-        let found = self.kv.range(ops::get(self.key.clone())).await?;
+        let found = self.kv.range(RangeRequest::key(self.key.clone())).await?;
         if let Some(kv) = found.kvs.first()
             && self.is_unwanted(kv.create_revision)
         {
-            let at = KeyRevision { created: kv.create_revision, changed: kv.mod_revision };
+            let at = KeyRevision { created: kv.create_revision, modified: kv.mod_revision };
             self.delete(at, Removal::Withdrawal, || false).await?;
         }
         Ok(found.header.unwrap_or_default().revision)
     }
 
+    /// Deletes the key each time it is put while no local call wants it. Returns only if that keeps failing.
     async fn clean_up_on_put(&self) {
         let mut failures = 0;
         while failures < ATTEMPTS {
@@ -236,7 +241,7 @@ impl<K: Kv> QueueKey<K> {
             };
             let mut changes = self.kv.watch(request);
             while let Some(Ok(change)) = changes.next().await {
-                let puts = change.events.iter().filter(|event| event.r#type() == EventType::Put);
+                let puts = change.events.iter().filter(|event| event.is_put());
                 let is_unwanted =
                     puts.flat_map(|event| &event.kv).any(|kv| self.is_unwanted(kv.create_revision));
                 if change.compact_revision != 0 || is_unwanted {

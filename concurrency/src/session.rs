@@ -25,28 +25,28 @@ use std::{
 pub struct Session<K> {
     kv: K,
     lease: LeaseId,
-    /// `None`: the lease is kept alive elsewhere.
+    /// `None` in a detached session, whose lease is kept alive elsewhere.
     keep_alive: Option<Arc<KeepAlive>>,
     ownership: Arc<Ownership>,
 }
 
 /// The state shared by the renewal task and the handles.
 struct KeepAlive {
-    alive: Arc<Alive>,
-    /// Taken, and so dropped, to stop the task.
+    validity: Arc<Validity>,
+    /// Dropping this sender stops the renewal task.
     stop: Mutex<Option<oneshot::Sender<()>>>,
     done: Done,
 }
 
-/// The time until which the lease is certainly valid.
-struct Alive(Mutex<Option<Instant>>);
+/// The time until which the lease is certainly valid, or `None` once it is no longer renewed.
+struct Validity(Mutex<Option<Instant>>);
 
-impl Alive {
+impl Validity {
     fn set(&self, until: Option<Instant>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = until;
     }
 
-    fn at(&self, now: Instant) -> bool {
+    fn covers(&self, now: Instant) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|until| now < until)
     }
 }
@@ -72,7 +72,7 @@ impl<K: Kv> Session<K> {
     /// renewal was sent, even if the process was paused. `true` may be outdated a moment later. Always `true` for a
     /// [`detached`](Session::detached) session.
     pub fn is_alive(&self) -> bool {
-        self.keep_alive.as_ref().is_none_or(|keep_alive| keep_alive.alive.at(self.kv.now()))
+        self.keep_alive.as_ref().is_none_or(|keep_alive| keep_alive.validity.covers(self.kv.now()))
     }
 
     /// Resolves when the lease is no longer renewed: it has ended, could not be renewed in time, or was
@@ -90,7 +90,7 @@ impl<K: Kv> Session<K> {
     /// Stops the renewals and leaves the lease to its TTL, or to another owner.
     pub fn orphan(&self) -> LeaseId {
         if let Some(keep_alive) = &self.keep_alive {
-            keep_alive.alive.set(None);
+            keep_alive.validity.set(None);
             keep_alive.stop.lock().unwrap_or_else(PoisonError::into_inner).take();
         }
         self.lease
@@ -100,11 +100,11 @@ impl<K: Kv> Session<K> {
 impl<K: Kv> Session<K> {
     /// This session's key in a queue.
     pub(crate) fn queue_key(&self, queue: &Bytes) -> QueueKey<K> {
-        self.handle_of(&ops::key_of(queue, self.lease))
+        self.key_handle(&ops::key_of(queue, self.lease))
     }
 
     /// The handle of an existing queue key.
-    pub(crate) fn handle_of(&self, key: &Bytes) -> QueueKey<K> {
+    pub(crate) fn key_handle(&self, key: &Bytes) -> QueueKey<K> {
         QueueKey {
             kv: self.kv.clone(),
             key: key.clone(),
@@ -121,7 +121,9 @@ impl<K: Kv> Session<K> {
         revision: i64,
         value: Bytes,
     ) -> Result<ResponseHeader, Error<K::Error>> {
-        self.handle_of(key).set_value(self.ownership.revision_of(key, revision), value, || true).await
+        // The write runs in the caller's own future, so it is awaited for as long as it runs.
+        let is_awaited = || true;
+        self.key_handle(key).set_value(self.ownership.revision_of(key, revision), value, is_awaited).await
     }
 
     /// Releases the key created at `revision`, even if the future is dropped. If another call of this session has
@@ -134,8 +136,9 @@ impl<K: Kv> Session<K> {
         if !self.ownership.release(key, revision) {
             return Ok(None);
         }
-        let cleared = self.handle_of(key).clear(self.ownership.revision_of(key, revision), Removal::Release);
-        Ok(cleared.await.map_err(|_| Error::Canceled)??)
+        let deleted =
+            self.key_handle(key).spawn_delete(self.ownership.revision_of(key, revision), Removal::Release);
+        Ok(deleted.await.map_err(|_| Error::Canceled)??)
     }
 }
 
@@ -157,11 +160,11 @@ impl<K: Leases> Session<K> {
     pub async fn with_lease(kv: K, lease: LeaseId) -> Result<Self, Error<K::Error>> {
         let mut renewals = kv.keep_alive(lease);
         let first = renewals.next().await.ok_or(Error::SessionExpired)?;
-        let alive = Arc::new(Alive(Mutex::new(Some(first.valid_until))));
+        let validity = Arc::new(Validity(Mutex::new(Some(first.valid_until))));
         let (stop, stopped) = oneshot::channel();
         let (ended, done) = oneshot::channel();
-        kv.spawn(keep(renewals, alive.clone(), stopped, ended).boxed());
-        let keep_alive = KeepAlive { alive, stop: Mutex::new(Some(stop)), done: done.shared() };
+        kv.spawn(record_renewals(renewals, validity.clone(), stopped, ended).boxed());
+        let keep_alive = KeepAlive { validity, stop: Mutex::new(Some(stop)), done: done.shared() };
         Ok(Session { kv, lease, keep_alive: Some(Arc::new(keep_alive)), ownership: Arc::default() })
     }
 
@@ -177,16 +180,16 @@ impl<K: Leases> Session<K> {
 }
 
 /// Records renewals until their stream ends or the session no longer needs them.
-async fn keep(
+async fn record_renewals(
     mut renewals: BoxStream<'static, crate::Renewal>,
-    alive: Arc<Alive>,
+    validity: Arc<Validity>,
     mut stopped: oneshot::Receiver<()>,
     ended: oneshot::Sender<()>,
 ) {
     while let Either::Left((Some(renewal), _)) = select(renewals.next(), &mut stopped).await {
-        alive.set(Some(renewal.valid_until));
+        validity.set(Some(renewal.valid_until));
     }
-    alive.set(None);
+    validity.set(None);
     drop(renewals);
     drop(ended);
 }

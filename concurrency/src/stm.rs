@@ -8,7 +8,10 @@ use crate::{Error, Kv, ops};
 use bytes::Bytes;
 use oxetcd_api::{
     LeaseId,
-    etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest, TxnResponse, compare::CompareResult},
+    etcdserverpb::{
+        Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
+        compare::CompareResult,
+    },
     mvccpb::KeyValue,
 };
 use std::{
@@ -18,8 +21,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// Runs in a row that a compaction may overtake. The limit ends a function that always takes longer than history is kept.
-const OVERTAKEN_RUNS_MAX: usize = 10;
+/// How many runs in a row may lose their snapshot to a compaction. Without a limit, a function that takes longer
+/// than the history is kept would run forever.
+const MAX_COMPACTED_RUNS: usize = 10;
 
 /// The isolation level of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -66,16 +70,16 @@ pub struct Stm<K> {
 struct Attempt {
     reads: BTreeMap<Bytes, Option<KeyValue>>,
     /// Values at revision `base` that the failed commit has prefetched.
-    known: BTreeMap<Bytes, Option<KeyValue>>,
+    prefetched: BTreeMap<Bytes, Option<KeyValue>>,
     writes: BTreeMap<Bytes, Write>,
-    /// The snapshot revision; 0 until the first read.
+    /// The snapshot revision. It is 0 until the first read, which in a request means the current revision.
     base: i64,
-    /// Lowest revision at which anything was read.
-    first: Option<i64>,
+    /// A key that is only written conflicts if it has changed after this revision. `None` until the first read.
+    lowest_read_revision: Option<i64>,
     /// The keys whose last read has failed. The commit could not validate what the run has assumed about them.
     failed: BTreeSet<Bytes>,
     /// A read has failed, because `base` was compacted.
-    is_overtaken: bool,
+    is_compacted: bool,
 }
 
 enum Write {
@@ -116,7 +120,7 @@ where
     Fut: Future<Output = Result<T, E>>,
 {
     let mut attempt = Attempt::default();
-    let mut overtaken_runs = 0;
+    let mut compacted_runs = 0;
     loop {
         let stm = Stm {
             kv: kv.clone(),
@@ -126,13 +130,14 @@ where
         };
         let value = {
             let outcome = body(stm.handle()).await;
-            overtaken_runs = if stm.attempt().is_overtaken { overtaken_runs + 1 } else { 0 };
-            if (1..OVERTAKEN_RUNS_MAX).contains(&overtaken_runs) {
+            compacted_runs = if stm.attempt().is_compacted { compacted_runs + 1 } else { 0 };
+            if (1..MAX_COMPACTED_RUNS).contains(&compacted_runs) {
                 attempt = Attempt::default();
                 continue;
             }
             outcome?
         };
+        // The body has ignored a failed read. The commit could not validate what the body has assumed instead.
         let failed = stm.attempt().failed.pop_first();
         if let Some(key) = failed {
             stm.fetch(key).await?;
@@ -140,15 +145,16 @@ where
             continue;
         }
         match stm.commit().await? {
-            Outcome::Committed(response) => return Ok(Committed { value, response }),
-            Outcome::Again(next) => attempt = next,
+            CommitOutcome::Committed(response) => return Ok(Committed { value, response }),
+            CommitOutcome::Conflict(next) => attempt = next,
         }
     }
 }
 
-enum Outcome {
+enum CommitOutcome {
     Committed(TxnResponse),
-    Again(Attempt),
+    /// The next attempt, with what the failed commit has prefetched.
+    Conflict(Attempt),
 }
 
 impl<K: Kv> Stm<K> {
@@ -202,6 +208,7 @@ impl<K: Kv> Stm<K> {
         self.attempt().writes.insert(key.into(), Write::Delete);
     }
 
+    /// Reads a key from the read set, from the prefetched keys or from the store, and adds it to the read set.
     async fn fetch(&self, key: Bytes) -> Result<Option<KeyValue>, Error<K::Error>> {
         let _one_at_a_time = self.reading.lock().await;
         let base = {
@@ -209,50 +216,49 @@ impl<K: Kv> Stm<K> {
             if let Some(read) = attempt.reads.get(&key) {
                 return Ok(read.clone());
             }
-            if let Some(known) = attempt.known.remove(&key) {
+            if let Some(known) = attempt.prefetched.remove(&key) {
                 let base = attempt.base;
-                attempt.note(key, known.clone(), base);
+                attempt.record_read(key, known.clone(), base);
                 return Ok(known);
             }
             attempt.base
         };
         let snapshot = self.isolation.reads_snapshot();
         let revision = if snapshot { base } else { 0 };
-        let request = RangeRequest { revision, serializable: !snapshot, ..ops::get(key.clone()) };
+        let request = RangeRequest { revision, serializable: !snapshot, ..RangeRequest::key(key.clone()) };
         let response = self.kv.range(request).await.inspect_err(|error| {
             let mut attempt = self.attempt();
             attempt.failed.insert(key.clone());
-            attempt.is_overtaken |= self.kv.is_compacted_error(error);
+            attempt.is_compacted |= self.kv.is_compacted_error(error);
         })?;
-        let now = response.header.map_or(0, |header| header.revision);
+        let now = response.revision();
         let found = response.kvs.into_iter().next();
-        self.attempt().note(key, found.clone(), if revision == 0 { now } else { revision });
+        self.attempt().record_read(key, found.clone(), if revision == 0 { now } else { revision });
         Ok(found)
     }
 
     /// Commits, or returns the next attempt with the read set prefetched.
-    async fn commit(&self) -> Result<Outcome, Error<K::Error>> {
+    async fn commit(&self) -> Result<CommitOutcome, Error<K::Error>> {
         let snapshot = self.isolation.reads_snapshot();
         let (request, keys) = {
             let attempt = self.attempt();
             let keys: Vec<Bytes> = attempt.reads.keys().filter(|_| snapshot).cloned().collect();
-            let again = keys.iter().map(|key| ops::op_range(ops::get(key.clone()))).collect();
+            let again = keys.iter().map(|key| RangeRequest::key(key.clone()).into()).collect();
             let compare = attempt.conflicts(self.isolation);
             (TxnRequest { compare, success: attempt.write_ops(), failure: again }, keys)
         };
         let response = self.kv.txn(request).await?;
         if response.succeeded {
-            return Ok(Outcome::Committed(response));
+            return Ok(CommitOutcome::Committed(response));
         }
         let mut next = Attempt::default();
         if snapshot {
-            next.base = response.header.map_or(0, |header| header.revision);
-            for (key, reply) in keys.into_iter().zip(&response.responses) {
-                let found = ops::range_of(Some(reply)).and_then(|range| range.kvs.first()).cloned();
-                next.known.insert(key, found);
+            next.base = response.revision();
+            for (key, range) in keys.into_iter().zip(response.ranges()) {
+                next.prefetched.insert(key, range.kvs.first().cloned());
             }
         }
-        Ok(Outcome::Again(next))
+        Ok(CommitOutcome::Conflict(next))
     }
 }
 
@@ -267,11 +273,12 @@ impl Write {
 
 impl Attempt {
     /// Records a read at `revision`.
-    fn note(&mut self, key: Bytes, found: Option<KeyValue>, revision: i64) {
+    fn record_read(&mut self, key: Bytes, found: Option<KeyValue>, revision: i64) {
         if self.base == 0 {
             self.base = revision;
         }
-        self.first = Some(self.first.map_or(revision, |first| first.min(revision)));
+        self.lowest_read_revision =
+            Some(self.lowest_read_revision.map_or(revision, |first| first.min(revision)));
         self.failed.remove(&key);
         self.reads.insert(key, found);
     }
@@ -280,11 +287,11 @@ impl Attempt {
     fn conflicts(&self, isolation: Isolation) -> Vec<Compare> {
         let read = self.reads.iter().map(|(key, found)| {
             let revision = found.as_ref().map_or(0, |kv| kv.mod_revision);
-            ops::changed(key.clone(), CompareResult::Equal, revision)
+            Compare::mod_revision_eq(key.clone(), revision)
         });
         let written = self.writes.keys().filter_map(|key| {
             // Without a read there is no snapshot to conflict with.
-            Some(ops::changed(key.clone(), CompareResult::Less, self.first? + 1))
+            Some(ops::compare_mod_revision(key.clone(), CompareResult::Less, self.lowest_read_revision? + 1))
         });
         match isolation {
             Isolation::SerializableSnapshot => read.chain(written).collect(),
@@ -295,8 +302,8 @@ impl Attempt {
 
     fn write_ops(&self) -> Vec<RequestOp> {
         let op = |(key, write): (&Bytes, &Write)| match write {
-            Write::Put(value, lease) => ops::op_put(key.clone(), value.clone(), *lease),
-            Write::Delete => ops::op_delete(key.clone()),
+            Write::Put(value, lease) => PutRequest::new(key.clone(), value.clone()).with_lease(*lease).into(),
+            Write::Delete => DeleteRangeRequest::key(key.clone()).into(),
         };
         self.writes.iter().map(op).collect()
     }

@@ -86,11 +86,11 @@ pub enum MemoryError {
 /// ```
 #[derive(Clone)]
 pub struct MemoryKv {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<SharedStore>>,
     spawn: Arc<dyn Fn(BoxFuture<'static, ()>) + Send + Sync>,
 }
 
-struct State {
+struct SharedStore {
     history: History,
     /// Streams to wake after a change.
     listeners: Vec<mpsc::Sender<()>>,
@@ -99,14 +99,15 @@ struct State {
 impl MemoryKv {
     /// An empty store. `spawn` runs a future in the background; what it returns is dropped.
     pub fn new<T>(spawn: impl Fn(BoxFuture<'static, ()>) -> T + Send + Sync + 'static) -> Self {
-        let state = State { history: History::new(), listeners: Vec::new() };
+        let state = SharedStore { history: History::new(), listeners: Vec::new() };
         MemoryKv { state: Arc::new(Mutex::new(state)), spawn: Arc::new(move |work| drop(spawn(work))) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SharedStore> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns a future that applies `change`, and wakes all watches and renewals.
     fn change<T>(&self, change: impl FnOnce(&mut History) -> T + Send + 'static) -> BoxFuture<'static, T> {
         let this = self.clone();
         lazy(move |_| {
@@ -120,7 +121,7 @@ impl MemoryKv {
         .boxed()
     }
 
-    /// Yields at once, and after changes.
+    /// Returns a stream that yields at once, and then after changes of the store.
     fn wake_ups(&self) -> BoxStream<'static, ()> {
         let (listener, changes) = mpsc::channel(0);
         self.state().listeners.push(listener);

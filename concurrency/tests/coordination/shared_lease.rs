@@ -1,7 +1,9 @@
 //! Every interleaving of calls that share a lease and know nothing of each other, as those of the Lock service do.
 //!
 //! Another lease holds the lock at first. An event is its release, a request that reaches the store, or a call that is
-//! dropped. Only the reads that look for predecessors are answered at once: delaying one just delays the call's next request.
+//! dropped. Only the reads that look for predecessors are served at once: delaying one just delays the call's next request.
+//!
+//! The design's proof cites these tests for being exhaustive, which the simulation's random search is not.
 
 use futures::{
     FutureExt,
@@ -19,38 +21,38 @@ use proptest::prelude::*;
 use std::sync::{Arc, Mutex as StdMutex, mpsc};
 
 type Event = Box<dyn FnOnce() + Send>;
-type Answer<T> = BoxFuture<'static, Result<T, MemoryError>>;
+type Response<T> = BoxFuture<'static, Result<T, MemoryError>>;
 
 /// A store whose requests wait until the test picks them.
 #[derive(Clone)]
-struct Gated {
+struct SteppedKv {
     store: MemoryKv,
     events: Arc<StdMutex<Vec<Event>>>,
     /// Reports version 1 for every key, so that no hand-over writes.
     hides_claims: bool,
 }
 
-fn now<T>(answer: Answer<T>) -> T {
-    answer.now_or_never().expect("the store answers at once").expect("the leases live")
+fn now<T>(response: Response<T>) -> T {
+    response.now_or_never().expect("the store responds at once").expect("the leases live")
 }
 
-impl Gated {
+impl SteppedKv {
     /// Offers `request` as an event. It stays on offer when its caller is dropped.
     fn later<T: Send + 'static>(
         &self,
-        request: impl FnOnce(MemoryKv) -> Answer<T> + Send + 'static,
-    ) -> Answer<T> {
-        let (sender, answer) = oneshot::channel();
+        request: impl FnOnce(MemoryKv) -> Response<T> + Send + 'static,
+    ) -> Response<T> {
+        let (sender, response) = oneshot::channel();
         let store = self.store.clone();
         self.events.lock().unwrap().push(Box::new(move || drop(sender.send(now(request(store))))));
-        answer.map(|answer| Ok(answer.expect("every event happens"))).boxed()
+        response.map(|response| Ok(response.expect("every event happens"))).boxed()
     }
 }
 
-impl Kv for Gated {
+impl Kv for SteppedKv {
     type Error = MemoryError;
 
-    fn range(&self, request: RangeRequest) -> Answer<RangeResponse> {
+    fn range(&self, request: RangeRequest) -> Response<RangeResponse> {
         if !request.range_end.is_empty() {
             return self.store.range(request);
         }
@@ -63,7 +65,7 @@ impl Kv for Gated {
         .boxed()
     }
 
-    fn txn(&self, request: TxnRequest) -> Answer<TxnResponse> {
+    fn txn(&self, request: TxnRequest) -> Response<TxnResponse> {
         self.later(|store| store.txn(request))
     }
 
@@ -85,8 +87,8 @@ enum Call {
 
 impl Call {
     /// The fencing token, if the call succeeds.
-    async fn run(self, session: Session<Gated>) -> Option<i64> {
-        let (mut mutex, mut election) = (Mutex::new(&session, "line"), Election::new(&session, "line"));
+    async fn run(self, session: Session<SteppedKv>) -> Option<i64> {
+        let (mut mutex, mut election) = (Mutex::new(&session, "lock"), Election::new(&session, "lock"));
         match self {
             Call::Lock => mutex.lock().await.ok()?,
             Call::Try => mutex.try_lock().await.ok()?,
@@ -101,9 +103,9 @@ impl Call {
 fn interleave(calls: &[Call], hides_claims: bool, mut pick: impl FnMut(usize) -> usize) -> Option<i64> {
     let (spawn, spawned) = mpsc::channel();
     let store = MemoryKv::new(move |work| drop(spawn.send(work)));
-    let kv = Gated { store: store.clone(), events: Arc::default(), hides_claims };
+    let kv = SteppedKv { store: store.clone(), events: Arc::default(), hides_claims };
     let (before, shared) = (now(store.grant(60)), now(store.grant(60)));
-    now(store.txn(TxnRequest::default().and_then(PutRequest::new("line/before", "").with_lease(before))));
+    now(store.txn(TxnRequest::default().and_then(PutRequest::new("lock/before", "").with_lease(before))));
     drop(kv.later(move |store| store.revoke(before)));
     let fences = Arc::new(StdMutex::new(Vec::<i64>::new()));
     for (number, call) in calls.iter().enumerate() {
@@ -121,7 +123,7 @@ fn interleave(calls: &[Call], hides_claims: bool, mut pick: impl FnMut(usize) ->
             pool.spawner().spawn(work).unwrap();
             continue;
         }
-        let queue = now(store.range(RangeRequest::prefix("line/")));
+        let queue = now(store.range(RangeRequest::prefix("lock/")));
         let first = queue.kvs.iter().map(|kv| kv.create_revision).min();
         if fences.lock().unwrap().iter().any(|fence| Some(*fence) != first) {
             return None;
