@@ -36,8 +36,8 @@ struct Revision {
 impl Revision {
     fn delete(&mut self, kv: &KeyValue) {
         let tombstone = KeyValue { key: kv.key.clone(), mod_revision: self.number, ..KeyValue::default() };
-        let prev_kv = self.keys.remove(&kv.key);
-        self.events.push(Event { r#type: EventType::Delete.into(), kv: Some(tombstone), prev_kv });
+        self.keys.remove(&kv.key);
+        self.events.push(Event { r#type: EventType::Delete.into(), kv: Some(tombstone), prev_kv: None });
     }
 
     /// The header of a response while this revision is being built. The revision advances only once it has a change.
@@ -202,7 +202,7 @@ impl History {
             version: before.map_or(1, |kv| kv.version + 1),
         };
         let prev_kv = next.keys.insert(put.key.clone(), kv.clone());
-        next.events.push(Event { r#type: EventType::Put.into(), kv: Some(kv), prev_kv: prev_kv.clone() });
+        next.events.push(Event { r#type: EventType::Put.into(), kv: Some(kv), prev_kv: None });
         Ok(PutResponse { header: next.header(), prev_kv: prev_kv.filter(|_| put.prev_kv) })
     }
 
@@ -251,10 +251,11 @@ impl History {
         let seen = self.revisions.partition_point(|revision| revision.number < watch.start_revision);
         let unseen = self.revisions[seen..].iter().flat_map(|revision| &revision.events);
         let mut events: Vec<_> = unseen.filter(is_wanted).cloned().collect();
-        for event in &mut events {
-            // etcd reads the previous value at the revision before the event, which may be compacted.
-            if !watch.prev_kv || event.revision() <= self.compacted {
-                event.prev_kv = None;
+        for event in events.iter_mut().filter(|_| watch.prev_kv) {
+            // Unless the event creates its key, etcd reads the key at the revision before, which may be compacted.
+            let is_creation = event.kv.as_ref().is_some_and(|kv| kv.create_revision == kv.mod_revision);
+            if !is_creation && event.revision() > self.compacted {
+                event.prev_kv = self.revisions[event.revision() as usize - 2].keys.get(event.key()).cloned();
             }
         }
         watch.start_revision = watch.start_revision.max(self.revision() + 1);

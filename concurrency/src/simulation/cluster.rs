@@ -122,7 +122,7 @@ impl Cluster {
     ///
     /// Afterwards, delayed writes have been applied, paused clients have resumed, watches have caught up, and
     /// leases that nobody renews have expired. If a client never becomes idle, for example because it polls,
-    /// the wait ends a minute after the current pauses and TTLs have run out.
+    /// the wait ends a minute after the current delays, pauses and TTLs have run out.
     pub async fn settle(&self) {
         let settled = self.world().settle();
         _ = settled.await;

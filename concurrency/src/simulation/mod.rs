@@ -62,7 +62,7 @@ use proptest::test_runner::{Config, TestCaseError, TestError, TestRunner};
 use schedule::Decider;
 use std::{cell::RefCell, panic::Location};
 
-const DEFAULT_CASES: u32 = 1000;
+const DEFAULT_CASES: u32 = 2000;
 const DEFAULT_MAX_STEPS: u64 = 100_000;
 const MAX_SHRINK_RUNS: u32 = 5000;
 
@@ -103,7 +103,7 @@ impl Simulation {
         self
     }
 
-    /// Sets the number of schedules to try; the default is 1,000. The variable `PROPTEST_CASES` overrides it.
+    /// Sets the number of schedules to try; the default is 2,000. The variable `PROPTEST_CASES` overrides it.
     pub fn cases(mut self, cases: u32) -> Self {
         self.cases = cases;
         self

@@ -21,8 +21,8 @@ pub enum Fault {
     LostRequest,
     /// The store applies a write, but the call fails.
     LostResponse,
-    /// A call fails, and the store applies its write up to five seconds later, possibly after later calls of the
-    /// same client.
+    /// A call fails, and the store applies its write later: possibly after later calls of the same client, or after
+    /// the client's leases have expired.
     DelayedWrite,
     /// A request, a response or a watch's events take up to five seconds, but arrive. A lease may also expire
     /// that much later than its TTL, as after a leader election.
@@ -59,8 +59,9 @@ pub(super) const DURATIONS_MS: [u64; 12] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 
 /// How many of [`DURATIONS_MS`] the delays of a healthy cluster use. Together they stay below the shortest TTL.
 const MESSAGE_DELAYS: u64 = 8;
 const TASK_DELAYS: u64 = 5;
-/// The most faults in one run. The limit lets a client that retries succeed in the end.
-const MAX_FAULTS: u64 = 8;
+/// The most faults in one run. The limit lets a client that retries succeed in the end. Most bugs need only one or
+/// two faults, and further faults tend to hide them.
+const FAULT_LIMITS: [u64; 7] = [1, 1, 1, 2, 2, 4, 8];
 
 /// The kind of a decision point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -194,11 +195,11 @@ impl Profile {
     fn new(seed: u64, enabled: &[Fault]) -> Self {
         let mut random = Random(seed);
         let certain = (!enabled.is_empty()).then(|| random.pick(enabled));
-        let faults = enabled.iter().copied().filter(|fault| random.one_in(4) || certain == Some(*fault));
+        let faults = enabled.iter().copied().filter(|fault| random.one_in(5) || certain == Some(*fault));
         Profile {
             faults: faults.collect(),
-            fault_interval: random.pick(&[2, 4, 8, 16, 32, 128, 512]),
-            faults_left: 1 + random.next() % MAX_FAULTS,
+            fault_interval: random.pick(&[2, 4, 8, 8, 16, 32, 128, 512]),
+            faults_left: random.pick(&FAULT_LIMITS),
             delay_interval: random.pick(&[2, 2, 4, 16, 128]),
             delays: 1 + random.next() % MESSAGE_DELAYS,
             seed: random.next(),
@@ -211,14 +212,16 @@ impl Profile {
             random = Random(random.next() ^ part);
         }
         let candidates = possible.iter().copied().filter(|fault| self.faults.contains(fault));
-        let drawn: Vec<_> = candidates.filter(|_| random.one_in(self.fault_interval)).collect();
+        // Wake-ups are frequent, and a fault there is often the same as a fault at the next request.
+        let interval = self.fault_interval * if point.site == Site::WakeUp { 4 } else { 1 };
+        let drawn: Vec<_> = candidates.filter(|_| random.one_in(interval)).collect();
         if self.faults_left > 0 && !drawn.is_empty() {
             self.faults_left -= 1;
             let fault = random.pick(&drawn);
+            let beyond_ttl_ms = longest_ttl_ms + random.pick(&[100, 1000, 5000, longest_ttl_ms + 5000]);
             let duration_ms = match fault {
-                Fault::Pause | Fault::LostRenewals if !random.one_in(3) => {
-                    longest_ttl_ms + random.pick(&[100, 1000, 5000, longest_ttl_ms + 5000])
-                }
+                Fault::Pause | Fault::LostRenewals if !random.one_in(4) => beyond_ttl_ms,
+                Fault::DelayedWrite if longest_ttl_ms > 0 && random.one_in(2) => beyond_ttl_ms,
                 Fault::SlowMessage => random.pick(&DURATIONS_MS[MESSAGE_DELAYS as usize..]),
                 _ => random.pick(&DURATIONS_MS),
             };

@@ -308,7 +308,10 @@ impl World {
     pub(super) fn settle(&mut self) -> oneshot::Receiver<()> {
         self.decider.stop_faults();
         let pauses = self.clients.iter().map(|client| client.paused_until);
-        let recovered = pauses.chain(self.leases.values().map(Lease::deadline)).fold(self.now, Duration::max);
+        let messages = self.queue.iter().filter(|(_, event)| matches!(event, Event::Message(_)));
+        let arrivals = messages.map(|((time, _), _)| *time);
+        let expiries = self.leases.values().map(Lease::deadline);
+        let recovered = pauses.chain(arrivals).chain(expiries).fold(self.now, Duration::max);
         let (sender, settled) = oneshot::channel();
         self.settling.push((recovered + SETTLE_TIME, sender));
         settled

@@ -219,7 +219,7 @@ fn finds_a_read_modify_write_without_a_comparison() {
 #[test]
 fn finds_an_unfenced_lock_holder() {
     assert_found(Simulation::new(), Bug::NoFence, &["an earlier holder has overwritten"]);
-    // Slow and delayed writes expose this bug too.
+    // A delayed write exposes this bug too.
     assert_found(Simulation::new().only([Fault::Pause]), Bug::NoFence, &["PAUSES", "expires lease"]);
 }
 

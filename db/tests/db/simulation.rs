@@ -145,7 +145,10 @@ impl Pair {
             Step::Compact(revision) => self.same(self.cluster.compact(revision), self.db.compact(revision)),
             Step::Watch(mut request) => {
                 // `Db` ends a watch that lacks a previous value, whereas etcd and the simulation leave it out.
-                request.prev_kv &= request.start_revision > self.db.compacted_revision();
+                let lacks_previous =
+                    |event: &Event| event.prev_kv.is_none() && event.kv.as_ref().unwrap().version != 1;
+                request.prev_kv &=
+                    !stored_events(kv.watch(request.clone())).unwrap_or_default().iter().any(lacks_previous);
                 let found = stored_events(kv.watch(request.clone()));
                 let real = self.db.watch(request).and_then(|mut watch| {
                     // `Db` reads the history on another thread, so wait for as long as more is expected.
