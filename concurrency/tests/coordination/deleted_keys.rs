@@ -1,6 +1,6 @@
 //! Holders whose key is deleted from outside, and which go on using their session.
 
-use crate::support::{delete, keys, put, run};
+use crate::support::{delete, keys, ms, put, run};
 use futures::FutureExt;
 use oxetcd_concurrency::{
     Election, Error, Mutex, Session,
@@ -74,6 +74,25 @@ fn a_late_grant_of_a_deleted_key_leaves_no_later_key() {
         put(&cluster, "lock/0", "");
         assert_eq!(refused.try_lock().await, Err(Error::Locked));
         granted.await.unwrap();
+        cluster.settle().await;
+        assert_eq!(keys(&cluster).len(), 1);
+    });
+}
+
+#[test]
+fn a_delayed_claim_that_replaces_a_waiters_deleted_key_leaves_the_queue() {
+    after_deletion(async |cluster, mut mutex| {
+        put(&cluster, "lock/0", "");
+        mutex.session().kv().inject(Fault::DelayedWrite);
+        assert_eq!(mutex.lock().await, Err(Error::Store(SimError::Unavailable)));
+        let mut waiting = mutex.lock().boxed();
+        assert!(waiting.as_mut().now_or_never().is_none());
+        cluster.sleep(ms(100)).await;
+        delete(&cluster, 1);
+        // The delayed claim creates the key again. The cleanup spares it, because a call is waiting.
+        cluster.settle().await;
+        assert_eq!(keys(&cluster).len(), 2);
+        drop(waiting);
         cluster.settle().await;
         assert_eq!(keys(&cluster).len(), 1);
     });
