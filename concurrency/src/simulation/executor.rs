@@ -53,24 +53,46 @@ struct Executor<'a> {
     running: Option<ClientId>,
 }
 
+/// Why a run failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RunError {
+    #[error("{actor} {}", panic.0)]
+    Panic { actor: String, panic: Panic },
+    #[error("deadlock:{waits}")]
+    Deadlock { waits: String },
+    #[error(
+        "livelock: the test has not finished after {steps} steps (see `Simulation::max_steps`); \
+         still running: {clients:?}"
+    )]
+    Livelock { steps: u64, clients: Vec<String> },
+    #[error("the test returned before its clients could run; await them")]
+    ClientsNotAwaited,
+}
+
+/// The location and message of a panic.
+#[derive(Debug)]
+pub(super) struct Panic(String);
+
 /// Runs `test` to its end, or returns why it failed.
-pub(super) fn run(cluster: &Cluster, test: impl Future<Output = ()>, max_steps: u64) -> Result<(), String> {
+pub(super) fn run(cluster: &Cluster, test: impl Future<Output = ()>, max_steps: u64) -> Result<(), RunError> {
     let mut executor =
         Executor { cluster, tasks: BTreeMap::new(), task_count: 0, woken: Woken::default(), running: None };
     executor.adopt(TEST, test.boxed_local());
     let outcome = catch_panic(|| executor.run(max_steps)).unwrap_or_else(|panic| {
-        Err(match executor.running {
-            None => format!("an invariant {panic}"),
-            Some(TEST) => format!("the test {panic}"),
-            Some(client) => format!("{} {panic}", cluster.world().clients[client].name),
-        })
+        let actor = match executor.running {
+            None => "an invariant".to_owned(),
+            Some(TEST) => "the test".to_owned(),
+            Some(client) => cluster.world().clients[client].name.clone(),
+        };
+        Err(RunError::Panic { actor, panic })
     });
-    let shutdown = catch_panic(|| executor.shut_down()).map_err(|panic| format!("a destructor {panic}"));
+    let shutdown = catch_panic(|| executor.shut_down())
+        .map_err(|panic| RunError::Panic { actor: "a destructor".to_owned(), panic });
     outcome.and(shutdown)
 }
 
 impl<'a> Executor<'a> {
-    fn run(&mut self, max_steps: u64) -> Result<(), String> {
+    fn run(&mut self, max_steps: u64) -> Result<(), RunError> {
         let mut idle_renewals = 0;
         for step in 0..max_steps {
             let mut world = self.cluster.world();
@@ -78,7 +100,7 @@ impl<'a> Executor<'a> {
             if !world.finish_settling() {
                 let was_idle = world.is_idle();
                 let event = world.next_event().filter(|_| idle_renewals < MAX_IDLE_RENEWALS);
-                match event.ok_or_else(|| format!("deadlock:{}", world.describe_waits()))? {
+                match event.ok_or_else(|| RunError::Deadlock { waits: world.describe_waits() })? {
                     Event::Poll(task) => polled = Some(task),
                     Event::Expire(lease) => world.expire(lease),
                     Event::Renew(keep_alive) => {
@@ -103,7 +125,7 @@ impl<'a> Executor<'a> {
             if !self.tasks.contains_key(&MAIN) {
                 let has_clients = self.cluster.world().clients.len() > 1;
                 return match step == 0 && has_clients {
-                    true => Err("the test returned before its clients could run; await them".to_owned()),
+                    true => Err(RunError::ClientsNotAwaited),
                     false => Ok(()),
                 };
             }
@@ -112,11 +134,10 @@ impl<'a> Executor<'a> {
         let world = self.cluster.world();
         let unfinished =
             world.clients[1..].iter().filter(|client| !client.has_returned && !client.has_crashed);
-        let names: Vec<_> = unfinished.map(|client| client.name.as_str()).collect();
-        Err(format!(
-            "livelock: the test has not finished after {max_steps} steps (see `Simulation::max_steps`); \
-             still running: {names:?}"
-        ))
+        Err(RunError::Livelock {
+            steps: max_steps,
+            clients: unfinished.map(|client| client.name.clone()).collect(),
+        })
     }
 
     fn adopt(&mut self, client: ClientId, future: LocalBoxFuture<'a, ()>) {
@@ -210,7 +231,7 @@ thread_local! {
 
 /// Runs `work`, and returns the location and message of its panic instead of printing them. Shrinking repeats a
 /// panic hundreds of times, which would bury the report. Panics outside a simulation go to the previous hook.
-fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     static INSTALL_HOOK: Once = Once::new();
     INSTALL_HOOK.call_once(|| {
         let previous = panic::take_hook();
@@ -227,6 +248,6 @@ fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
         // Nothing is recorded if the program has replaced the hook since.
         let message =
             payload.downcast_ref::<String>().map(String::as_str).or(payload.downcast_ref().copied());
-        recorded.unwrap_or_else(|| format!("panicked:\n{}", message.unwrap_or_default()))
+        Panic(recorded.unwrap_or_else(|| format!("panicked:\n{}", message.unwrap_or_default())))
     })
 }

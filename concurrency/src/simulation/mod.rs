@@ -166,7 +166,7 @@ impl Simulation {
         let trace = std::mem::take(&mut world.trace);
         match outcome {
             Ok(()) => Ok(trace),
-            Err(reason) => Err(Failure { reason, trace, schedule: schedule.clone() }),
+            Err(error) => Err(Failure { reason: error.to_string(), trace, schedule: schedule.clone() }),
         }
     }
 
