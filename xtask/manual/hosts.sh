@@ -80,7 +80,7 @@ for n in 1 2 3; do
     on $n docs/cluster.md "Start the members" 1
 done
 export ETCDCTL_ENDPOINTS=http://192.0.2.1:2379,http://192.0.2.2:2379,http://192.0.2.3:2379
-is_healthy() { follow docs/enabling-tls.md "Turning on TLS"; }
+is_healthy() { follow docs/enabling-tls.md "Enable TLS on a running cluster"; }
 is_healthy
 for n in 1 2 3; do
     on $n docs/enabling-tls.md "1. Give the members their certificates"
@@ -125,6 +125,7 @@ exits 1 grep force-new-cluster host1/etc/etcd/etcd.conf.yml
 eventually etcdctl put alone yes
 dropped_members_are_explained() { etcdctl doctor --sample-time 1s | grep 'cannot return with its data'; }
 eventually dropped_members_are_explained
+follow docs/operations.md "Add and remove members"
 for n in 2 3; do
     name=m$n address=192.0.2.$n
     follow docs/recovery.md "Grow back to three members" 1 >added

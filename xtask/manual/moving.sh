@@ -1,4 +1,4 @@
-# docs/moving.md: three official members move over and back, beside a client that writes.
+# docs/moving.md: three official members migrate and roll back, beside a client that writes.
 all_run() { for m in 1 2 3; do [ "/proc/${pid[$m]}/exe" -ef "$1/etcd" ]; done; }
 write() {
     set +x
@@ -15,12 +15,12 @@ all_run "$OLD"
 write >writer.log 2>&1 &
 writer=$!
 
-follow docs/moving.md "Move over"
+follow docs/moving.md "Migrate the practice cluster"
 all_run "$NEW"
 has greeting hello
 etcdctl put moved yes
 
-follow docs/moving.md "Move back"
+follow docs/moving.md "Roll back to etcd"
 all_run "$OLD"
 touch enough
 wait $writer

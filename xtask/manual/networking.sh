@@ -16,7 +16,9 @@ ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md "Check a cluster"
 { ETCDCTL_ENDPOINTS=$endpoints follow docs/doctor.md "Run it" || true; } >printed
 grep -E '^[A-Z]+: .* \(3 members\)$' printed
 ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md Defragmentation
-ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md "Add and remove members"
+follow docs/operations.md "Add and remove members"
+ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md "Add a member"
+ETCDCTL_ENDPOINTS=$endpoints follow docs/operations.md "Remove a member"
 eventually members 3
 stop_members
 

@@ -6,6 +6,7 @@ follow docs/recovery.md "Save a backup"
 etcdctl put later yes
 
 stop 3
+follow docs/operations.md "Add and remove members"
 follow docs/recovery.md "Replace a member"
 ETCD_INITIAL_CLUSTER_STATE=existing start 3 "$NEW"
 ETCDCTL_ENDPOINTS=127.0.0.3:2379 eventually has later yes

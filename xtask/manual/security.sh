@@ -6,12 +6,12 @@ export ETCD_CLIENT_CRL_FILE=crl.pem ETCD_PEER_CRL_FILE=crl.pem
 follow docs/security.md "Start with mutual TLS"
 follow docs/networking.md "TLS through the gRPC proxy"
 has through proxy
-follow docs/security.md "Add users"
+follow docs/cluster.md "Add users"
 has /app/greeting hello
-ETCDCTL_CERT=alice.crt ETCDCTL_KEY=alice.key etcdctl put /other no 2>&1 | grep "permission denied"
+ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key etcdctl put /other no 2>&1 | grep "permission denied"
 
 follow docs/security.md "Updating the list"
-ETCDCTL_CERT=alice.crt ETCDCTL_KEY=alice.key exits 1 etcdctl get /app/greeting --dial-timeout 1s --command-timeout 1s
+ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key exits 1 etcdctl get /app/greeting --dial-timeout 1s --command-timeout 1s
 has /app/greeting hello
 
 follow docs/security.md "Replacing certificates"

@@ -123,7 +123,7 @@ fn assess(members: &[MemberState]) -> Result<Recovery, Failure> {
 fn show_histories(out: &Output, members: Vec<MemberState>) -> Result<(), Failure> {
     out.line(
         "WARNING: a member was outvoted. It is either damaged, or has writes that the others lack, because they were wiped, \
-         restored or rolled back. Keep all data directories, and see \"An outvoted member\" in docs/recovery.md",
+         restored or rolled back. Keep all data directories, and see \"A diverged member\" in docs/recovery.md",
     );
     let (outvoted, others): (Vec<_>, Vec<_>) = members.into_iter().partition(MemberState::is_outvoted);
     for (side, name, opposite) in

@@ -57,7 +57,7 @@ pub enum MembershipError {
     #[error(
         "{id:x} found data inconsistency with peers: {evidence}. Either its disk is damaged, or the others were wiped, \
          restored or rolled back, and it holds acknowledged writes that they lack. So first check whether the others have your \
-         data; if not, follow \"An outvoted member\" in docs/recovery.md instead of the next steps. {}",
+         data; if not, follow \"A diverged member\" in docs/recovery.md instead of the next steps. {}",
         replace_member(*id)
     )]
     Diverged { id: u64, evidence: Divergence },
