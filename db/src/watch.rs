@@ -150,16 +150,23 @@ fn response_of(reply: WatchReply, committed: &Committed) -> Result<Option<WatchR
         }
         _ => return Ok(None),
     }
-    if wants_previous && response.events.iter().any(lacks_previous) {
-        // All events go, so that no transaction is delivered in part, unless it was too large for one response.
-        response.events.clear();
-        (response.canceled, response.fragment) = (true, false);
-        response.compact_revision = committed.with(|store| Ok(store.compacted()))?;
+    if wants_previous && let Some(event) = response.events.iter().find(|event| lacks_previous(event)) {
+        let compacted = committed.with(|store| Ok(store.compacted()))?;
+        // The previous value is that of the revision before the event. If that revision is not compacted, the
+        // key did not exist in it: nested transactions have created and changed the key in one revision.
+        if event.revision() <= compacted {
+            // All events are dropped, so that no transaction is delivered in part, unless it was too large
+            // for one response.
+            response.events.clear();
+            response.canceled = true;
+            response.fragment = false;
+            response.compact_revision = compacted;
+        }
     }
     Ok(Some(response))
 }
 
-/// Whether the key existed before `event`, which does not have that value.
+/// Whether `event` changes an existing key, but has no previous value.
 fn lacks_previous(event: &Event) -> bool {
     let is_creation = event.kv.as_ref().is_some_and(|kv| kv.version == 1);
     event.prev_kv.is_none() && !is_creation

@@ -3,7 +3,7 @@
 use crate::hooked::Hooked;
 use futures::StreamExt;
 use oxetcd_db::{
-    Db, DeleteRangeRequest, Error, Memory, TxnRequest, WatchCreateRequest, block_on, concurrency::Kv,
+    Db, DeleteRangeRequest, Error, Memory, PutRequest, TxnRequest, WatchCreateRequest, block_on, concurrency::Kv,
 };
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -71,6 +71,20 @@ fn a_watch_ends_if_a_previous_value_is_compacted() -> Result<(), Error> {
             assert_eq!(watch.recv()?.prev_kv.unwrap().value, "old");
         }
         assert_eq!(plain.recv()?.revision(), created + 1);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_key_that_is_created_and_deleted_in_one_revision_does_not_end_a_watch() -> Result<(), Error> {
+    let db = Db::open(Memory::new())?;
+    let mut watch = db.watch(WatchCreateRequest { prev_kv: true, ..WatchCreateRequest::key("key") })?;
+    let create = TxnRequest::default().and_then(PutRequest::new("key", "value"));
+    let delete = TxnRequest::default().and_then(DeleteRangeRequest::key("key"));
+    db.txn(&TxnRequest::default().and_then(create).and_then(delete))?;
+    for _ in 0..2 {
+        let event = watch.recv()?;
+        assert_eq!((event.revision(), event.prev_kv), (2, None));
     }
     Ok(())
 }
