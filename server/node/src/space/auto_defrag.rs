@@ -1,8 +1,9 @@
 //! `--auto-defrag-free-percent`: a member defragments by itself when enough of its database is unused.
 //!
-//! All members compact at the same revision, so they reach the thresholds at about the same time. To keep them from
-//! all copying at once, each waits for one turn per member with a lower id. That needs no messages and no common
-//! clock. Turns may still overlap on slow disks, which costs only latency, because defragmentation is online.
+//! All members compact at the same revision, so they reach the thresholds at about the same time. To keep
+//! them from all copying at once, each waits for one time slot per member with a lower id. That needs no
+//! messages and no common clock. Defragmentations may still overlap on slow disks, which costs only latency,
+//! because they are online.
 
 use crate::{cluster_view::ClusterView, database::Database, overload::background};
 use oxetcd_config::AutoDefragConfig;
@@ -12,8 +13,8 @@ use tokio::time::sleep;
 
 /// How often a member compares its size with the thresholds.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A turn lasts this long, plus the time that copying the data in use takes at [`COPY_BYTES_PER_SECOND`].
-const TURN_MIN: Duration = Duration::from_secs(5);
+/// A slot lasts this long, plus the time that copying the data in use takes at [`COPY_BYTES_PER_SECOND`].
+const SLOT_MIN: Duration = Duration::from_secs(5);
 const COPY_BYTES_PER_SECOND: u64 = 20 << 20;
 /// The pause after a success, so that a load that refills the freed space does not cause constant copying.
 const PAUSE_AFTER_SUCCESS: Duration = Duration::from_secs(600);
@@ -24,23 +25,30 @@ const BACKOFF_MAX: Duration = Duration::from_secs(3600);
 /// Decides when a defragmentation is due, and how long to pause after one.
 struct Policy {
     config: AutoDefragConfig,
-    /// The size just after the last automatic defragmentation.
-    defragmented: Size,
+    engine: &'static str,
+    /// The size just after the last automatic defragmentation of this process.
+    defragmented: Option<Size>,
     /// The pause after the next failure.
     backoff: Duration,
 }
 
 impl Policy {
-    fn new(config: AutoDefragConfig) -> Self {
-        Policy { config, defragmented: Size::default(), backoff: BACKOFF_MIN }
+    fn new(config: AutoDefragConfig, engine: &'static str) -> Self {
+        Policy { config, engine, defragmented: None, backoff: BACKOFF_MIN }
     }
 
     /// Estimates the bytes that a defragmentation would free. What the last one left unused is the engine's
     /// overhead, such as sled's journal, and is taken to shrink with the data.
+    ///
+    /// That measurement is not stored, so the engine's estimate stands in for it after a restart. Otherwise
+    /// every restart on sled would defragment files that are already as small as they can be.
     fn reclaimable_bytes(&self, size: Size) -> u64 {
-        let remaining_share =
-            (size.in_use_bytes as f64 / self.defragmented.in_use_bytes.max(1) as f64).min(1.0);
-        let overhead_bytes = (unused_bytes(self.defragmented) as f64 * remaining_share) as u64;
+        let Some(defragmented) = self.defragmented else {
+            let copy_bytes = super::copy_bytes(self.engine, size.in_use_bytes);
+            return size.total_bytes.saturating_sub(copy_bytes.max(size.in_use_bytes));
+        };
+        let remaining_share = (size.in_use_bytes as f64 / defragmented.in_use_bytes.max(1) as f64).min(1.0);
+        let overhead_bytes = (unused_bytes(defragmented) as f64 * remaining_share) as u64;
         unused_bytes(size).saturating_sub(overhead_bytes)
     }
 
@@ -51,7 +59,7 @@ impl Policy {
 
     /// Records a success that has left the database at `size`, and returns the pause.
     fn succeeded(&mut self, size: Size) -> Duration {
-        self.defragmented = size;
+        self.defragmented = Some(size);
         self.backoff = BACKOFF_MIN;
         PAUSE_AFTER_SUCCESS
     }
@@ -70,7 +78,7 @@ fn unused_bytes(size: Size) -> u64 {
 
 /// Defragments whenever that is due. Returns only when the member stops.
 pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, config: AutoDefragConfig) {
-    let mut policy = Policy::new(config);
+    let mut policy = Policy::new(config, database.machine().buffer().engine().name());
     loop {
         sleep(CHECK_INTERVAL).await;
         if !policy.is_due(database.size()) {
@@ -81,7 +89,8 @@ pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, con
         if database.compaction_finished(revision).await.is_err() {
             return;
         }
-        sleep(time_until_turn(database, cluster)).await;
+        let member_ids: Vec<u64> = cluster.members().iter().map(|member| member.id).collect();
+        sleep(stagger_delay(cluster.member_id(), &member_ids, database.size().in_use_bytes)).await;
         // Writes may have reused the space meanwhile, or an operator may have begun a defragmentation.
         if !policy.is_due(database.size()) || database.is_defragmenting() {
             continue;
@@ -96,21 +105,17 @@ pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, con
     }
 }
 
-fn time_until_turn(database: &Database, cluster: &ClusterView) -> Duration {
-    let members = cluster.members();
-    let earlier_members = members.iter().filter(|member| member.id < cluster.member_id()).count();
-    let turn = TURN_MIN + Duration::from_secs(database.size().in_use_bytes / COPY_BYTES_PER_SECOND);
-    turn * earlier_members as u32
+/// How long member `own_id` waits, so that the members with lower ids can finish first.
+fn stagger_delay(own_id: u64, member_ids: &[u64], in_use_bytes: u64) -> Duration {
+    let earlier_members = member_ids.iter().filter(|id| **id < own_id).count();
+    let slot = SLOT_MIN + Duration::from_secs(in_use_bytes / COPY_BYTES_PER_SECOND);
+    slot * earlier_members as u32
 }
 
 /// Defragments if the disk has room, and returns whether that has succeeded. The cause of a failure is logged.
 fn defragment(database: &Database) -> bool {
     let Size { total_bytes, in_use_bytes } = database.size();
-    let engine = database.machine().buffer().engine().name();
-    let needed_bytes = oxetcd_datadir::record_footprint(engine, in_use_bytes)
-        + oxetcd_datadir::reserve_bytes(engine, total_bytes)
-        + super::SPARE_BYTES;
-    if let Some(free_bytes) = database.free_disk_bytes().filter(|free| *free < needed_bytes) {
+    if let Some((free_bytes, needed_bytes)) = super::disk_shortage(database) {
         tracing::warn!(free_bytes, needed_bytes, "the disk is too full for an automatic defragmentation");
         return false;
     }
@@ -129,10 +134,10 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     /// Defragments at 40% and 100 MiB.
-    fn policy() -> Policy {
+    fn policy(engine: &'static str) -> Policy {
         let config =
             oxetcd_config::Config::parse_flags(["--auto-defrag-free-percent=40"]).expect("valid flags");
-        Policy::new(config.extensions().auto_defrag().expect("enabled"))
+        Policy::new(config.extensions().auto_defrag().expect("enabled"), engine)
     }
 
     fn size(total_bytes: u64, in_use_bytes: u64) -> Size {
@@ -141,7 +146,7 @@ mod tests {
 
     #[test]
     fn both_thresholds_must_be_reached() {
-        let policy = policy();
+        let policy = policy("bolt");
         assert!(policy.is_due(size(1000 * MIB, 600 * MIB)));
         assert!(!policy.is_due(size(1000 * MIB, 600 * MIB + 1)));
         assert!(policy.is_due(size(101 * MIB, MIB)));
@@ -150,7 +155,7 @@ mod tests {
 
     #[test]
     fn the_overhead_of_an_engine_is_not_reclaimable() {
-        let mut policy = policy();
+        let mut policy = policy("bolt");
         let fresh = size(900 * MIB, 300 * MIB);
         assert!(policy.is_due(fresh));
         policy.succeeded(fresh);
@@ -159,8 +164,23 @@ mod tests {
     }
 
     #[test]
+    fn a_restart_does_not_make_the_overhead_of_sled_reclaimable() {
+        let restarted = policy("sled");
+        assert!(!restarted.is_due(size(900 * MIB, 300 * MIB)));
+        assert!(restarted.is_due(size(900 * MIB, 100 * MIB)));
+    }
+
+    #[test]
+    fn members_get_consecutive_slots_in_the_order_of_their_ids() {
+        let ids = [0xc, 0xa, 0xb];
+        let seconds = |in_use_bytes| ids.map(|id| stagger_delay(id, &ids, in_use_bytes).as_secs());
+        assert_eq!(seconds(0), [10, 0, 5]);
+        assert_eq!(seconds(200 * MIB), [30, 0, 15]);
+    }
+
+    #[test]
     fn the_pause_doubles_with_each_failure_until_a_success() {
-        let mut policy = policy();
+        let mut policy = policy("bolt");
         let minutes = [(); 8].map(|()| policy.failed().as_secs() / 60);
         assert_eq!(minutes, [1, 2, 4, 8, 16, 32, 60, 60]);
         policy.succeeded(Size::default());

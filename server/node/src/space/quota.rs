@@ -133,8 +133,7 @@ pub(crate) fn defragment_if_still_full(database: &Database, quota_bytes: u64) {
     if has_room(in_use_bytes, quota_bytes) {
         return;
     }
-    let needed_bytes = in_use_bytes + super::SPARE_BYTES;
-    if let Some(free_bytes) = database.free_disk_bytes().filter(|free| *free < needed_bytes) {
+    if let Some((free_bytes, needed_bytes)) = super::disk_shortage(database) {
         return tracing::warn!(
             free_bytes,
             needed_bytes,
