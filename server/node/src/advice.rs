@@ -45,7 +45,7 @@ pub(crate) const DAMAGED_DATABASE: &str = "Keep a copy of the data dir. If the m
 
 /// Recovery instructions for a running member whose member list and raft configuration disagree.
 /// docs/moving.md has the same steps.
-pub(crate) fn mend_mismatch(mismatch: &oxetcd_datadir::members::Mismatch) -> String {
+pub(crate) fn fix_mismatch(mismatch: &oxetcd_datadir::members::Mismatch) -> String {
     let surplus = mismatch.surplus().map(|ids| {
         format!("If {ids} are former members or learners, remove them with `etcdctl member remove`. ")
     });

@@ -199,7 +199,7 @@ impl ClusterView {
         let mismatch = stored.mismatch();
         self.metrics.server.membership_mismatch.set(i64::from(mismatch.is_some()));
         if let Some(mismatch) = mismatch {
-            tracing::error!("{mismatch}. {}", crate::advice::mend_mismatch(&mismatch));
+            tracing::error!("{mismatch}. {}", crate::advice::fix_mismatch(&mismatch));
         }
     }
 

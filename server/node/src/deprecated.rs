@@ -294,7 +294,7 @@ pub mod loops {
     }
 
     pub async fn write_leases_down(shared: &Shared, timeout: std::time::Duration) {
-        crate::workers::write_leases_down(&shared.inner.leases, &shared.inner.log, timeout).await;
+        crate::workers::checkpoint_leases(&shared.inner.leases, &shared.inner.log, timeout).await;
     }
 }
 

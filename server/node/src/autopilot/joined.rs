@@ -1,7 +1,7 @@
 //! What autopilot checks when a member has reached its cluster.
 
 use super::{
-    MemberFiles, founders, sorted,
+    MemberFiles, initial_members, sorted,
     survey::{seeds, survey},
 };
 use crate::{FatalError, MembershipError, cluster_view::ClusterView, tasks::Shutdown};
@@ -31,7 +31,7 @@ pub(crate) async fn joined(
             Ok(())
         };
     }
-    if cluster.members().len() > 1 && founders(config).is_ok_and(|all| all == [&*config.member.name]) {
+    if cluster.members().len() > 1 && initial_members(config).is_ok_and(|all| all == [&*config.member.name]) {
         tracing::warn!(
             "this member is its own only founder, and could found a second cluster if it lost its data: list the other \
              members in --initial-cluster, and set --initial-cluster-state=existing"

@@ -49,7 +49,7 @@ fn sorted(urls: &[Url]) -> Vec<String> {
 }
 
 /// The founders' names, sorted, whether or not this member may still found a cluster.
-fn named_founders(config: &Config) -> Result<Vec<String>, ClusterError> {
+fn listed_initial_members(config: &Config) -> Result<Vec<String>, ClusterError> {
     let cluster = &config.cluster;
     let initial = if cluster.discovery.srv.is_empty() { cluster.members()? } else { Vec::new() };
     let named =
@@ -58,8 +58,8 @@ fn named_founders(config: &Config) -> Result<Vec<String>, ClusterError> {
 }
 
 /// The founders' names; none if this member must not found a cluster.
-fn founders(config: &Config) -> Result<Vec<String>, ClusterError> {
-    let named = named_founders(config)?;
+fn initial_members(config: &Config) -> Result<Vec<String>, ClusterError> {
+    let named = listed_initial_members(config)?;
     Ok(if config.cluster.state == ClusterState::New { named } else { Vec::new() })
 }
 

@@ -1,7 +1,7 @@
 //! The rounds of a running member: it reports its state and announces a move; as the leader it carries out the steward's actions.
 
 use super::{
-    Pilot, WaitLog, listed, member, named_founders, record_action, sorted,
+    Pilot, WaitLog, listed, listed_initial_members, member, record_action, sorted,
     survey::{call, seeds, survey},
 };
 use crate::{
@@ -69,7 +69,7 @@ impl Pilot {
 
     async fn rounds(&self) {
         let remove_after = self.config.extensions().autopilot().and_then(|autopilot| autopilot.remove_after);
-        let founders = named_founders(&self.config).map_or(0, |names| names.len());
+        let founders = listed_initial_members(&self.config).map_or(0, |names| names.len());
         let limits = Limits { max_learners: self.config.cluster.max_learners, remove_after, founders };
         let mut warned_at = None;
         let (mut term, mut steward, mut log) = (0, Steward::new(limits), WaitLog::default());

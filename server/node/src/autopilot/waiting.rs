@@ -3,7 +3,7 @@
 use super::{
     MemberFiles, WaitLog,
     files::Stamp,
-    founders, member,
+    initial_members, member,
     pilot::Callers,
     record_action, sorted,
     survey::{call, seeds, survey},
@@ -54,14 +54,14 @@ pub(crate) fn joining(config: &Config) -> Result<Option<Joining>, FatalError> {
         member_id: seat.id,
         cluster_id: seat.cluster_id,
         members: seat.members.into_iter().map(member).collect(),
-        is_founder: seat.is_founder,
+        is_initial_member: seat.is_founder,
     }))
 }
 
 impl WaitingRoom {
     /// Creates the waiting room; `None` if the member can open its data without waiting.
     pub(crate) fn enter(config: &Config, metrics: &Arc<Metrics>) -> Result<Option<Arc<Self>>, FatalError> {
-        let (files, founders) = (MemberFiles::of(config), founders(config)?);
+        let (files, founders) = (MemberFiles::of(config), initial_members(config)?);
         let (record, has_log) = (files.load()?, files.has_log()?);
         let may_open = record.as_ref().map_or(has_log, |record| record.may_open(has_log));
         if may_open || config.member.force_new_cluster && has_log {

@@ -30,7 +30,7 @@ impl Log {
 }
 
 /// The initial members, sorted by id, and this member's id.
-fn configured_founders(options: &BootOptions) -> Result<(Vec<Member>, u64), FatalError> {
+fn configured_initial_members(options: &BootOptions) -> Result<(Vec<Member>, u64), FatalError> {
     let initial = options.cluster.members_for_bootstrap(&options.name)?;
     let member = |(name, urls): (String, Vec<Url>)| {
         let peer_urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
@@ -52,9 +52,9 @@ pub(super) fn create(
     options: &BootOptions,
 ) -> Result<Log, FatalError> {
     let (members, member_id, cluster_id) = match &options.joining {
-        Some(joining) => (chosen_founders(joining), joining.member_id, joining.cluster_id),
+        Some(joining) => (chosen_initial_members(joining), joining.member_id, joining.cluster_id),
         None => {
-            let (members, me) = configured_founders(options)?;
+            let (members, me) = configured_initial_members(options)?;
             let cluster_id = cluster_id(&members);
             (members, me, cluster_id)
         }
@@ -69,8 +69,8 @@ pub(super) fn create(
 }
 
 /// The founders that autopilot has chosen; none for a member that joins an existing cluster.
-fn chosen_founders(joining: &Joining) -> Vec<Member> {
-    if joining.is_founder { joining.members.clone() } else { Vec::new() }
+fn chosen_initial_members(joining: &Joining) -> Vec<Member> {
+    if joining.is_initial_member { joining.members.clone() } else { Vec::new() }
 }
 
 fn cluster_id(members: &[Member]) -> u64 {
@@ -104,7 +104,7 @@ pub(super) fn reopen(
     // A founder's hard state follows its first entries in the same write. With only some of them it would know only some voters.
     let is_unfinished = replay.hard_state.term() == 0 && replay.start.index() == 0;
     let mut restored = RestoredLog::from(replay);
-    if is_unfinished && let Some(members) = founders_of(metadata.cluster_id(), options)? {
+    if is_unfinished && let Some(members) = initial_members_of(metadata.cluster_id(), options)? {
         restored = write_first_entries(&mut wal, &members)?;
     }
     Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })
@@ -132,10 +132,13 @@ pub(super) fn open_error(error: WalError, dir: &Path, data_dir: &Path) -> DataEr
 ///
 /// The WAL of a joining member has no hard state either, until the leader reaches it, and must get no first entries.
 /// A cluster's id is a hash of its founders' ids, which tells the two cases apart.
-fn founders_of(logged_cluster_id: u64, options: &BootOptions) -> Result<Option<Vec<Member>>, FatalError> {
+fn initial_members_of(
+    logged_cluster_id: u64,
+    options: &BootOptions,
+) -> Result<Option<Vec<Member>>, FatalError> {
     let members = match &options.joining {
-        Some(joining) => chosen_founders(joining),
-        None if options.cluster.state == ClusterState::New => configured_founders(options)?.0,
+        Some(joining) => chosen_initial_members(joining),
+        None if options.cluster.state == ClusterState::New => configured_initial_members(options)?.0,
         None => return Ok(None),
     };
     Ok((cluster_id(&members) == logged_cluster_id).then_some(members))

@@ -1,6 +1,6 @@
 //! Establishes the membership of a starting member, or of one that has received a snapshot; see [`oxetcd_datadir::members`].
 //!
-//! A *takeover* is a start on a data directory that etcd wrote last; see `docs/design/takeover.md`. It is first [tried](super::trial) on
+//! A *takeover* is a start on a data directory that etcd wrote last; see `docs/design/takeover.md`. It is first [tried](super::dry_run) on
 //! read-only files, so that a refused directory stays as etcd left it.
 
 use super::BootOptions;

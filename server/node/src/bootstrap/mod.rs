@@ -12,6 +12,7 @@
 //! Begin with `open`, which has the order of a start and calls most other modules.
 
 pub(crate) mod datastore;
+pub(crate) mod dry_run;
 mod export_pace;
 mod force_new_cluster;
 mod held_dir;
@@ -24,7 +25,6 @@ mod metered_disk;
 mod open;
 mod rollback;
 mod stop_export;
-pub(crate) mod trial;
 
 pub(crate) use force_new_cluster::{Address, Forcing, Ids};
 pub(crate) use held_dir::HeldDir;

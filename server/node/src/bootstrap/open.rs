@@ -87,7 +87,7 @@ pub struct Joining {
     /// All members, this one among them.
     pub(crate) members: Vec<Member>,
     /// Whether autopilot founds the cluster with these members. Otherwise they arrive with the leader's log.
-    pub(crate) is_founder: bool,
+    pub(crate) is_initial_member: bool,
 }
 
 /// A member ready to run.
@@ -240,8 +240,8 @@ fn release_databases(snapshots: &SnapStore, home: &EngineHome, snapshot_index: u
 /// Only the first start of an initial member founds a cluster. Any other member may have lost entries that it acknowledged,
 /// so it listens for a leader before it votes.
 fn start_kind(options: &BootOptions, has_wal: bool) -> Start {
-    let is_founder = options.joining.as_ref().is_none_or(|joining| joining.is_founder);
-    if is_founder && !has_wal { Start::Founding } else { Start::Joining }
+    let is_initial_member = options.joining.as_ref().is_none_or(|joining| joining.is_initial_member);
+    if is_initial_member && !has_wal { Start::Founding } else { Start::Joining }
 }
 
 fn node_config(options: &BootOptions, member_id: u64, applied: u64) -> NodeConfig {

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     FatalError, MembershipError,
-    bootstrap::{Joining, markers, trial::Trial},
+    bootstrap::{Joining, dry_run::DryRun, markers},
     peer::PeerClient,
 };
 use oxetcd_config::{ClusterState, Config, DnsRetry, Url};
@@ -39,8 +39,8 @@ const LIST_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Option<Joining>, FatalError> {
     if has_log(config) {
         // Before the first write to a data dir that etcd wrote last.
-        let trial = Trial::of(config);
-        let members = tokio::task::spawn_blocking(move || trial.refuse_early()).await??.unwrap_or_default();
+        let dry_run = DryRun::of(config);
+        let members = tokio::task::spawn_blocking(move || dry_run.refuse_early()).await??.unwrap_or_default();
         return refuse_older(client, &members).await.map(|()| None);
     }
     match config.cluster.state {
@@ -69,7 +69,7 @@ async fn join(config: &Config, client: &PeerClient) -> Result<Joining, FatalErro
     if members.iter().filter(|member| member.is_learner).count() > config.cluster.max_learners {
         return Err(MembershipError::TooManyLearners.into());
     }
-    Ok(Joining { member_id, cluster_id, members, is_founder: false })
+    Ok(Joining { member_id, cluster_id, members, is_initial_member: false })
 }
 
 /// The id of the member called `name`, and the list that it was found in.

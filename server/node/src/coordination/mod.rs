@@ -15,4 +15,4 @@ mod transfer;
 pub(crate) mod version_monitor;
 pub(crate) mod versions;
 
-pub(crate) use transfer::{hand_over_before_stopping, transfer};
+pub(crate) use transfer::{transfer, transfer_before_shutdown};

@@ -44,7 +44,7 @@ pub(crate) async fn transfer(log: &LogClient, to: u64, timeout: Duration) -> Res
 
 /// Transfers leadership to another voter before shutdown, if this member leads. Returns the instant of the
 /// transfer.
-pub(crate) async fn hand_over_before_stopping(
+pub(crate) async fn transfer_before_shutdown(
     log: &LogClient,
     cluster: &ClusterView,
     timeout: Duration,

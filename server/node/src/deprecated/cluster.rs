@@ -10,7 +10,7 @@ pub async fn transfer(member: &Shared, to: u64, timeout: Duration) -> Result<(),
 }
 
 pub async fn hand_over_before_stopping(here: &Shared, timeout: Duration) -> Option<Instant> {
-    crate::coordination::hand_over_before_stopping(&here.inner.log, &here.inner.cluster, timeout).await
+    crate::coordination::transfer_before_shutdown(&here.inner.log, &here.inner.cluster, timeout).await
 }
 
 pub mod contact {

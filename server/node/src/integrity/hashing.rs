@@ -47,7 +47,7 @@ pub(super) struct Hashing {
     running: Mutex<HashMap<Scope, WeakShared<BoxFuture<'static, Hashed>>>>,
     permits: Arc<Semaphore>,
     /// Held while an official member hashes for this one.
-    official_turn: Arc<Semaphore>,
+    official_scan_permit: Arc<Semaphore>,
     is_compact_check_requested: bool,
     /// The number of further compactions to hash for a peer.
     wanted_by_peers: AtomicU8,
@@ -61,7 +61,7 @@ impl Hashing {
         Hashing {
             running: Mutex::default(),
             permits: Arc::new(Semaphore::new(SCANS)),
-            official_turn: Arc::new(Semaphore::new(1)),
+            official_scan_permit: Arc::new(Semaphore::new(1)),
             is_compact_check_requested: config.features.is_requested("CompactHashCheck"),
             wanted_by_peers: AtomicU8::new(0),
             client_revision: AtomicI64::new(-1),
@@ -121,8 +121,8 @@ impl Integrity {
     }
 
     /// Waits until no official member hashes for this one.
-    pub(super) async fn official_turn(&self) -> Option<OwnedSemaphorePermit> {
-        self.hashing.official_turn.clone().acquire_owned().await.ok()
+    pub(super) async fn official_scan_permit(&self) -> Option<OwnedSemaphorePermit> {
+        self.hashing.official_scan_permit.clone().acquire_owned().await.ok()
     }
 
     /// A count that rises whenever a caller gets a hash for which the records were read.

@@ -199,15 +199,17 @@ async fn in_turn(
     limit: Duration,
 ) -> Result<Sample, NoSample> {
     let timed_out = || unreachable(AskError::TimedOut(limit));
-    let turn = match wait {
-        Wait::Urgent(patience) => timeout(patience / 2, integrity.official_turn()).await.unwrap_or(None),
-        _ => timeout(limit_of(wait), integrity.official_turn()).await.map_err(|_| timed_out())?,
+    let permit = match wait {
+        Wait::Urgent(patience) => {
+            timeout(patience / 2, integrity.official_scan_permit()).await.unwrap_or(None)
+        }
+        _ => timeout(limit_of(wait), integrity.official_scan_permit()).await.map_err(|_| timed_out())?,
     };
     let (client, peer) = (integrity.cluster.peer_client().clone(), peer.clone());
     let request = hash_request(integrity.cluster.cluster_id(), revision).within(MAX_TURN);
-    // etcd does not end a scan whose caller has gone, so the turn outlasts this call.
+    // etcd does not end a scan whose caller has gone, so the permit outlasts this call.
     let asking = integrity.tasks.shutdown().token().run_until_cancelled_owned(async move {
-        let _turn = turn;
+        let _permit = permit;
         while_alive(&client, &peer, sample(&client, &peer, &request)).await
     });
     match timeout(limit, crate::tasks::job("hash-request", asking, async { None })).await {

@@ -3,7 +3,7 @@
 use crate::{
     DatastoreError, FatalError, SettingError,
     authn::Logins,
-    bootstrap::trial::{Trial, Tried},
+    bootstrap::dry_run::{DryRun, DryRunOutcome},
     coordination::join::has_log,
     startup::lease_config,
     tls::Secure,
@@ -126,26 +126,26 @@ pub fn check_data(
     on_members: impl FnOnce(u64, &[Member]),
 ) -> Result<DataCheck, FatalError> {
     oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
-    let trial = Trial::of(config);
-    if trial.is_in_use() {
+    let dry_run = DryRun::of(config);
+    if dry_run.is_in_use() {
         return Ok(DataCheck::InUse);
     }
-    let is_takeover = trial.is_takeover();
+    let is_takeover = dry_run.is_takeover();
     if !is_takeover && !is_thorough {
         return Ok(DataCheck::NoTakeover);
     }
-    let tried = trial.run()?;
-    if let Tried::Passed { id, members, .. } = &tried {
+    let tried = dry_run.run()?;
+    if let DryRunOutcome::Passed { id, members, .. } = &tried {
         on_members(*id, members);
     }
     match tried {
         _ if !is_takeover => Ok(DataCheck::NoTakeover),
-        Tried::Passed { buffer, .. } => {
+        DryRunOutcome::Passed { buffer, .. } => {
             is_thorough.then(|| Machine::open(buffer, lease_config(config))).transpose()?;
             Ok(DataCheck::Takeover)
         }
-        Tried::Empty => Ok(DataCheck::NoTakeover),
-        Tried::NeedsWrites => Ok(DataCheck::UntriedTakeover),
+        DryRunOutcome::Empty => Ok(DataCheck::NoTakeover),
+        DryRunOutcome::NeedsWrites => Ok(DataCheck::UntriedTakeover),
     }
 }
 

@@ -17,7 +17,7 @@
 
 mod checks;
 mod closer;
-mod rehearsal;
+mod open_copy;
 mod running;
 mod starting;
 
@@ -26,6 +26,6 @@ pub use checks::{
     check_tls, probe_archive,
 };
 pub use closer::Closer;
-pub use rehearsal::{Served, open_copy, scan_limit_bytes};
+pub use open_copy::{Served, open_copy, scan_limit_bytes};
 pub use running::RunningNode;
 pub use starting::{OpenedNode, PreparedNode};

@@ -5,7 +5,7 @@ use crate::{
     FatalError, Node,
     bootstrap::{StopExport, datastore},
     coordination::{
-        contact, downgrade, enrol::enrol, hand_over_before_stopping, lenient_peers, publish::publish,
+        contact, downgrade, enrol::enrol, lenient_peers, publish::publish, transfer_before_shutdown,
         version_monitor,
     },
     integrity::{check_joined, check_start, restore_bump_marker},
@@ -14,7 +14,7 @@ use crate::{
     workers::{
         Watching,
         archiving::{self, Archive, MemberSource},
-        finish_downgrade_snapshot, write_leases_down,
+        checkpoint_leases, finish_downgrade_snapshot,
     },
 };
 use oxetcd_config::Config;
@@ -187,7 +187,7 @@ impl RunningNode {
     pub async fn transfer_leadership(&mut self) {
         self.member.health.stopping().cancel();
         self.transferred_at =
-            hand_over_before_stopping(&self.member.log, &self.member.cluster, self.transfer_timeout()).await;
+            transfer_before_shutdown(&self.member.log, &self.member.cluster, self.transfer_timeout()).await;
     }
 
     /// Checkpoints the leases, stops the log, and waits until all applied entries are in the engine.
@@ -198,7 +198,7 @@ impl RunningNode {
             // Until they learn of the new leader, followers still forward their proposals here.
             tokio::time::sleep_until((transferred_at + LINGER).into()).await;
         }
-        write_leases_down(leases, log, self.transfer_timeout()).await;
+        checkpoint_leases(leases, log, self.transfer_timeout()).await;
         finish_downgrade_snapshot(database, log, shutdown).await;
         log.backend().stop();
         let threads = self.threads.clone();

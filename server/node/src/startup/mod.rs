@@ -25,8 +25,8 @@ use crate::{
     space::{auto_defrag, quota},
     tasks::{self, monitor},
     workers::{
-        ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Handover, Install,
-        LeaseLoop, StoreHistory, Watching,
+        ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Install,
+        LeadershipTransfer, LeaseLoop, StoreHistory, Watching,
         archiving::{self, Archive},
         check_self, sample, watch_database, watch_leader,
     },
@@ -188,7 +188,7 @@ fn spawn_tasks(config: &Config, member: &Components, clock: Clock) {
 
 fn spawn_monitors(config: &Config, member: &Components) {
     let Components { database, log, cluster, health, tasks, metrics, .. } = member;
-    let handover = Handover {
+    let transfer = LeadershipTransfer {
         log: log.clone(),
         cluster: cluster.clone(),
         health: health.clone(),
@@ -196,15 +196,15 @@ fn spawn_monitors(config: &Config, member: &Components) {
         has_autopilot: member.autopilot.is_some(),
     };
     // Where members share their records, the log makes a leader that cannot store them step down.
-    let may_hand_over = config.features.enabled("SlowDiskHandover") && database.has_own_records();
+    let may_transfer = config.features.enabled("SlowDiskHandover") && database.has_own_records();
     monitor!(
         tasks,
         "hung-database",
-        [database, log, handover],
-        watch_database(&database, &log, &handover, may_hand_over)
+        [database, log, transfer],
+        watch_database(&database, &log, &transfer, may_transfer)
     );
     if log.backend().has_own_disk() {
-        monitor!(tasks, "slow-disk", [handover, config], handover.watch_disk(config));
+        monitor!(tasks, "slow-disk", [transfer, config], transfer.watch_disk(config));
         let may_redirect = config.features.enabled("RedirectClients");
         monitor!(
             tasks,

@@ -35,13 +35,13 @@ use std::{
 };
 
 /// The most entries per turn. A turn blocks the commit loop.
-const TURN_LIMIT: usize = 512;
+const BATCH_LIMIT: usize = 512;
 /// A turn also ends once it has put this many bytes. The size of its entries is no measure of that, because a
 /// put with `ignore_value` writes the stored value again.
-const TURN_BYTES: u64 = 4 << 20;
+const BATCH_BYTES: u64 = 4 << 20;
 /// A turn also ends after an entry that took this long, so that a response waits for at most one slow entry
 /// after its own.
-const TURN_ENTRY_TIME: Duration = Duration::from_millis(1);
+const BATCH_ENTRY_TIME: Duration = Duration::from_millis(1);
 /// The cap on the write buffer with a remote engine, which has a backlog of its own. Beyond it, applying
 /// waits.
 const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
@@ -109,13 +109,13 @@ impl ApplyLoop {
 
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), FatalError> {
         let (bytes, mut entries) = (Entry::total_bytes(&entries), entries.into_iter());
-        let turn_limit = Limit::TurnEntries.cap(TURN_LIMIT);
-        CodePath::SeveralTurns.taken_if(entries.len() > turn_limit);
+        let batch_limit = Limit::TurnEntries.cap(BATCH_LIMIT);
+        CodePath::SeveralTurns.taken_if(entries.len() > batch_limit);
         while entries.len() > 0 {
-            self.prefetch(&entries.as_slice()[..entries.len().min(turn_limit)])?;
-            let mut prefetched = entries.by_ref().take(turn_limit);
+            self.prefetch(&entries.as_slice()[..entries.len().min(batch_limit)])?;
+            let mut prefetched = entries.by_ref().take(batch_limit);
             while prefetched.len() > 0 {
-                self.turn(&mut prefetched)?;
+                self.apply_batch(&mut prefetched)?;
                 self.throttle()?;
             }
         }
@@ -161,14 +161,14 @@ impl ApplyLoop {
     }
 
     /// Applies some of `entries`.
-    fn turn(&mut self, entries: &mut impl ExactSizeIterator<Item = Entry>) -> Result<(), FatalError> {
+    fn apply_batch(&mut self, entries: &mut impl ExactSizeIterator<Item = Entry>) -> Result<(), FatalError> {
         let machine = self.database.machine();
         apply::turn(self, &machine, entries, || Observer {
             cluster: &self.cluster,
             machine: &machine,
             archived: self.archiver.as_ref().map(|archiver| archiver.batch(&machine)),
             meter: ApplyMeter::new(&self.metrics, machine.store(), self.log.limits().warn_apply),
-            full_at: machine.store().put_bytes() + Limit::TurnBytes.cap(TURN_BYTES),
+            full_at: machine.store().put_bytes() + Limit::TurnBytes.cap(BATCH_BYTES),
             has_changed_members: false,
         })?;
         self.notify_log(self.applied());
@@ -186,7 +186,7 @@ impl ApplyLoop {
     fn throttle(&self) -> Result<(), FatalError> {
         let machine = self.database.machine();
         let pending = machine.buffer().pending();
-        self.commits.look(pending.ops);
+        self.commits.wake_if_full(pending.ops);
         let is_remote = machine.buffer().engine().remote().is_some();
         let limit_bytes = self.write_buffer_bytes;
         if pending.bytes > if is_remote { limit_bytes.min(REMOTE_PENDING_LIMIT_BYTES) } else { limit_bytes } {
@@ -279,7 +279,7 @@ impl TurnObserver for Observer<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.machine.store().put_bytes() >= self.full_at || self.meter.took > TURN_ENTRY_TIME
+        self.machine.store().put_bytes() >= self.full_at || self.meter.took > BATCH_ENTRY_TIME
     }
 
     fn finish(self) {

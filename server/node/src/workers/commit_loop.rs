@@ -60,7 +60,7 @@ impl CommitLoop {
     }
 
     /// Wakes the loop if `pending_ops` make a full batch.
-    pub(crate) fn look(&self, pending_ops: usize) {
+    pub(crate) fn wake_if_full(&self, pending_ops: usize) {
         if pending_ops >= self.limit_ops {
             // If the channel is full, a wake-up is already pending.
             let _ = self.wake.try_send(());

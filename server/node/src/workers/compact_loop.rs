@@ -30,7 +30,7 @@ const SLICE_RECORDS: usize = 100;
 /// A batch with this many deletions is committed at once. The commit loop would write ten such batches together.
 const COMMIT_RECORDS: u64 = 50;
 /// A compaction goes on beside a snapshot only with this much free disk space.
-const ROOM_BYTES: u64 = 64 << 20;
+const MIN_FREE_BYTES: u64 = 64 << 20;
 /// Deleting one record may copy a page that holds this many of the largest values.
 const VALUES_PER_PAGE: u64 = 4;
 /// How often an idle loop checks whether the index cache is due.
@@ -145,7 +145,7 @@ impl Worker {
     }
 
     /// Pauses between batches; `false` if the member stops during the pause.
-    fn rest(&mut self) -> bool {
+    fn pause_between_batches(&mut self) -> bool {
         let end = Instant::now() + self.pause;
         loop {
             match self.queue.recv_deadline(end) {
@@ -165,9 +165,9 @@ impl Worker {
         &self,
         machine: &Machine,
         job: &mut Compaction,
-        room_records: usize,
+        max_deletions: usize,
     ) -> Result<Progress, FatalError> {
-        let limit = self.batch_limit.min(room_records).max(1);
+        let limit = self.batch_limit.min(max_deletions).max(1);
         let removed = job.removed();
         let (mut progress, mut worked) = (Progress::More, Duration::ZERO);
         let slice = Limit::CompactionSliceRecords.cap(SLICE_RECORDS);
@@ -181,7 +181,7 @@ impl Worker {
         }
         self.metrics.mvcc.compaction_pause_ms.observe(worked.as_secs_f64() * 1e3);
         // On a tight disk, the free space must show each batch before the next one is sized.
-        let is_tight = room_records < self.batch_limit;
+        let is_tight = max_deletions < self.batch_limit;
         let commit_records = if is_tight { 1 } else { Limit::CompactionCommitRecords.cap(COMMIT_RECORDS) };
         if progress == Progress::More && job.removed() - removed >= commit_records {
             CodePath::CompactionBatchCommitted.taken();
@@ -200,21 +200,21 @@ impl Worker {
         }
         let mut has_waited = false;
         loop {
-            let room_records = room_in_records(&self.database, self.limits.max_request_bytes);
-            if room_records == 0 {
+            let max_deletions = max_deletions_for_free_disk(&self.database, self.limits.max_request_bytes);
+            if max_deletions == 0 {
                 if !std::mem::replace(&mut has_waited, true) {
                     tracing::warn!(
                         "the disk is nearly full, so the compaction waits until no snapshot is being read and no check of the database is running"
                     );
                 }
-            } else if self.batch(machine, &mut job, room_records)? == Progress::Done {
+            } else if self.batch(machine, &mut job, max_deletions)? == Progress::Done {
                 break;
             }
             // The compaction resumes at the next start, or is already complete in the snapshot.
             if self.shutdown.is_over() || !Arc::ptr_eq(&self.database.machine(), machine) {
                 return Ok(());
             }
-            if !self.rest() {
+            if !self.pause_between_batches() {
                 return Ok(());
             }
         }
@@ -251,15 +251,15 @@ impl Worker {
 /// How many records a batch may delete without the risk of filling the disk, which would stop the member; 0 if the
 /// compaction must wait. Deletions copy pages, and a [long reader](Database::long_reader) keeps the old pages from
 /// being reused.
-fn room_in_records(database: &Database, max_request_bytes: usize) -> usize {
+fn max_deletions_for_free_disk(database: &Database, max_request_bytes: usize) -> usize {
     let Some(free_bytes) = database.has_long_readers().then(|| database.free_disk_bytes()).flatten() else {
         return usize::MAX;
     };
-    if free_bytes < ROOM_BYTES {
+    if free_bytes < MIN_FREE_BYTES {
         return 0;
     }
     // No batch copies more than the whole database.
-    if free_bytes - ROOM_BYTES >= database.size().total_bytes {
+    if free_bytes - MIN_FREE_BYTES >= database.size().total_bytes {
         return usize::MAX;
     }
     let page_bytes = VALUES_PER_PAGE.saturating_mul(max_request_bytes as u64);

@@ -3,7 +3,7 @@
 //! The log may go on working, so no election follows. But such a leader neither renews nor expires the leases that are granted
 //! from then on.
 
-use super::slow_disk::Handover;
+use super::slow_disk::LeadershipTransfer;
 use crate::{database::Database, log_client::LogClient};
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ const CHECKS_PER_ATTEMPT: u32 = 60;
 pub(crate) async fn watch_database(
     database: &Database,
     log: &LogClient,
-    handover: &Handover,
-    may_hand_over: bool,
+    transfer: &LeadershipTransfer,
+    may_transfer: bool,
 ) {
     let location = match database.dir() {
         Some(dir) => dir.display().to_string(),
@@ -45,22 +45,22 @@ pub(crate) async fn watch_database(
         // By then this member's own clients have timed out, so a change of leader costs them nothing.
         if INTERVAL * checks < log.limits().request_timeout {
             next_attempt = 0;
-        } else if may_hand_over
+        } else if may_transfer
             && checks >= next_attempt
-            && let Some(to) = successor(log, handover, committed).await
+            && let Some(to) = successor(log, transfer, committed).await
         {
             next_attempt = checks.saturating_add(CHECKS_PER_ATTEMPT);
-            handover.hand_over(to, &format!("the database hangs: check the disk of {location}")).await;
+            transfer.transfer_to(to, &format!("the database hangs: check the disk of {location}")).await;
         }
     }
 }
 
 /// If this member leads, a voter that has applied what was `committed` a check ago, and more than this member.
-async fn successor(log: &LogClient, handover: &Handover, committed: u64) -> Option<u64> {
+async fn successor(log: &LogClient, transfer: &LeadershipTransfer, committed: u64) -> Option<u64> {
     let leads = || log.progress().leader == log.member_id();
-    let answers = if leads() { handover.ask_voters().await } else { Vec::new() };
+    let answers = if leads() { transfer.ask_voters().await } else { Vec::new() };
     let needed = committed.max(log.progress().applied + 1);
     let able =
-        answers.iter().map(|(report, _)| report).filter(|report| handover.could_take_over(report, needed));
+        answers.iter().map(|(report, _)| report).filter(|report| transfer.could_take_over(report, needed));
     able.max_by_key(|report| report.priority).map(|report| report.id).filter(|_| leads())
 }

@@ -79,7 +79,7 @@ impl LeaseLoop {
 }
 
 /// Logs the remaining TTL of every lease, if this member leads, so that it outlives the process.
-pub(crate) async fn write_leases_down(leases: &LeaseManager, log: &LogClient, timeout: Duration) {
+pub(crate) async fn checkpoint_leases(leases: &LeaseManager, log: &LogClient, timeout: Duration) {
     let writing = leases.lessor().resign(leases);
     let written = match log.is_sole_leader() {
         true => writing.await,

@@ -23,7 +23,7 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Finds a voter that could lead instead of this member, and transfers the leadership to it.
 #[derive(Clone)]
-pub(crate) struct Handover {
+pub(crate) struct LeadershipTransfer {
     pub(crate) log: Arc<LogClient>,
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) health: Arc<Health>,
@@ -32,7 +32,7 @@ pub(crate) struct Handover {
     pub(crate) has_autopilot: bool,
 }
 
-impl Handover {
+impl LeadershipTransfer {
     /// Runs until the member begins to stop. Without the gate it only measures, for the sake of a leader that has it.
     pub(crate) async fn watch_disk(self, config: Config) {
         let is_enabled = config.features.enabled("SlowDiskHandover");
@@ -62,7 +62,7 @@ impl Handover {
                 );
             } else {
                 let wal_dir = MemberFiles::of(&config).wal_dir;
-                self.hand_over(to, &format!("{cause}: check the disk of {}", wal_dir.display())).await;
+                self.transfer_to(to, &format!("{cause}: check the disk of {}", wal_dir.display())).await;
             }
         }
     }
@@ -110,7 +110,7 @@ impl Handover {
         answers.iter().filter_map(successor).collect()
     }
 
-    pub(super) async fn hand_over(&self, to: u64, reason: &str) {
+    pub(super) async fn transfer_to(&self, to: u64, reason: &str) {
         tracing::warn!(to = format!("{to:x}"), reason, "handing over the leadership because of a slow disk");
         if let Err(error) = transfer(&self.log, to, self.log.limits().request_timeout).await {
             return tracing::warn!(%error, "leadership transfer failed");

@@ -22,13 +22,13 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 const LOCK_WAIT: Duration = Duration::from_secs(1);
 
 /// A start that can be tried.
-pub(crate) struct Trial {
+pub(crate) struct DryRun {
     data_dir: PathBuf,
     start: MemberStart,
 }
 
-/// The result of a trial that has not failed.
-pub(crate) enum Tried {
+/// The result of a dry run that has not failed.
+pub(crate) enum DryRunOutcome {
     /// The files were accepted. `buffer` holds the corrected records, and cannot be committed.
     Passed { id: u64, members: Vec<Member>, buffer: Arc<Buffer> },
     /// There are no data yet.
@@ -37,9 +37,9 @@ pub(crate) enum Tried {
     NeedsWrites,
 }
 
-impl Trial {
+impl DryRun {
     pub(crate) fn of(config: &Config) -> Self {
-        Trial { data_dir: config.member.data_dir.clone(), start: MemberStart::of_config(config) }
+        DryRun { data_dir: config.member.data_dir.clone(), start: MemberStart::of_config(config) }
     }
 
     /// Whether a process runs on the files.
@@ -53,27 +53,27 @@ impl Trial {
         file.exists() && EngineHome::found_in(&self.start.snap_dir).is_none() && !Database::is_ours(&file)
     }
 
-    /// Runs the trial ahead of a real start, if that is a takeover. Returns the members if it passed.
+    /// Runs the dry run ahead of a real start, if that is a takeover. Returns the members if it passed.
     ///
     /// # Errors
     /// Only [`DataError::NotTakenOver`]. The real start meets any other failure again, and reports it with advice, or in the form by
     /// which autopilot decides on a replacement.
     pub(crate) fn refuse_early(&self) -> Result<Option<Vec<Member>>, FatalError> {
         match self.is_takeover().then(|| self.run()) {
-            Some(Ok(Tried::Passed { members, .. })) => Ok(Some(members)),
+            Some(Ok(DryRunOutcome::Passed { members, .. })) => Ok(Some(members)),
             Some(Err(refusal @ FatalError::Data(DataError::NotTakenOver(_)))) => Err(refusal),
             _ => Ok(None),
         }
     }
 
-    /// Runs the trial, up to the established membership.
+    /// Runs the dry run, up to the established membership.
     ///
     /// # Errors
     /// Whatever would stop a start up to there.
-    pub(crate) fn run(&self) -> Result<Tried, FatalError> {
+    pub(crate) fn run(&self) -> Result<DryRunOutcome, FatalError> {
         let MemberStart { snap_dir, wal_dir, .. } = &self.start;
         if EngineHome::found_in(snap_dir).is_some() {
-            return Ok(Tried::NeedsWrites);
+            return Ok(DryRunOutcome::NeedsWrites);
         }
         let path = install::etcd_db_path(snap_dir);
         let buffer = match path.metadata().is_ok_and(|file| file.len() > 0) {
@@ -84,7 +84,7 @@ impl Trial {
         check_wal_is_not_lost(&buffer, has_wal, wal_dir)?;
         check_storage_version(&buffer)?;
         if !has_wal {
-            return Ok(Tried::Empty);
+            return Ok(DryRunOutcome::Empty);
         }
         let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), wal_dir)
             .map_err(|error| open_error(error, wal_dir, &self.data_dir))?;
@@ -96,7 +96,7 @@ impl Trial {
         if applied < index {
             let snapshot = install::snapshot_path(snap_dir, index);
             return match snapshot.exists() {
-                true => Ok(Tried::NeedsWrites),
+                true => Ok(DryRunOutcome::NeedsWrites),
                 false => Err(DataError::EngineBehindWal { path, applied, index, snapshot }.into()),
             };
         }
@@ -107,6 +107,6 @@ impl Trial {
         }
         let established = self.start.establish(&buffer, &log, &entries, metadata.node_id())?;
         let members = established.membership.members.into_values().collect();
-        Ok(Tried::Passed { id: metadata.node_id(), members, buffer: Arc::new(buffer) })
+        Ok(DryRunOutcome::Passed { id: metadata.node_id(), members, buffer: Arc::new(buffer) })
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     FatalError,
-    bootstrap::{boot, trial::Trial},
+    bootstrap::{boot, dry_run::DryRun},
     overload::MemoryBudget,
     startup::boot_options,
 };
@@ -51,7 +51,7 @@ pub fn open_copy(config: &Config, copy: &Path) -> Result<Served, FatalError> {
         options.cluster.state = ClusterState::Existing;
     }
     let began = Instant::now();
-    Trial::of(&config).refuse_early()?;
+    DryRun::of(&config).refuse_early()?;
     let booted = boot(&options, MemoryBudget::of(&config).cache_bytes(), &Default::default())?;
     survey(&booted.machine, began.elapsed().as_secs_f64())
 }
