@@ -187,7 +187,8 @@ impl ClusterView {
         }
     }
 
-    /// Logs and counts it if the member list and raft's configuration disagree. Call it between turns of the apply loop.
+    /// Logs and counts it if the member list and raft's configuration disagree. Call it between two batches
+    /// of the apply loop.
     pub(crate) fn check_membership(&self) {
         let machine = self.database.machine();
         // Skips term 1, in which raft's configuration has all initial members before the member list does.

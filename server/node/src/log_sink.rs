@@ -122,13 +122,12 @@ impl Sink for LogSink {
         self.database.machine()
     }
 
-    fn view(&self, guarded: bool) -> Result<View, FatalError> {
-        let view = if guarded {
-            OpenView::guarded(&self.database)
-        } else {
-            OpenView::of(self.database.machine().buffer(), &self.metrics)
-        };
-        Ok(Box::new(view?))
+    fn view(&self) -> Result<View, FatalError> {
+        Ok(Box::new(OpenView::of(self.database.machine().buffer(), &self.metrics)?))
+    }
+
+    fn guarded_view(&self) -> Result<View, FatalError> {
+        Ok(Box::new(OpenView::guarded(&self.database)?))
     }
 
     fn fail(&self, error: FatalError) {

@@ -48,7 +48,7 @@ fn sorted(urls: &[Url]) -> Vec<String> {
     urls
 }
 
-/// The founders' names, sorted, whether or not this member may still found a cluster.
+/// The initial members' names, sorted, whether or not this member may still bootstrap a cluster.
 fn listed_initial_members(config: &Config) -> Result<Vec<String>, ClusterError> {
     let cluster = &config.cluster;
     let initial = if cluster.discovery.srv.is_empty() { cluster.members()? } else { Vec::new() };
@@ -57,7 +57,7 @@ fn listed_initial_members(config: &Config) -> Result<Vec<String>, ClusterError> 
     Ok(if named.is_empty() { initial.into_iter().map(|(name, _)| name).collect() } else { named })
 }
 
-/// The founders' names; none if this member must not found a cluster.
+/// The initial members' names; none if this member must not bootstrap a cluster.
 fn initial_members(config: &Config) -> Result<Vec<String>, ClusterError> {
     let named = listed_initial_members(config)?;
     Ok(if config.cluster.state == ClusterState::New { named } else { Vec::new() })

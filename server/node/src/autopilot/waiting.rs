@@ -1,4 +1,4 @@
-//! The autopilot loop of a process without usable data, which runs until it can found or join a cluster.
+//! The autopilot loop of a process without usable data, which runs until it can bootstrap or join a cluster.
 
 use super::{
     MemberFiles, WaitLog,

@@ -1,4 +1,5 @@
-//! Tries a start on a member's files while they are open only for reading, so that a refusal comes before the first write.
+//! A dry run of startup, on files that are open only for reading. If it refuses a data directory that etcd
+//! wrote last (a *takeover*), nothing has been written, and etcd can still start on it.
 //!
 //! The checks are those of [`boot`](super::boot), in its order.
 
@@ -21,7 +22,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 /// How long to wait for the database's lock, which an exiting etcd may still hold.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
 
-/// A start that can be tried.
+/// The settings for a dry run.
 pub(crate) struct DryRun {
     data_dir: PathBuf,
     start: MemberStart,

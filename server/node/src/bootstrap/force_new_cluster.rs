@@ -3,7 +3,10 @@
 //! For recovery from permanent quorum loss. Uncommitted entries are dropped; then entries that remove all other members
 //! are appended and marked committed. That is safe only when the others are gone. A sole voter drops nothing.
 //!
-//! [`boot::decide`] says when the flag counts, and which stored refusals stop a start with or without it.
+//! Operators forget to remove the flag, and copy data directories. Forcing again beside a working cluster
+//! would split it, so [`boot::decide`] says whether the flag is obeyed, ignored or refused. It also says
+//! whether a stored *refusal*, a marker file that an earlier run left when it found lost or diverged data,
+//! stops this startup. So this module runs at every startup, with or without the flag.
 
 use super::{BootOptions, log::Log, markers};
 use crate::{FatalError, MembershipError, log::raft::conf_change};
@@ -22,7 +25,7 @@ pub(crate) struct Ids {
     pub(crate) cluster: u64,
 }
 
-/// What tells a forgotten flag from one that is meant.
+/// The evidence that distinguishes a forgotten `--force-new-cluster` from an intended one.
 pub(crate) struct Forcing<'a> {
     pub(crate) address: Address,
     /// Asks these voters whether they have a quorum, with this member or without it. It may block.
@@ -36,8 +39,9 @@ impl Default for Forcing<'_> {
     }
 }
 
-/// The settings in which a copy differs from its original. The advertised peer URLs do not suffice: a restart ignores them, so they
-/// are often left out or left unchanged.
+/// The settings by which a member that runs on a copy of a data directory differs from the original member.
+/// The advertised peer URLs do not suffice: a restart ignores them, so they are often left out or left
+/// unchanged.
 #[derive(Default)]
 pub(crate) struct Address {
     name: String,
@@ -90,7 +94,8 @@ pub(super) fn run(
     }
     let committed = last_committed(log, applied);
     let max_learners = options.cluster.max_learners;
-    // An ordinary start need not read its log for this.
+    // The decision needs the membership as of the commit index. Computing that reads the log, so it is
+    // skipped when there is neither the flag nor a refusal.
     let membership = membership
         .filter(|_| options.force_new_cluster || !stored.refusals.is_empty())
         .map(|membership| membership_after(log, applied + 1..=committed, membership, max_learners))
@@ -119,9 +124,13 @@ pub(super) fn run(
         // before the change takes effect. So this member was still the only voter when it appended these
         // entries, and no other member can have committed different ones at their indexes.
         let kept = if boot::is_sole_voter(id, &peers) { log.last_index() } else { committed };
+        // `boot` has refused a WAL that ends before the applied index.
+        assert!(applied <= kept, "forcing a new cluster never drops an applied entry");
         let membership = membership_after(log, committed + 1..=kept, membership, max_learners)?;
         rewrite(log, kept, &membership)?;
     }
+    // The forced startup is recorded only after the log is rewritten. If the process dies in between, the
+    // next startup forces again, instead of taking the flag for a forgotten one.
     markers::update(snap_dir, |stored| boot::note_start(stored, flag, start))?;
     match start {
         Start::Refused(refusal) => return Err(markers::error(id, refusal).into()),
@@ -167,6 +176,7 @@ fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), Fata
     let term = hard_state.term();
     let added: Vec<Entry> =
         (kept + 1..).zip(changes).map(|(index, change)| change_entry(term, index, change)).collect();
+    // The changes are marked as committed, because the quorum that could commit them is gone.
     hard_state.commit = Some(kept + added.len() as u64);
     log.wal.append(&added, Some(hard_state), true)?;
     tracing::warn!(
@@ -182,6 +192,7 @@ fn changes_to_leave_only(me: u64, membership: &Membership) -> Vec<MemberChange> 
     let mut changes = Vec::new();
     match membership.members.get(&me) {
         None => {
+            // The log does not list this member, so it gets the default peer URL.
             let peer_urls = vec!["http://localhost:2380".to_owned()];
             changes.push(MemberChange::Add(Member { id: me, peer_urls, ..Member::default() }));
         }

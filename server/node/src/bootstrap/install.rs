@@ -4,7 +4,12 @@
 //! that file if the process was killed before installing it. And `db`, the official etcd's database, is ahead of the
 //! engine if that server ran on this data dir last.
 //!
-//! The bolt engine works on `db` itself, and installs a file by renaming it. Other engines copy its records.
+//! The bolt engine works *in place*, on `db` itself, and installs a file by renaming it. Other engines copy
+//! its records into a new directory, called a *generation*, and keep the old one until the caller removes it.
+//! For them, `db` is only an export that a clean shutdown writes for etcd.
+//!
+//! A database that etcd or another member wrote last is marked with [`meta::V2_STALE`]. The mark makes the
+//! member rebuild the records that etcd lets go stale, from the snapshot file and the log.
 
 use crate::{DataError, FatalError};
 use oxetcd_consensus::RestoredLog;
@@ -49,7 +54,7 @@ impl State {
     }
 }
 
-/// Gives the folder of an installed engine the owners and modes of the one that it replaces.
+/// Gives the directory of an installed engine the owners and modes of the one that it replaces.
 pub(crate) fn keep_ownership(old_dir: Option<&Path>, installed: &Opened) {
     if let (Some(old_dir), Some(dir)) = (old_dir, &installed.dir)
         && let Err(error) = oxetcd_storage::copy_tree_ownership(old_dir, dir)
@@ -85,10 +90,12 @@ pub(crate) fn install_snapshot(
     let database = Database::open_file(&path)
         .map_err(|source| DataError::SnapshotUnreadable { index, source: Box::new(source) })?;
     let notes = database.read_notes()?;
+    // The database may be newer than the snapshot's index, but not older: the log no longer has the entries
+    // in between.
     if notes.applied.index < index {
         return Err(DataError::SnapshotBehind { path, applied: notes.applied.index, index }.into());
     }
-    install(home, database, &notes, &path, true, keys)
+    install(home, database, &notes, &path, LastWriter::Other, keys)
 }
 
 /// Opens the engine. If etcd's database file is ahead of the engine, its contents are imported. The file is kept.
@@ -136,7 +143,8 @@ fn open_existing_generation(
     let state = State::from(home.open_latest()?);
     let applied = state.applied()?.index;
     let needed = log.map_or(0, |log| needed_index(home, log));
-    // If the log continues the engine, it has every entry by which the file could be ahead.
+    // If the log continues the engine, it has every entry by which the file could be ahead, so a damaged file
+    // loses nothing. Otherwise the file may be the only copy of some entries, and its damage is an error.
     let is_file_dispensable = applied > 0 && applied >= needed;
     match import_from(home, path, needed.max(applied + 1)) {
         Ok(Some(installed)) => Ok(state.replace_with(installed)),
@@ -168,7 +176,8 @@ fn import_from(home: &EngineHome, path: &Path, index: u64) -> Result<Option<Open
     }
     // A file that fails the page check, as with leaked pages, is still imported, because etcd serves it too.
     let before_bytes = database.in_use_bytes().unwrap_or(u64::MAX);
-    let installed = install(home, database, &notes, path, !Database::is_ours(path), None)?;
+    let last_writer = if Database::is_ours(path) { LastWriter::ThisMember } else { LastWriter::Other };
+    let installed = install(home, database, &notes, path, last_writer, None)?;
     let after_bytes = installed.engine.size()?.in_use_bytes;
     if after_bytes > before_bytes {
         tracing::warn!(before_bytes, after_bytes, "the data counts more against the quota in this engine");
@@ -176,22 +185,29 @@ fn import_from(home: &EngineHome, path: &Path, index: u64) -> Result<Option<Open
     Ok(Some(installed))
 }
 
-/// Makes `database`, the file at `path`, the engine's data, and commits `notes` with it durably.
-///
-/// `is_foreign` says that etcd or another member wrote the database last. It is then marked with [`meta::V2_STALE`].
+/// Who wrote a database file last.
+#[derive(PartialEq, Eq)]
+enum LastWriter {
+    ThisMember,
+    /// etcd, or the member that sent the file as a snapshot.
+    Other,
+}
+
+/// Makes `database`, the file at `path`, the engine's data. Durably commits `notes`, which hold its applied
+/// index, so that the caller may remove the file afterwards.
 fn install(
     home: &EngineHome,
     database: Database,
     notes: &Notes,
     path: &Path,
-    is_foreign: bool,
+    last_writer: LastWriter,
     keys: Option<&mut IndexBuilder>,
 ) -> Result<Opened, FatalError> {
     let began = Instant::now();
     tracing::info!(path = %path.display(), index = notes.applied.index, "installing database");
     let mut batch = Batch::new();
     notes.put_into(&mut batch);
-    if is_foreign {
+    if last_writer == LastWriter::Other {
         batch.put(Table::Meta, meta::V2_STALE, "");
     }
     let commit_notes =
@@ -226,6 +242,7 @@ pub(crate) fn catch_up(
     if applied >= index {
         return Ok(state);
     }
+    // The entries up to the snapshot are gone from the log, and no received database has them.
     if applied < needed_index(home, log) && !home.is_volatile() {
         let snapshot = snapshot_path(home.snap_dir(), index);
         return Err(DataError::EngineBehindWal { path: path.to_owned(), applied, index, snapshot }.into());
@@ -235,7 +252,9 @@ pub(crate) fn catch_up(
         drop(state);
         return install_snapshot(home, index, None).map(State::from);
     }
-    // The installation needs the space of `db`. But if this start has imported that file, a failure removes the import.
+    // The export in `db` is emptied to make room for the installation, but only if the engine existed before
+    // this startup. If this startup has imported `db`, a failure would remove the import, and `db` must
+    // survive.
     if state.dir.as_deref() == Some(path)
         && let Some(export) = OldExport::find(home, &**state.buffer.engine())?
     {

@@ -29,7 +29,7 @@ pub(super) fn remove(snap_dir: &Path) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Whether a file is safe to remove: this program uses its name, or both its name and its content are a temporary database's.
+/// Whether a file is safe to remove: oxetcd uses its name, or both its name and its content are a temporary database's.
 fn is_leftover(name: &str, path: &Path) -> bool {
     if name == "tmp-db" || name.starts_with("db.tmp.received-") {
         return true;

@@ -1,8 +1,9 @@
 //! Creates a member's WAL, or reopens it.
 //!
-//! The WAL's metadata holds the ids of the member and the cluster. The *founders*, a new cluster's initial members, each write
-//! the same first entries: one membership change per founder. A member that joins later starts with an empty WAL, and gets
-//! those entries from the leader.
+//! The WAL's metadata holds the ids of the member and the cluster. The initial members of a new cluster each
+//! write the same first entries without talking to each other: one membership change per initial member,
+//! sorted by id. Raft takes entries with the same index and term to be equal, so that order must not vary. A
+//! member that joins later starts with an empty WAL, and gets those entries from the leader.
 
 use super::open::{BootOptions, Joining, make_dir};
 use crate::{DataError, FatalError, MembershipError};
@@ -68,7 +69,7 @@ pub(super) fn create(
     Ok(Log { member_id, cluster_id, wal, restored, entries })
 }
 
-/// The founders that autopilot has chosen; none for a member that joins an existing cluster.
+/// The initial members that autopilot has chosen; none for a member that joins an existing cluster.
 fn chosen_initial_members(joining: &Joining) -> Vec<Member> {
     if joining.is_initial_member { joining.members.clone() } else { Vec::new() }
 }
@@ -78,7 +79,7 @@ fn cluster_id(members: &[Member]) -> u64 {
     oxetcd_datadir::cluster_id(&ids)
 }
 
-/// Durably appends the entries that add the founders.
+/// Durably appends the entries that add the initial members.
 fn write_first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog, FatalError> {
     let context = |member: &Member| serde_json::to_vec(member).unwrap_or_default().into();
     let peers: Vec<_> = members.iter().map(|member| (member.id, context(member))).collect();
@@ -87,7 +88,8 @@ fn write_first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog,
     Ok(RestoredLog { entries: Vec::new(), ..first })
 }
 
-/// Opens and locks an existing WAL. Writes the first entries if a founder was killed before it had written them all.
+/// Opens and locks an existing WAL. Writes the first entries again if an initial member was killed before it
+/// had written them all.
 pub(super) fn reopen(
     disk: &Arc<dyn Disk>,
     dir: &Path,
@@ -101,7 +103,8 @@ pub(super) fn reopen(
     }
     let metadata = Metadata::decode(replay.metadata.clone())
         .map_err(|source| DataError::WalMetadata { dir: dir.to_owned(), source })?;
-    // A founder's hard state follows its first entries in the same write. With only some of them it would know only some voters.
+    // An initial member writes its hard state after its first entries, in the same write. Without a hard
+    // state it may therefore have only some of the entries, and would count its quorum among too few voters.
     let is_unfinished = replay.hard_state.term() == 0 && replay.start.index() == 0;
     let mut restored = RestoredLog::from(replay);
     if is_unfinished && let Some(members) = initial_members_of(metadata.cluster_id(), options)? {
@@ -110,10 +113,11 @@ pub(super) fn reopen(
     Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })
 }
 
-/// Whether `dir` holds a WAL. One that cannot be listed may, so that is an error.
+/// Whether `dir` holds a WAL. A directory that cannot be listed is an error: taking it for empty would create
+/// a new WAL, and forget this member's votes and entries.
 pub(super) fn exists(disk: &dyn Disk, dir: &Path, data_dir: &Path) -> Result<bool, DataError> {
     match Wal::try_exists(disk, dir) {
-        // The check of the directories names that mistake.
+        // A file in place of the directory holds no WAL. The check of the directories reports that mistake.
         Err(WalError::Io { source, .. }) if source.kind() == ErrorKind::NotADirectory => Ok(false),
         found => found.map_err(|error| open_error(error, dir, data_dir)),
     }
@@ -128,10 +132,10 @@ pub(super) fn open_error(error: WalError, dir: &Path, data_dir: &Path) -> DataEr
     }
 }
 
-/// The founders that the settings name, if they are those of the cluster `logged_cluster_id`.
+/// The initial members that the settings name, if they are those of the cluster `logged_cluster_id`.
 ///
 /// The WAL of a joining member has no hard state either, until the leader reaches it, and must get no first entries.
-/// A cluster's id is a hash of its founders' ids, which tells the two cases apart.
+/// A cluster's id is a hash of its initial members' ids, which tells the two cases apart.
 fn initial_members_of(
     logged_cluster_id: u64,
     options: &BootOptions,

@@ -1,11 +1,17 @@
-//! The files in which the gate's [`Stored`] state outlives the process, and the error for each refusal.
+//! Stores the integrity gate's state in marker files, and maps each refusal to its error.
+//!
+//! A *refusal* is a reason why this member must not join its cluster, such as entries that it has lost. The
+//! evidence comes from a peer, which may be down at the next startup, and a supervisor restarts whatever
+//! exits. So each refusal is kept as a file in or beside `member/snap` until the data are replaced or
+//! cleared.
 
 use crate::{DataError, DataLoss, Divergence, FatalError, MembershipError};
 use oxetcd_datadir::{Finding, Marker};
 use oxetcd_gate::{Refusal, Stored, Subject};
 use std::{io, path::Path};
 
-/// [`Refusal::Outvoted`] is a [`Finding`] instead, which `etcdutl` heeds too.
+/// The marker file of each refusal. [`Refusal::Outvoted`] is stored as a [`Finding`] instead, which `etcdutl`
+/// respects too.
 const MARKERS: [(Refusal, Marker); 6] = [
     (Refusal::Wiped, Marker::Wiped),
     (Refusal::LostEntries, Marker::LostEntries),
@@ -32,10 +38,12 @@ pub(crate) fn read(snap_dir: &Path) -> Stored {
     }
 }
 
-/// Lets `change` drop refusals, and note how this start came about.
+/// Lets `change` remove refusals and record the kind of this startup, and stores the result. New refusals are
+/// not stored here.
 ///
 /// # Errors
-/// When a file cannot be removed. One that cannot be created is only logged, so that a full disk stops no start.
+/// When a file cannot be removed. A failure to create a file is only logged, so that a full disk does not
+/// prevent startup.
 pub(crate) fn update(snap_dir: &Path, change: impl FnOnce(&mut Stored)) -> Result<(), FatalError> {
     let old = read(snap_dir);
     let mut new = old.clone();
@@ -45,7 +53,8 @@ pub(crate) fn update(snap_dir: &Path, change: impl FnOnce(&mut Stored)) -> Resul
         clear(*refusal, snap_dir).map_err(cannot_clear)?;
     }
     let forced_at = new.forced_at.map(|address| if address.is_empty() { address } else { address + "\n" });
-    // The forced start is noted last, so that one which is killed before is repeated as the first.
+    // The marker of a forced startup is written last. If the process is killed earlier, the next startup with
+    // the flag counts as the first, and forces again.
     for (marker, note) in
         [(Marker::FoundedEmpty, new.is_founded_empty.then(String::new)), (Marker::Forced, forced_at)]
     {
@@ -79,7 +88,7 @@ pub(crate) fn error(id: u64, refusal: Refusal) -> MembershipError {
     }
 }
 
-/// An entry of the member list, as the gate sees it.
+/// An entry of the member list, as the integrity gate sees it.
 pub(crate) fn peer(member: &oxetcd_machine::Member) -> oxetcd_gate::Peer {
     let has_served = !member.client_urls.is_empty();
     oxetcd_gate::Peer {

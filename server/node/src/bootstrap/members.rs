@@ -1,7 +1,12 @@
-//! Establishes the membership of a starting member, or of one that has received a snapshot; see [`oxetcd_datadir::members`].
+//! Establishes the membership of a starting member, or of one that has received a snapshot.
 //!
-//! A *takeover* is a start on a data directory that etcd wrote last; see `docs/design/takeover.md`. It is first [tried](super::dry_run) on
-//! read-only files, so that a refused directory stays as etcd left it.
+//! The members are recorded in the database, in the snapshot file and in the log, and etcd lets some of these
+//! records go stale. [`oxetcd_datadir::members`] decides which to believe. This module then checks that the
+//! database and the WAL belong to the same cluster, since an operator may have mixed up their files.
+//!
+//! A *takeover* is a startup on a data directory that etcd wrote last; see `docs/design/takeover.md`. It
+//! begins with a [dry run](super::dry_run) on read-only files, so that a refused directory stays as etcd left
+//! it.
 
 use super::BootOptions;
 use crate::{DataError, FatalError, log::raft::conf_change};
@@ -27,31 +32,24 @@ pub(crate) struct MemberStart {
 }
 
 impl MemberStart {
-    fn new(data_dir: &Path, wal_dir: Option<&Path>, may_be_joining: bool, is_forced: bool) -> Self {
-        let wal_dir = wal_dir.map_or_else(|| data_dir.join("member/wal"), Path::to_owned);
-        MemberStart { snap_dir: data_dir.join("member/snap"), wal_dir, may_be_joining, is_forced }
-    }
-
     pub(super) fn of_boot(options: &BootOptions) -> Self {
-        let may_be_joining = options.cluster.state != ClusterState::New;
-        MemberStart::new(
-            &options.data_dir,
-            options.wal_dir.as_deref(),
-            may_be_joining,
-            options.force_new_cluster,
-        )
+        MemberStart {
+            snap_dir: options.data_dir.join("member/snap"),
+            wal_dir: options.wal_dir.clone().unwrap_or_else(|| options.data_dir.join("member/wal")),
+            may_be_joining: options.cluster.state != ClusterState::New,
+            is_forced: options.force_new_cluster,
+        }
     }
 
     pub(crate) fn of_config(config: &Config) -> Self {
-        let may_be_joining =
-            config.cluster.state != ClusterState::New || config.extensions().autopilot().is_some();
         let member = &config.member;
-        MemberStart::new(
-            &member.data_dir,
-            member.wal_dir.as_deref(),
-            may_be_joining,
-            member.force_new_cluster,
-        )
+        let has_autopilot = config.extensions().autopilot().is_some();
+        MemberStart {
+            snap_dir: member.data_dir.join("member/snap"),
+            wal_dir: member.wal_dir.clone().unwrap_or_else(|| member.data_dir.join("member/wal")),
+            may_be_joining: config.cluster.state != ClusterState::New || has_autopilot,
+            is_forced: member.force_new_cluster,
+        }
     }
 
     /// Establishes the membership of member `id` in `buffer`, without committing it.
@@ -66,7 +64,9 @@ impl MemberStart {
         id: u64,
     ) -> Result<Established, FatalError> {
         let applied = meta::applied(buffer)?.index;
-        // Check the stored member list before `establish` replaces it. After a restore, that list may be the old cluster's.
+        // The stored member list is checked before `establish` replaces it, and the new list afterwards.
+        // Freshly restored data are exempt from the first check, because they may still list the backup's
+        // cluster.
         if !is_freshly_restored(log, applied) {
             self.check_owner(buffer, id)?;
         }
@@ -75,6 +75,7 @@ impl MemberStart {
         let occasion = if self.is_forced { Occasion::ForcedStart(id) } else { Occasion::Start(id) };
         let established = establish(buffer, &files, occasion)?;
         self.check_owner(buffer, id)?;
+        // With nothing applied, the membership is still to come from the log, and an empty one is normal.
         if applied > 0 && established.membership.raft.voters.is_empty() {
             return Err(DataError::NoVoters.into());
         }

@@ -1,7 +1,12 @@
-//! Bootstraps a member from an existing data dir, or creates a new one.
+//! Opens a member's data directory at startup, or creates it.
 //!
-//! A member's state is its WAL and its engine. A new member writes its identity and the initial members into a new WAL.
-//! A restarting one loads its state from the engine and replays later entries from the WAL.
+//! A member's state is its write-ahead log (WAL) and its storage engine. A new member writes its identity and
+//! the initial members into a new WAL. A restarting member loads its state from the engine, and replays later
+//! entries from the WAL.
+//!
+//! The bolt engine works *in place*, on etcd's file `member/snap/db`. Other engines keep their files in a
+//! directory, called a *generation*; importing a database creates a new generation. A *volatile* engine has
+//! no files, and is rebuilt from the WAL.
 //!
 //! [`boot`] works in this order:
 //!
@@ -86,7 +91,7 @@ pub struct Joining {
     pub(crate) cluster_id: u64,
     /// All members, this one among them.
     pub(crate) members: Vec<Member>,
-    /// Whether autopilot founds the cluster with these members. Otherwise they arrive with the leader's log.
+    /// Whether autopilot bootstraps the cluster with these members. Otherwise the leader's log adds them.
     pub(crate) is_initial_member: bool,
 }
 
@@ -128,7 +133,7 @@ pub(crate) struct OpenedSnapshots {
     pub(crate) is_outdated: bool,
 }
 
-/// The newest storage version that this program reads.
+/// The newest storage version that this release reads.
 const NEWEST_STORAGE_VERSION: (u64, u64) = (3, 7);
 
 /// The disks for the WAL and for snapshot files, whose latencies are measured separately.
@@ -160,29 +165,36 @@ pub(crate) fn boot(
     let reopened = if has_wal { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
     let mut log;
     let mut rollback = Rollback::new(&home);
+    // The generations are listed before the engine is opened, so that a rollback can tell which ones are new.
     let generations = home.generations()?;
     let path = generations.last().cloned().unwrap_or_else(|| install::etcd_db_path(&snap_dir));
     let is_import = generations.is_empty() && !home.is_in_place() && path.exists();
     let state = install::open(&home, reopened.as_ref().map(|log| &log.restored))
-        .map_err(|error| with_advice(error, &path, is_import))?;
+        .map_err(|error| if is_import { not_imported(error, &path) } else { with_advice(error, &path) })?;
+    // The engine is locked now, so no other process can own a generation that the rollback removes.
     rollback.arm(generations);
-    let unreadable = |error| with_advice(error, &path, false);
-    // If the database is lost, a leftover may be its only copy. It then stays unless the log can rebuild the data.
+    let unreadable = |error| with_advice(error, &path);
+    // Temporary files of an interrupted transfer or defragmentation are removed early, because startup may
+    // need their space. But if the engine is empty, such a file may be the only copy of a lost database. It
+    // then stays until the checks below have shown that the WAL can rebuild the data.
     let has_data = state.applied().is_ok_and(|applied| applied.index > 0);
     if has_data {
         leftovers::remove(&snap_dir)?;
     }
+    // These checks come before a WAL is created. A new WAL would hide the loss of the old one from the next
+    // startup.
     check_wal_is_not_lost(&state.buffer, has_wal, &wal_dir).map_err(unreadable)?;
     check_storage_version(&state.buffer).map_err(unreadable)?;
     log = reopened.map_or_else(|| create(&disk, &wal_dir, wal_options, options), Ok)?;
     let snapshots = SnapStore::new(snap_disk, &snap_dir);
+    // The process may have died between recording a leader's snapshot in the WAL and installing its database.
     let state = install::catch_up(&home, state, &log.restored, &path)?;
     let applied = state.applied()?.index;
     check_wal_reaches_applied(log.last_index(), applied, &wal_dir)?;
     if !has_data {
         leftovers::remove(&snap_dir)?;
     }
-    // A volatile engine's records are in the WAL.
+    // A volatile engine is empty at this point, but its records still exist if the WAL does.
     forget_missing(&snap_dir, applied > 0 || has_wal && home.is_volatile(), has_wal)?;
     let (established, machine, compaction) =
         load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
@@ -192,11 +204,20 @@ pub(crate) fn boot(
     let snapshot_index = log.restored.snapshot_index;
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;
+    // The data have passed every check, so the files that they replace are no longer needed.
     rollback.commit(state.dir.as_deref());
     release_databases(&snapshots, &home, snapshot_index, applied);
     // An engine that works on etcd's database in place has nothing to export.
     let timeout = if home.is_in_place() { Duration::ZERO } else { options.stop_export_timeout };
-    let (snap_dir, is_engine_volatile) = (HeldDir::open(&snap_dir)?, home.is_volatile());
+    let stop_export = StopExport {
+        disk,
+        snap_dir: HeldDir::open(&snap_dir)?,
+        wal_dir: wal_dir.clone(),
+        wal_options,
+        timeout,
+        is_engine_volatile: home.is_volatile(),
+        access: None,
+    };
     Ok(Booted {
         member_id: log.member_id,
         cluster_id: log.cluster_id,
@@ -204,12 +225,12 @@ pub(crate) fn boot(
         is_forced,
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
-        wal: OpenedWal { writer: log.wal, entries: log.entries, dir: wal_dir.clone() },
+        wal: OpenedWal { writer: log.wal, entries: log.entries, dir: wal_dir },
         machine,
         index_cache,
         home,
         engine_dir: state.dir,
-        stop_export: StopExport::new(disk, snap_dir, wal_dir, wal_options, timeout, is_engine_volatile),
+        stop_export,
         compaction,
         snapshots: OpenedSnapshots {
             store: snapshots,
@@ -237,8 +258,8 @@ fn release_databases(snapshots: &SnapStore, home: &EngineHome, snapshot_index: u
     }
 }
 
-/// Only the first start of an initial member founds a cluster. Any other member may have lost entries that it acknowledged,
-/// so it listens for a leader before it votes.
+/// Only the first startup of an initial member bootstraps a cluster. Any other member may have lost entries
+/// that it acknowledged, so it listens for a leader before it votes.
 fn start_kind(options: &BootOptions, has_wal: bool) -> Start {
     let is_initial_member = options.joining.as_ref().is_none_or(|joining| joining.is_initial_member);
     if is_initial_member && !has_wal { Start::Founding } else { Start::Joining }
@@ -271,7 +292,8 @@ fn load(
     Ok((established, machine, compaction))
 }
 
-/// Removes the refusals of a database or a log that is gone.
+/// Removes the stored refusals that concern a database or a WAL that no longer exists. A *refusal* is a
+/// marker file that keeps a member with lost or wrong data from starting; it must not outlive those data.
 fn forget_missing(snap_dir: &Path, has_records: bool, has_wal: bool) -> Result<(), FatalError> {
     if !has_records {
         let cannot_clear = |source| DataError::CleanUp { dir: snap_dir.to_owned(), source };
@@ -280,7 +302,7 @@ fn forget_missing(snap_dir: &Path, has_records: bool, has_wal: bool) -> Result<(
     markers::update(snap_dir, |stored| oxetcd_gate::boot::forget_missing(stored, has_records, has_wal))
 }
 
-/// Adds the way out to `failure`, if the store did not open because of a mismatch with the index cache.
+/// Adds recovery instructions to `failure`, if the store did not open because of a mismatch with the index cache.
 fn with_cache_advice(failure: Failure, snap_dir: &Path, id: u64) -> FatalError {
     match failure {
         Failure::Store(error @ oxetcd_mvcc::Error::Corrupt(_)) if Finding::CacheMismatch.exists(snap_dir) => {
@@ -291,11 +313,14 @@ fn with_cache_advice(failure: Failure, snap_dir: &Path, id: u64) -> FatalError {
     }
 }
 
-/// Wraps a failure to import or read the database at `path` in an error that tells the operator how to recover.
-fn with_advice(error: FatalError, path: &Path, is_import: bool) -> FatalError {
-    if is_import {
-        DataError::NotImported { path: path.to_owned(), source: Box::new(error) }.into()
-    } else if is_unreadable_data(&error) {
+/// Wraps a failure to import etcd's database at `path` in an error that tells the operator how to recover.
+fn not_imported(error: FatalError, path: &Path) -> FatalError {
+    DataError::NotImported { path: path.to_owned(), source: Box::new(error) }.into()
+}
+
+/// Adds recovery instructions to `error`, if it is a failure to read the database at `path`.
+fn with_advice(error: FatalError, path: &Path) -> FatalError {
+    if is_unreadable_data(&error) {
         DataError::Load { path: path.to_owned(), source: Box::new(error) }.into()
     } else {
         error
@@ -357,7 +382,7 @@ pub(super) fn check_wal_is_not_lost(
     Ok(())
 }
 
-/// Refuses data of a newer or unknown storage version, which this program would misread.
+/// Refuses data of a newer or unknown storage version, which this release would misread.
 pub(super) fn check_storage_version(buffer: &Buffer) -> Result<(), FatalError> {
     let Some(version) = meta::storage_version(buffer)? else { return Ok(()) };
     match meta::version_parts(&version) {

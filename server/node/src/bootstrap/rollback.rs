@@ -1,8 +1,9 @@
-//! Makes a start's change of the engine's directory all or nothing.
+//! Makes a startup's replacement of the engine's directory atomic.
 //!
-//! A start may build a new generation from a database file, and fail afterwards. The next start would open that generation,
-//! since it is the newest. So a failed start removes the generations that it created, and only a successful start removes
-//! the generation that they replace.
+//! Engines other than bolt keep their files in a directory, called a *generation*. Startup may build a new
+//! generation from a database file, and fail afterwards. The next startup would open that generation, since
+//! it is the newest. So a failed startup removes the generations that it created, and only a successful
+//! startup removes the generation that they replace.
 
 use oxetcd_datadir::EngineHome;
 use std::path::{Path, PathBuf};

@@ -46,17 +46,6 @@ pub struct StopExport {
 }
 
 impl StopExport {
-    pub(super) fn new(
-        disk: Arc<dyn Disk>,
-        snap_dir: HeldDir,
-        wal_dir: PathBuf,
-        wal_options: WalOptions,
-        timeout: Duration,
-        is_engine_volatile: bool,
-    ) -> Self {
-        StopExport { disk, snap_dir, wal_dir, wal_options, timeout, is_engine_volatile, access: None }
-    }
-
     /// Exports the state for the official etcd. A failure is logged, and leaves the engine's data intact. Everything in
     /// `buffer` must have been applied from a durable log. `record_bytes` returns a lower bound of its key table's size.
     pub(crate) fn write_if_feasible(&self, buffer: &Buffer, record_bytes: impl FnOnce() -> u64) {

@@ -1,4 +1,8 @@
-//! Asks the peers whether a member with data may return, before it votes: see `docs/design/gate.md`.
+//! Checks with the peers, before a restarting member votes, that it may return: see `docs/design/gate.md`.
+//!
+//! Raft assumes that a member remembers its votes and entries, and that only one process has its id. A member
+//! that was restored from a backup beside its running cluster breaks the first assumption, and a copied data
+//! directory breaks the second. A peer that does not answer proves nothing, and causes no refusal.
 
 use super::{
     join::other_urls,
@@ -29,7 +33,8 @@ const ASK_TIMEOUT: Duration = Duration::from_millis(300);
 const LISTEN_TICKS: u64 = 3;
 const MIN_LISTEN_MS: u64 = 300;
 
-/// See [`boot::listen_if_alone`].
+/// Makes a member that believes it is the sole voter listen for peers before it elects itself, because its
+/// data may be older than the cluster's growth. See [`boot::listen_if_alone`].
 pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted) -> Result<(), FatalError> {
     let ticks = LISTEN_TICKS.max(MIN_LISTEN_MS.div_ceil(config.raft.heartbeat_ms)) as usize;
     // No other machine reaches the default URL, so a trial or a test starts at once.
@@ -68,6 +73,8 @@ impl Returning {
     /// If the member must not join. The message includes recovery instructions.
     pub(crate) async fn verify(self, config: &Config, client: &PeerClient) -> Result<(), FatalError> {
         let id = self.id;
+        // A log that has never seen a leader comes from a bootstrap or a restore. If a peer knows that this
+        // member has served clients, the member has lost its real log.
         if boot::is_fresh(self.term) {
             let (others, limit) = (self.others(config), config.raft.election_timeout() / 2);
             // A sole member votes in no other member's election, so it does not wait for a resolver.

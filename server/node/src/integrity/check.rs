@@ -1,4 +1,9 @@
-//! The periodic checks of the leader and of learners, and the alarm.
+//! The periodic corruption checks, and the CORRUPT alarm that stops all writes.
+//!
+//! The leader compares its hash with its peers', either of all data or of a recent compaction. Two hashes are
+//! comparable only if they cover the same revisions, so an answer with another compact revision proves
+//! nothing. A false alarm stops a healthy cluster, so every doubtful answer is ignored. A learner compares
+//! its own hash with the voters', and stops only itself.
 
 use super::{
     Integrity,
@@ -78,6 +83,8 @@ async fn compare_all_data(integrity: &Integrity) -> Result<(), Error> {
         return Ok(());
     }
     let asked = answers_that_count(integrity, asked, own).await;
+    // A follower may have applied entries that this leader has not. After the barrier, a follower whose
+    // revision is still higher than the leader's must be wrong.
     integrity.log.read_barrier().await?;
     let (after, current) = state_after(integrity, before).await?;
     let others: Vec<_> =

@@ -1,6 +1,7 @@
 //! Tries to confirm a large store without making an official member scan, which would stall it for seconds.
 //!
-//! During a move, either a majority soon runs oxetcd, or a compaction leaves a hash on every member.
+//! During a migration from etcd, one of two cheap proofs usually appears soon: a majority runs oxetcd, which
+//! scans without stalling, or a compaction leaves a hash on every member.
 
 use super::Integrity;
 use futures::{FutureExt, future::join_all};
@@ -29,6 +30,7 @@ pub(super) async fn confirms(gate: &Gate, host: &Integrity) -> bool {
     }
 }
 
+/// Waits for the next compaction, and returns whether a majority of the voters has this member's hash of it.
 async fn by_compaction(host: &Integrity) -> bool {
     let own = next_compaction(host).await;
     sleep(COMPACTION_LAG).await;
@@ -38,6 +40,8 @@ async fn by_compaction(host: &Integrity) -> bool {
         answer.map(move |answer| answer.is_ok_and(|sample| own.matches(sample.hash))).boxed()
     };
     let is_majority = |answers: &[bool]| {
+        // `peers` are the other voters, so the difference is 1 if this member votes, and 0 if it is a
+        // learner.
         let same = voters - peers.len() + answers.iter().filter(|agrees| **agrees).count();
         Verdict::of(same, 0, voters) == Verdict::Confirmed
     };

@@ -1,4 +1,9 @@
-//! Runs the checks of the [gate](oxetcd_gate) as a member starts and while it serves.
+//! Runs the checks of the [integrity gate](oxetcd_gate) as a member starts and while it serves.
+//!
+//! The integrity gate keeps a member with wrong data out of its cluster. It holds back a peer's raft messages
+//! until it has compared that peer's data with this member's, and it compares this member's hash with the
+//! voters' at startup. Its core makes the decisions; this module gives it tasks, and stops the member when
+//! the core says so.
 
 use super::{Integrity, deferred};
 use crate::{FatalError, log::raft::PeerGate};
@@ -7,7 +12,8 @@ use oxetcd_gate::{Sender, StartCheck, Stop};
 use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// Decides on each of `senders` until the member stops. Its own log is `committed` up to that index.
+/// Spawns the task that checks each of `senders`, the peers whose messages are being held back. `committed`
+/// is the commit index in this member's own log at startup.
 pub(crate) fn admit_peers(
     integrity: &Arc<Integrity>,
     gate: Arc<PeerGate>,
@@ -16,7 +22,8 @@ pub(crate) fn admit_peers(
 ) {
     let host = integrity.clone();
     spawn(integrity, "peer-admission", async move {
-        // After a crash, the last writes are only in the log.
+        // After a crash, the last writes are only in the log. Until they are applied, the store would look as
+        // if it had lost them.
         host.log.when_applied(committed).await;
         gate.core.open(&*host).await?;
         let senders = stream::poll_fn(|context| senders.poll_recv(context));
@@ -24,7 +31,8 @@ pub(crate) fn admit_peers(
     });
 }
 
-/// The part of the start check that needs no leader. Members on a database share their records, and have no gate.
+/// Runs the part of the startup check that needs no leader. Members on an external database share their
+/// records, and have nothing to compare.
 pub(crate) async fn check_start(integrity: &Integrity) -> Result<StartCheck, FatalError> {
     let Some(gate) = &integrity.gate else {
         return Ok(StartCheck::Finished);
@@ -32,7 +40,8 @@ pub(crate) async fn check_start(integrity: &Integrity) -> Result<StartCheck, Fat
     gate.core.check_start(integrity).await.map_err(|stop| integrity.error(stop))
 }
 
-/// The part between joining and serving. A task does what is left then.
+/// Runs the part of the startup check between joining the cluster and serving clients. Whatever is still
+/// undecided then continues in a background task.
 pub(crate) async fn check_joined(integrity: &Arc<Integrity>, check: StartCheck) -> Result<(), FatalError> {
     let Some(gate) = integrity.gate.clone().filter(|_| !integrity.tasks.shutdown().is_removed()) else {
         return Ok(());
@@ -59,6 +68,7 @@ pub(super) async fn check_again(integrity: &Integrity) {
     }
 }
 
+/// Runs `check` as a task, and stops the member if the check fails.
 fn spawn(
     integrity: &Arc<Integrity>,
     name: &'static str,

@@ -42,7 +42,7 @@ struct Scope {
     is_current: bool,
 }
 
-/// See the module's header.
+/// The running scans, and the state that decides which compactions are hashed.
 pub(super) struct Hashing {
     running: Mutex<HashMap<Scope, WeakShared<BoxFuture<'static, Hashed>>>>,
     permits: Arc<Semaphore>,

@@ -3,7 +3,8 @@
 //! All members apply the same entries, so a revision has the same hash everywhere. A mismatch means a disk,
 //! memory or software fault, and that the differing member serves wrong data. Hashes are compared:
 //!
-//! * **by the [gate](oxetcd_gate)**, at a start and after a silence. A member that differs stops;
+//! * **by the [integrity gate](oxetcd_gate)**, at startup and after a peer was silent. A member that differs
+//!   stops;
 //! * **after each compaction**: members hash the records while compacting them, if the store is small or the check
 //!   was requested. The leader runs it once a minute;
 //! * **periodically**, by the leader, over all data: each member scans its whole store.

@@ -38,6 +38,7 @@ pub(crate) fn of_all_data(
     members: usize,
 ) -> Vec<Suspect> {
     let mut suspects = Vec::new();
+    // Two hashes of the same revisions differ only if the leader's own disk or memory is faulty.
     let same_state = (before.revision, before.compact_revision) == (after.revision, after.compact_revision);
     if same_state && before.hash != after.hash {
         suspects.push(Suspect { member: leader, why: "found hash mismatch" });
@@ -51,6 +52,7 @@ pub(crate) fn of_all_data(
             suspects.push(Suspect { member, why });
         }
     }
+    // A hash covers the records since the last compaction, so another compact revision gives another hash.
     let comparable = others.iter().filter(|(_, other)| other.compact_revision == before.compact_revision);
     let others = comparable.map(|(member, other)| (*member, other.hash));
     let hashes: Vec<(u64, u32)> = std::iter::once((leader, before.hash)).chain(others).collect();

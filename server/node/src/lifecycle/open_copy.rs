@@ -16,7 +16,7 @@ use std::{path::Path, time::Instant};
 /// On a busy machine, etcd has stalled for 22 ms per MB that it hashed, which makes 1.5 s at this size.
 const SCAN_LIMIT_BYTES: u64 = 64 << 20;
 
-/// The size in use above which a rehearsal has members hash their data only on request.
+/// The size in use above which `etcd check-move` has members hash their data only on request.
 pub fn scan_limit_bytes() -> u64 {
     Limit::SmallStoreBytes.cap(SCAN_LIMIT_BYTES)
 }

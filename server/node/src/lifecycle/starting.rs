@@ -33,7 +33,7 @@ pub struct PreparedNode {
 }
 
 impl PreparedNode {
-    /// Runs discovery, loads the certificates, and asks the peers whether this member may found or join their cluster.
+    /// Runs discovery, loads the certificates, and asks the peers whether this member may bootstrap or join their cluster.
     ///
     /// # Errors
     /// When a restore is incomplete, a certificate is unusable, or the peers cannot be found or reject this member.
@@ -130,7 +130,7 @@ impl PreparedNode {
         let joining = self.joining.clone();
         let mut options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
         if config.extensions().autopilot().is_some() {
-            // Only autopilot founds the cluster, never `--initial-cluster`.
+            // Only autopilot bootstraps the cluster, never `--initial-cluster`.
             (options.joining, options.cluster.state) = (autopilot::joining(config)?, ClusterState::Existing);
         }
         let cache_limit_bytes = MemoryBudget::of(config).cache_bytes();

@@ -38,6 +38,15 @@ impl Read {
     }
 }
 
+/// When [`Log::checkpoint`] takes effect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CheckpointTime {
+    /// When the log has grown enough.
+    WhenDue,
+    /// In this call, so that a restart replays none of the applied entries.
+    Now,
+}
+
 /// The log has stopped, and did not accept the proposal.
 #[derive(Debug)]
 pub(crate) struct Stopped;
@@ -108,9 +117,9 @@ pub(crate) trait Log: Any + Send + Sync {
     /// Entries up to `index` are applied, so they may leave memory. Not called for every entry.
     fn applied(&self, index: u64);
 
-    /// Called by the commit loop after each engine commit. The log may sync the engine, and then discard the entries that
-    /// it covers. With `force` it does so now, so that a restart replays none of them.
-    fn checkpoint(&self, sink: &dyn Sink, force: bool) -> Result<(), FatalError>;
+    /// Called by the commit loop after each engine commit. The log may sync the engine, and then discard the
+    /// entries that it covers.
+    fn checkpoint(&self, sink: &dyn Sink, when: CheckpointTime) -> Result<(), FatalError>;
 
     /// Processes the earlier calls, then ends the log's thread, which closes the [`Sink`]. May be called more than once.
     fn stop(&self);

@@ -39,7 +39,7 @@ pub(crate) trait Sink: Send + Sync {
     /// Reverts [`Sink::mark_sent`] for a proposal of which no attempt so far can commit.
     fn mark_unsent(&self, id: u64);
 
-    /// Whether an operator has asked this member to hand over in `term`.
+    /// Whether an operator has asked this member to transfer leadership in `term`.
     fn is_move_requested(&self, term: u64) -> bool;
 
     /// Whether this member was removed from the cluster.
@@ -60,8 +60,11 @@ pub(crate) trait Sink: Send + Sync {
     /// The applied state, for reading.
     fn state(&self) -> Guard<Arc<Machine>>;
 
-    /// A consistent view of the applied state. Scans of a `guarded` one stop the member if they find damage.
-    fn view(&self, guarded: bool) -> Result<View, FatalError>;
+    /// Commits the write buffer, and opens a consistent view of the applied state, to read its metadata.
+    fn view(&self) -> Result<View, FatalError>;
+
+    /// As [`Sink::view`], for reading all data. A scan that finds damage stops the member.
+    fn guarded_view(&self) -> Result<View, FatalError>;
 
     /// Stops the member, because the log cannot continue.
     fn fail(&self, error: FatalError);
@@ -97,7 +100,7 @@ pub(crate) enum Event {
     Leader { leader: u64, term: u64 },
     /// The raft loop has finished a piece of work, or a round. An idle one does so at every heartbeat interval.
     Progress,
-    /// The leader hands over to this member, as far as it knows on an operator's request.
+    /// The leader is transferring leadership to this member, apparently on an operator's request.
     LeaderMoved,
     /// Whether every acknowledged write is certain to be applied here, so that reads may skip the barrier.
     LocalReads(bool),

@@ -36,7 +36,8 @@ impl AppliedWaits {
     /// Notifies all `waiters` once `index` has been applied; at once if it already has.
     pub(crate) fn add(&self, index: u64, waiters: Vec<oneshot::Sender<()>>) {
         let mut waiting = self.waiters.lock();
-        // Stored first: the apply loop also stores before it loads, so at least one side sees the other's value.
+        // `next` is stored before `applied` is loaded, and `reached` does the opposite. So at least one side
+        // sees the other's value, and no waiter is left waiting for an index that was already reached.
         self.next.fetch_min(index, Ordering::SeqCst);
         if self.applied.load(Ordering::SeqCst) >= index {
             self.next.store(lowest(&waiting), Ordering::SeqCst);

@@ -36,7 +36,8 @@ pub struct Progress {
     pub leader: u64,
     /// Index of the last entry known to be committed.
     pub committed: u64,
-    /// Index of the last entry applied here.
+    /// Index of the last entry applied here. It can briefly exceed `committed` after a restart, or after a
+    /// snapshot whose database is newer than its index.
     pub applied: u64,
 }
 
@@ -85,12 +86,15 @@ impl LogClient {
 
     /// Publishes the applied index. Only the apply loop calls this, after the entries have taken effect.
     pub(crate) fn set_applied(&self, index: u64) {
-        self.position.applied.store(index, Ordering::Release);
+        let previous = self.position.applied.swap(index, Ordering::Release);
+        // Entries up to `previous` are skipped, and a snapshot's database is checked against its index.
+        assert!(previous <= index, "the applied index never goes back, but went from {previous} to {index}");
     }
 
     /// Records that the apply loop has finished entries of this total size.
     pub(crate) fn note_applied_bytes(&self, bytes: usize) {
-        self.position.unapplied_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        let unapplied_bytes = self.position.unapplied_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        assert!(unapplied_bytes >= bytes, "the apply loop applies only entries that the log has committed");
     }
 
     /// Records what the log has committed, before the apply loop receives it.
@@ -99,7 +103,7 @@ impl LogClient {
             Committed::Entries(entries) => (entries.last().map_or(0, |entry| entry.index), &entries[..]),
             Committed::Snapshot(snapshot) => (snapshot.index, &[][..]),
         };
-        self.position.committed.store(last, Ordering::Relaxed);
+        self.position.committed.fetch_max(last, Ordering::Relaxed);
         self.position.unapplied_bytes.fetch_add(Entry::total_bytes(entries), Ordering::Relaxed);
         self.note_revocations(&mut entries.iter().filter_map(|entry| match &entry.payload {
             Payload::Data(data) => Some((entry.index, &data[..])),

@@ -1,6 +1,9 @@
 //! Proposing: changes of the state go through the replicated log.
 
-use super::{LogClient, waiters::Settled};
+use super::{
+    LogClient,
+    waiters::{Handling, Settled},
+};
 use crate::Error;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request, RequestHeader};
@@ -88,7 +91,8 @@ impl LogClient {
             return Err(Error::Stopped);
         }
         let id = self.ids.next();
-        let answer = self.waiters.register(id, false, true);
+        // The log does not mark membership changes, so they count as sent and are never withdrawn.
+        let answer = self.waiters.register(id, Handling { is_cancellable: false, is_sent: true });
         if self.log.propose_change(id, change).is_err() {
             self.waiters.forget(id);
             return Err(Error::Stopped);
@@ -132,7 +136,8 @@ impl LogClient {
             self.metrics.queues.refuse(Refused::Size);
             return Err(Error::RequestTooLarge);
         }
-        let answer = self.waiters.register(id, class == Class::Write, !self.log.marks_sent());
+        let handling = Handling { is_cancellable: class == Class::Write, is_sent: !self.log.marks_sent() };
+        let answer = self.waiters.register(id, handling);
         let entry_bytes = data.len();
         if self.log.propose(id, Bytes::from(data), term).is_err() {
             self.waiters.forget(id);

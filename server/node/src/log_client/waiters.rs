@@ -3,8 +3,10 @@
 //! A proposal goes to the log under its request id; the apply loop completes the waiter with that id. Proposals that
 //! are never applied (an entry lost in a leader change) are failed by [`Waiters::expire`].
 //!
-//! The log marks a proposal before it appends or forwards it, and drops one that has no waiter. Removing an unmarked waiter
-//! therefore *withdraws* its proposal: it can never be applied. One lock orders the two.
+//! The log marks a proposal as sent before it appends or forwards it, and drops a proposal that has no
+//! waiter. Removing an unsent waiter therefore *withdraws* its proposal: it can never be applied, so the
+//! client may safely retry elsewhere. A sent proposal may still commit after its request has failed. Marking
+//! and withdrawing take the same lock, so exactly one of them wins.
 
 use crate::leader::Lost;
 use oxetcd_admission::Reservation;
@@ -20,12 +22,19 @@ use tokio::sync::oneshot;
 /// A proposal's result.
 pub(crate) type Settled = Result<Outcome, Lost>;
 
+/// How the log treats a new proposal.
+#[derive(Clone, Copy)]
+pub(super) struct Handling {
+    /// Whether the proposal is a client's write, which need not enter the log once the client has gone.
+    pub(super) is_cancellable: bool,
+    /// Whether the proposal may commit without another [`Waiters::mark_sent`]. It must be set from the start
+    /// if the log will not mark the proposal, which could otherwise commit after it was withdrawn.
+    pub(super) is_sent: bool,
+}
+
 struct Waiter {
     since: Instant,
-    /// A client's write, which need not enter the log once the client has gone.
-    is_cancellable: bool,
-    /// Whether it may commit without another [`Waiters::mark_sent`].
-    is_sent: bool,
+    handling: Handling,
     answer: oneshot::Sender<Settled>,
     /// The entry's memory, which is kept here after its call was cancelled.
     reservation: Option<Box<Reservation>>,
@@ -33,7 +42,7 @@ struct Waiter {
 
 impl Waiter {
     fn is_cancelled(&self) -> bool {
-        self.is_cancellable && self.answer.is_closed()
+        self.handling.is_cancellable && self.answer.is_closed()
     }
 }
 
@@ -67,17 +76,12 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
-    /// Waits for the outcome of request `id`. Set `is_sent` unless the log will mark it.
-    pub(crate) fn register(
-        &self,
-        id: u64,
-        is_cancellable: bool,
-        is_sent: bool,
-    ) -> oneshot::Receiver<Settled> {
+    /// Adds a waiter for request `id`. Call it before proposing, because the log drops a proposal without one.
+    pub(super) fn register(&self, id: u64, handling: Handling) -> oneshot::Receiver<Settled> {
         let (answer, receiver) = oneshot::channel();
-        self.open
-            .lock()
-            .insert(id, Waiter { since: Instant::now(), is_cancellable, is_sent, answer, reservation: None });
+        let waiter = Waiter { since: Instant::now(), handling, answer, reservation: None };
+        let replaced = self.open.lock().insert(id, waiter);
+        assert!(replaced.is_none(), "request ids never repeat");
         receiver
     }
 
@@ -87,7 +91,7 @@ impl Waiters {
         let mut open = self.open.lock();
         for id in ids {
             match open.get_mut(&id).filter(|waiter| !waiter.is_cancelled()) {
-                Some(waiter) => waiter.is_sent = true,
+                Some(waiter) => waiter.handling.is_sent = true,
                 None => gone.push(id),
             }
         }
@@ -99,14 +103,14 @@ impl Waiters {
     /// Notes that no attempt of request `id` so far can commit.
     pub(crate) fn mark_unsent(&self, id: u64) {
         if let Some(waiter) = self.open.lock().get_mut(&id) {
-            waiter.is_sent = false;
+            waiter.handling.is_sent = false;
         }
     }
 
     /// Withdraws request `id` unless it was sent or answered, and returns whether it did.
     pub(crate) fn withdraw(&self, id: u64) -> bool {
         let mut open = self.open.lock();
-        open.get(&id).is_some_and(|waiter| !waiter.is_sent) && open.remove(&id).is_some()
+        open.get(&id).is_some_and(|waiter| !waiter.handling.is_sent) && open.remove(&id).is_some()
     }
 
     /// Whether request `id`, which has just failed, is certain never to be applied.
@@ -136,7 +140,8 @@ impl Waiters {
         let now = Instant::now();
         let mut withdrawn = self.withdrawn.lock();
         withdrawn.retain(|_, at| *at >= deadline);
-        withdrawn.extend(late.iter().filter(|(_, waiter)| !waiter.is_sent).map(|(id, _)| (*id, now)));
+        withdrawn
+            .extend(late.iter().filter(|(_, waiter)| !waiter.handling.is_sent).map(|(id, _)| (*id, now)));
         drop(withdrawn);
         let count = late.len();
         for (_, waiter) in late {
@@ -189,7 +194,8 @@ mod tests {
         for is_timeout in [false, true] {
             let waiters = Waiters::default();
             let ids @ [queued, returned, sent, resent, unmarked, failed] = [1, 2, 3, 4, 5, 6];
-            let _answers = ids.map(|id| waiters.register(id, true, id == unmarked));
+            let _answers = ids
+                .map(|id| waiters.register(id, Handling { is_cancellable: true, is_sent: id == unmarked }));
             waiters.mark_sent(&mut [returned, sent, resent, failed].into_iter());
             waiters.mark_unsent(returned);
             waiters.mark_unsent(resent);

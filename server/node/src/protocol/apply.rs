@@ -1,7 +1,12 @@
-//! The order in which committed entries are applied, and their effects become visible.
+//! The order in which committed entries are applied, and in which their effects become visible.
 //!
-//! Readers are released first, then watchers get their events, and last the proposers their responses. A client that has
-//! an event or a response therefore reads its effect.
+//! Entries are applied in batches; the released API calls a batch a *turn*. A batch is one *step* of the
+//! write buffer: its changes and its applied index reach the engine in the same commit. After a crash the
+//! member therefore replays exactly the entries that the engine lacks. Nothing here waits for that commit,
+//! because a committed entry is already durable in the log.
+//!
+//! After the step, readers are released first, then watchers get their events, and last the proposers get
+//! their responses. A client that has an event or a response therefore reads its effect.
 
 use super::{DecidedChange, Entry, Payload};
 use crate::FatalError;
@@ -13,10 +18,12 @@ use oxetcd_mvcc::Compaction;
 use oxetcd_watch::Hub;
 use std::sync::Arc;
 
-/// The member around the state machine.
+/// The parts of a member that the apply loop publishes to. Only the apply loop calls these methods.
 pub trait ApplyHost {
+    /// The member's monotonic clock.
     fn now_ms(&self) -> u64;
 
+    /// The registry of watchers.
     fn hub(&self) -> &Hub;
 
     /// The index that was last passed to [`ApplyHost::set_applied`], or the machine's at the start.
@@ -25,7 +32,7 @@ pub trait ApplyHost {
     /// Publishes the applied index to the other threads.
     fn set_applied(&self, index: u64);
 
-    /// Releases those who wait for entries up to `index`.
+    /// Releases the readers that wait for an index up to `index`.
     fn release_reads(&self, index: u64);
 
     /// Whether a client of this member waits for the proposal.
@@ -34,7 +41,7 @@ pub trait ApplyHost {
     /// Runs a compaction in the background.
     fn compact(&self, machine: &Arc<Machine>, compaction: Compaction);
 
-    /// Brings the tokens to a new auth `revision`. Without a `change`, all users may have changed.
+    /// Updates the tokens for the new auth `revision`. Without a `change`, any user may have changed.
     fn update_logins(&self, change: Option<AuthChange>, revision: u64);
 
     /// Answers the proposers of membership changes, by their proposals' ids.
@@ -44,24 +51,25 @@ pub trait ApplyHost {
     fn respond(&self, outcomes: Vec<(u64, Kind, Outcome)>);
 }
 
-/// Sees each entry of one turn before any client does, for the metrics and the archive.
+/// Sees each entry of one batch before any client does, for the metrics and the archive.
 pub trait TurnObserver: Sized {
     fn entry(&mut self, _at: Applied, _data: &Bytes, _id: u64, _outcome: &Outcome, _effects: &Effects) {}
 
     fn change(&mut self, _at: Applied, _change: &DecidedChange) {}
 
-    /// Whether the remaining entries are left for the next turn.
+    /// Whether the batch ends here, and leaves the remaining entries to the next batch.
     fn is_full(&self) -> bool {
         false
     }
 
-    /// The turn is in the write buffer.
+    /// Called when the whole batch is in the write buffer, before its effects are published.
     fn finish(self) {}
 }
 
 impl TurnObserver for () {}
 
-/// Applies some of `entries` as one step, and publishes their effects. `observe` is called once the step is open.
+/// Applies entries as one step until `entries` ends or the observer is full, and publishes their effects. The
+/// other entries stay in the iterator. `observe` creates the observer once the step is open.
 ///
 /// # Errors
 /// When an entry is missing or cannot be applied. The member must stop.
@@ -74,14 +82,16 @@ pub fn turn<O: TurnObserver>(
     let (mut outcomes, mut changes, mut events) = (Vec::with_capacity(entries.len()), Vec::new(), Vec::new());
     let mut applied = host.applied();
     let mut turn = machine.begin(host.now_ms());
+    let revision_before = machine.store().revision();
     let mut observer = observe();
     for Entry { index, term, payload } in entries {
-        // Entries that the engine already has are delivered again after a restart, and after a snapshot whose database
-        // is newer than its index.
+        // The log delivers entries again after a restart, and after a snapshot whose database is newer than
+        // its index. Applying such an entry twice would give this member revisions that no other member has.
         if index <= applied {
             continue;
         }
-        // Applying past a gap would store an applied index that claims the missing entries for good.
+        // Applying past a gap would store an applied index that covers the missing entries, so that no
+        // restart would ever apply them.
         if index != applied + 1 {
             return Err(FatalError::LogGap { applied, next: index });
         }
@@ -97,6 +107,9 @@ pub fn turn<O: TurnObserver>(
         };
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("beforeApplyOneEntryNormal");
+        // A request that fails on every member alike, such as a put with an unknown lease, is an `outcome`.
+        // An error is a local failure: if this member continued, its data would differ from those of its
+        // peers.
         let (id, outcome, effects) = turn.apply(at, data.clone(), &|id| host.is_awaited(id))?;
         observer.entry(at, &data, id, &outcome, &effects);
         events.extend(effects.events);
@@ -106,6 +119,7 @@ pub fn turn<O: TurnObserver>(
         if effects.auth.is_some() {
             host.update_logins(effects.auth, machine.auth().revision());
         }
+        // An entry without a request, such as a new leader's first entry, has id 0 and no proposer.
         if id != 0 {
             outcomes.push((id, effects.kind, outcome));
         }
@@ -115,16 +129,19 @@ pub fn turn<O: TurnObserver>(
     }
     #[cfg(feature = "failpoints")]
     oxetcd_failpoints::hit("commitBeforePreCommitHook");
+    // This adds the applied index to the step and closes it. Only a closed step can be committed.
     drop(turn);
     #[cfg(feature = "failpoints")]
     oxetcd_failpoints::hit("commitAfterPreCommitHook");
+    assert!(machine.store().revision() >= revision_before, "applying entries never lowers the revision");
     observer.finish();
     #[cfg(feature = "failpoints")]
     oxetcd_failpoints::hit("beforeWritebackBuf");
     host.set_applied(applied);
     #[cfg(feature = "failpoints")]
     oxetcd_failpoints::hit("afterWritebackBuf");
-    // These go first: once those who wait are released, a removed member fails every pending proposal.
+    // Membership changes are answered first. A member that has applied its own removal fails all pending
+    // proposals once the waiters for that index are released, and would fail the successful removal too.
     if !changes.is_empty() {
         host.respond_to_changes(changes);
     }
@@ -136,6 +153,8 @@ pub fn turn<O: TurnObserver>(
     Ok(())
 }
 
+/// Applies a membership change that the log has already validated. A rejected change still advances the
+/// applied index.
 fn change_members(machine: &Machine, turn: &mut Turn<'_>, at: Applied, change: DecidedChange) -> Outcome {
     let refusal = change.verdict.as_ref().err().copied();
     turn.apply_conf_change(at, change.verdict.ok(), change.conf_state);
@@ -145,7 +164,8 @@ fn change_members(machine: &Machine, turn: &mut Turn<'_>, at: Applied, change: D
     }
 }
 
-/// Whether the leader's snapshot at `index` must be installed. An older one would take back what clients have seen.
+/// Whether the leader's snapshot at `index` must be installed. Installing one at or below the applied index
+/// could undo writes that clients have already seen.
 pub fn needs_snapshot(host: &impl ApplyHost, index: u64) -> bool {
     host.applied() < index
 }
@@ -159,15 +179,18 @@ pub fn publish_snapshot(
     machine: &Arc<Machine>,
     compaction: Option<Compaction>,
 ) -> Result<(), FatalError> {
+    // The index comes from the database, which may be newer than the index in the snapshot's message.
     let applied = machine.applied()?.index;
     if let Some(compaction) = compaction {
         host.compact(machine, compaction);
     }
-    // Before reads are released, because they pair their tokens with the auth revision.
+    // The tokens are updated before reads are released, because a read checks its token against the auth
+    // revision.
     host.update_logins(None, machine.auth().revision());
     host.set_applied(applied);
     host.release_reads(applied);
-    // Watchers catch up from the new store's history, unless it is compacted.
+    // The skipped entries have produced no events here. Watchers read those from the new store's history, or
+    // learn that it is compacted.
     host.hub().reset();
     Ok(())
 }

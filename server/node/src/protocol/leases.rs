@@ -1,9 +1,18 @@
 //! The leader's side of leases: becoming the primary, renewals, checkpoints and expiry.
 //!
-//! A partitioned or paused leader may have been deposed without knowing it. So it responds only after a quorum has
-//! confirmed its leadership, and reconfirms after half an election timeout. Concurrent requests share one confirmation,
-//! and requests between two need none. A successor elected right after a confirmation extends every lease by an
-//! election timeout, so the TTLs promised here still hold.
+//! Grants and revocations go through the log, so every member's *lease book* lists the same leases. Renewals
+//! do not. Only the *primary*, a leader that has applied all entries of earlier terms, keeps a deadline for
+//! each lease. It renews leases in memory, and proposes to revoke the expired ones.
+//!
+//! A new primary does not know its predecessor's deadlines. It gives each lease its full TTL, or the
+//! remaining TTL from the lease's *checkpoint*, a log entry that keeps elections from prolonging a lease
+//! forever. A lease may end late, but never early, because its holder may be using it as a lock. So a renewal
+//! of a checkpointed lease is acknowledged only after an entry has cleared the checkpoint.
+//!
+//! A partitioned or paused leader may have been deposed without knowing it. So it responds only after a
+//! quorum has confirmed its leadership, and reconfirms after half an election timeout. Concurrent requests
+//! share one confirmation, and requests between two confirmations need none. A successor elected right after
+//! a confirmation extends every lease by an election timeout, so the TTLs promised here still hold.
 //!
 //! The steps are `async` only to wait for the host, and need no runtime.
 
@@ -100,12 +109,14 @@ pub struct Promotion {
     term: u64,
 }
 
-/// See the module's header. Requests may run concurrently; one task makes all the other calls but [`Lessor::resign`].
+/// Tracks whether this member is the primary, and serves leases while it is. Requests and [`Lessor::resign`]
+/// may run concurrently with anything; a single task makes all the other calls.
 #[derive(Debug, Default)]
 pub struct Lessor {
     /// The term in which the book's deadlines were started, or 0. It changes only while the book is locked.
     primary_in: AtomicU64,
-    /// The term in which a quorum last confirmed this member as its leader, and when it was asked.
+    /// The term in which a quorum last confirmed this member as its leader, and the time in milliseconds at
+    /// which that quorum was asked.
     confirmed: Mutex<(u64, u64)>,
 }
 
@@ -115,8 +126,11 @@ impl Lessor {
         Some(self.primary_in.load(Ordering::Relaxed)).filter(|term| *term != 0)
     }
 
-    /// Drops the deadlines of a term that has ended. A new leader then waits for its predecessors' entries, which may
-    /// clear checkpoints and revoke leases.
+    /// Drops the deadlines of a term that has ended, and returns a [`Promotion`] if this member may now
+    /// become the primary.
+    ///
+    /// A new leader first waits until it has applied its predecessors' entries, which may clear checkpoints.
+    /// Otherwise it could start a deadline from a checkpoint that a renewal has replaced.
     pub async fn follow_leadership(&self, host: &impl LeaseHost) -> Option<Promotion> {
         let leads_in = host.leads_in();
         if self.primary_in() == leads_in {
@@ -130,12 +144,16 @@ impl Lessor {
         }
         let term = leads_in?;
         host.read_barrier().await.ok()?;
+        // Leadership may have changed during the wait. The barrier then proves nothing about the new term.
         (host.leads_in() == Some(term)).then_some(Promotion { term })
     }
 
     /// Starts the deadlines. This sorts all leases, and so can take long.
     pub fn promote(&self, host: &impl LeaseHost, Promotion { term }: Promotion) {
         let machine = host.machine();
+        // An official etcd member may have led since the checkpoints were logged, and may have renewed leases
+        // without clearing them. Such checkpoints would end leases early, so they are cleared instead of
+        // used.
         let are_valid = host.logs_checkpoints() && machine.checkpoints_count_in(term);
         // The book stays locked until the checkpoints are proposed: a renewal clears a checkpoint, and that entry must
         // follow the checkpoint in the log.
@@ -151,8 +169,9 @@ impl Lessor {
     pub fn revoke_expired(&self, host: &impl LeaseHost, limit: usize) -> usize {
         let Some(term) = self.primary_in() else { return 0 };
         let machine = host.machine();
-        // Locked until all are proposed: a lease could otherwise be revoked and granted again under the same id, ahead of
-        // this revocation in the log.
+        // The book stays locked until all revocations are proposed. Otherwise a client could revoke a lease
+        // and grant it again under the same id, ahead of this revocation in the log, which would then end the
+        // new lease.
         let mut book = machine.leases().lock();
         let expired = book.expired(host.now_ms(), limit);
         for &id in &expired {
@@ -166,7 +185,7 @@ impl Lessor {
     pub fn checkpoint_due(&self, host: &impl LeaseHost) {
         let Some(term) = self.primary_in().filter(|_| host.logs_checkpoints()) else { return };
         let machine = host.machine();
-        // Locked until they are proposed, as in `promote`.
+        // The book stays locked until the checkpoints are proposed, for the same reason as in `promote`.
         let mut book = machine.leases().lock();
         let due = book.checkpoint_due(host.now_ms(), CHECKPOINTS_PER_ENTRY);
         if !due.is_empty() {
@@ -182,7 +201,9 @@ impl Lessor {
         let Some(term) = host.leads_in().filter(|_| host.logs_checkpoints()) else { return Ok(()) };
         let due = self.with_deadlines(host, term, |book, now_ms| {
             let due = book.checkpoint_all(now_ms);
-            // A renewal after this would not know that it has a checkpoint to clear.
+            // The book is demoted under the same lock, so that no renewal follows. The checkpoints are
+            // proposed after the lock is released, and could otherwise follow the entry with which a
+            // renewal clears them.
             book.demote();
             Ok(due)
         });
@@ -206,6 +227,7 @@ impl Lessor {
             // Otherwise the next leader would resume from the checkpoint taken before the renewal.
             let request = checkpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }]);
             let cleared = host.propose(request, term).map_err(LessorError::Failed)?.await;
+            // If leadership has changed, the client can still be served by the successor.
             cleared.map_err(|error| match host.leads_in() == Some(term) {
                 true => LessorError::Failed(error),
                 false => LessorError::Retry("was replaced"),
@@ -252,16 +274,19 @@ impl Lessor {
     /// Confirms that this member is the leader, and returns its term; see the module's header.
     async fn confirm_leadership(&self, host: &impl LeaseHost) -> Result<u64, LessorError> {
         let term = host.leads_in().ok_or(LessorError::Retry("does not lead"))?;
-        // The confirmation counts from the question, because the answers may be delayed for any time.
+        // A confirmation is dated from the time of the question, because the answers may be delayed for any
+        // time, during which a successor may be elected.
         let asked_ms = host.now_ms();
         let (confirmed_term, confirmed_ms) = *self.confirmed.lock();
         if confirmed_term == term && asked_ms < confirmed_ms + host.election_ms() / 2 {
             return Ok(term);
         }
         host.confirm_leader().await.map_err(|_| LessorError::Failed(Error::NotPrimary))?;
+        // The quorum may have confirmed another leader.
         if host.leads_in() != Some(term) {
             return Err(LessorError::Retry("was replaced"));
         }
+        // Concurrent confirmations finish in any order, and an older one must not replace a newer one.
         let mut confirmed = self.confirmed.lock();
         *confirmed = (*confirmed).max((term, asked_ms));
         Ok(term)
@@ -277,7 +302,8 @@ async fn wait_for_grant(host: &impl LeaseHost, id: LeaseId) -> Result<(), Lessor
     host.read_barrier().await.map_err(LessorError::Failed)
 }
 
-/// The book reports a lost revocation or checkpoint again later, so nobody waits for these.
+/// Proposes a revocation or a checkpoint, and ignores the outcome. If the proposal is lost, the book reports
+/// it as due again later.
 fn propose_without_waiting(host: &impl LeaseHost, request: InternalRaftRequest, term: u64) {
     if let Err(error) = host.propose(request, term) {
         tracing::warn!(%error, "failed to propose a lease revocation or checkpoint");

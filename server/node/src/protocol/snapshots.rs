@@ -1,6 +1,15 @@
-//! When a member may let go of its log: commit, sync, write the snapshot's file, and only then release.
+//! Decides when a member may discard the start of its log.
 //!
-//! The engine itself is a raft snapshot's content. Until it has synced an entry, the log holds the only durable copy.
+//! A raft snapshot at index N promises that the member can restart without the entries up to N. Its file
+//! holds no keys: those are in the storage engine, whose ordinary commits are not synced. Until the engine
+//! has synced an entry, the log holds this member's only durable copy of it. So the order is:
+//!
+//! 1. Commit the write buffer, and open a view of the engine, which fixes N.
+//! 2. Sync the engine.
+//! 3. Write and sync the snapshot's file.
+//! 4. Let the log record the snapshot, and discard the entries up to N.
+//!
+//! A crash before the last step is harmless, because startup then replays from the previous snapshot.
 
 use crate::FatalError;
 use oxetcd_datadir::Export;
@@ -36,7 +45,8 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
-    /// Whether a snapshot is due once the entry at `applied` is applied.
+    /// Whether a snapshot is due once the entry at `applied` is applied. A large log or an outdated snapshot
+    /// makes it due after one entry; a snapshot always needs a higher index than its predecessor.
     pub fn is_due(&self, applied: u64, is_log_large: bool) -> bool {
         let interval = if is_log_large || self.is_outdated { 1 } else { self.interval };
         applied >= self.index.saturating_add(interval)
@@ -50,14 +60,18 @@ impl Snapshots {
         if self.is_engine_volatile {
             return Ok(());
         }
-        // The view comes before the sync, because applying goes on: a later one could name entries that the sync missed.
+        // The view is opened before the sync, because the apply loop keeps running. A view opened after the
+        // sync could include entries that the sync missed, and a power cut would lose them from both the
+        // engine and the log.
         let view = host.view()?;
         host.buffer().engine().sync()?;
         let index = view.applied().index;
+        // Snapshot indexes only rise. Nothing new is applied if the caller has forced this snapshot.
         if index <= self.index {
             return Ok(());
         }
-        // The file comes before the log's record of it, from which the next start replays.
+        // The file is saved before the log records the snapshot. Startup begins at the newest record, and
+        // needs that record's file.
         host.save_file(&view)?;
         (self.index, self.is_outdated) = (index, false);
         host.release_log()

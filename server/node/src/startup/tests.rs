@@ -117,7 +117,7 @@ impl Log for MemoryLog {
 
     fn applied(&self, _: u64) {}
 
-    fn checkpoint(&self, _: &dyn Sink, _: bool) -> Result<(), FatalError> {
+    fn checkpoint(&self, _: &dyn Sink, _: crate::log::CheckpointTime) -> Result<(), FatalError> {
         Ok(())
     }
 

@@ -1,6 +1,11 @@
 //! The apply loop: the one thread that changes the state machine.
 //!
-//! It takes committed entries in turns, and hosts [`apply`], which decides the order of their effects.
+//! It receives committed entries and snapshots in log order. It applies entries in batches, each of which
+//! reaches the engine atomically with its applied index. The changes go to the write buffer, and the commit
+//! loop stores them later. [`apply`] decides the order in which their effects become visible.
+//!
+//! Any error stops the member. Skipping an entry would make its data differ from its peers', whereas a
+//! restart applies the entry again from the log.
 
 use super::{
     CommitLoop, CompactLoop,
@@ -34,12 +39,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The most entries per turn. A turn blocks the commit loop.
+/// The most entries per batch. The commit loop has to wait while a batch is open.
 const BATCH_LIMIT: usize = 512;
-/// A turn also ends once it has put this many bytes. The size of its entries is no measure of that, because a
+/// A batch also ends once it has put this many bytes. The size of its entries is no measure of that, because a
 /// put with `ignore_value` writes the stored value again.
 const BATCH_BYTES: u64 = 4 << 20;
-/// A turn also ends after an entry that took this long, so that a response waits for at most one slow entry
+/// A batch also ends after an entry that took this long, so that a response waits for at most one slow entry
 /// after its own.
 const BATCH_ENTRY_TIME: Duration = Duration::from_millis(1);
 /// The cap on the write buffer with a remote engine, which has a backlog of its own. Beyond it, applying
@@ -52,7 +57,7 @@ const NOTIFY_AFTER: u64 = 256;
 pub(crate) type Install =
     Box<dyn FnMut(&Database, &ClusterView, &Snapshot) -> Result<Option<Compaction>, FatalError> + Send>;
 
-/// The apply loop; see the module's header.
+/// The state of the apply loop's thread.
 pub(crate) struct ApplyLoop {
     pub(crate) database: Arc<Database>,
     pub(crate) log: Arc<LogClient>,
@@ -63,17 +68,21 @@ pub(crate) struct ApplyLoop {
     pub(crate) clock: Clock,
     /// The size of the write buffer above which applying waits for the engine.
     pub(crate) write_buffer_bytes: usize,
+    /// The log's output. `None` ends the loop.
     pub(crate) committed: Receiver<Option<Committed>>,
     pub(crate) commits: CommitLoop,
     pub(crate) compactions: CompactLoop,
     pub(crate) install: Install,
     pub(crate) hub: Arc<Hub>,
+    /// The applied index that the log was last told.
     pub(crate) notified: u64,
 }
 
 impl ApplyLoop {
     /// Starts the thread, which runs until the log closes its sink, or until the member fails.
     pub(crate) fn start(self, tasks: &Tasks) -> io::Result<JoinHandle<()>> {
+        // However the thread ends, even by a panic, readers that wait for an index must fail instead of
+        // hanging.
         let closing = scopeguard::guard(self.log.clone(), |log| log.applied_waits().close());
         let shutdown = tasks.shutdown().clone();
         tasks.essential_thread("apply", move || {
@@ -107,7 +116,12 @@ impl ApplyLoop {
         }
     }
 
+    /// Applies all of `entries`, in as many batches as the limits require.
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), FatalError> {
+        assert!(
+            entries.last().is_none_or(|entry| entry.index <= self.log.progress().committed),
+            "an entry is recorded as committed before it is applied"
+        );
         let (bytes, mut entries) = (Entry::total_bytes(&entries), entries.into_iter());
         let batch_limit = Limit::TurnEntries.cap(BATCH_LIMIT);
         CodePath::SeveralTurns.taken_if(entries.len() > batch_limit);
@@ -123,6 +137,8 @@ impl ApplyLoop {
         Ok(())
     }
 
+    /// Lets a remote engine fetch the records that `entries` will read, before a batch blocks the commit
+    /// loop.
     fn prefetch(&self, entries: &[Entry]) -> Result<(), FatalError> {
         let requests = entries.iter().filter_map(|entry| match &entry.payload {
             Payload::Data(data) => Some(data.clone()),
@@ -138,6 +154,7 @@ impl ApplyLoop {
         }
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyBeforeOpenSnapshot");
+        // The archive will never see the entries that the snapshot replaces, and must know of that gap.
         if let Some(archiver) = &self.archiver {
             archiver.skip();
         }
@@ -151,6 +168,7 @@ impl ApplyLoop {
         apply::publish_snapshot(self, &machine, compaction)?;
         let applied = self.applied();
         tracing::info!(index = applied, revision = machine.store().revision(), "restored snapshot");
+        // The snapshot may include membership changes, which this member has not seen as entries.
         self.cluster.update_role();
         self.cluster.sync_peers();
         self.cluster.check_membership();
@@ -160,7 +178,7 @@ impl ApplyLoop {
         Ok(())
     }
 
-    /// Applies some of `entries`.
+    /// Applies one batch from the front of `entries`.
     fn apply_batch(&mut self, entries: &mut impl ExactSizeIterator<Item = Entry>) -> Result<(), FatalError> {
         let machine = self.database.machine();
         apply::turn(self, &machine, entries, || Observer {
@@ -182,7 +200,8 @@ impl ApplyLoop {
         }
     }
 
-    /// Wakes the commit loop when the batch is full, and waits for it when the engine cannot keep up at all.
+    /// Wakes the commit loop when the write buffer holds a full commit. If the buffer has outgrown its memory
+    /// limit, commits it on this thread, which delays all writes until the engine has caught up.
     fn throttle(&self) -> Result<(), FatalError> {
         let machine = self.database.machine();
         let pending = machine.buffer().pending();
@@ -252,13 +271,13 @@ impl ApplyHost for ApplyLoop {
     }
 }
 
-/// Measures and archives one turn, and ends it when it has grown large or slow.
+/// Measures and archives one batch, and ends it when it has grown large or slow.
 struct Observer<'a> {
     cluster: &'a ClusterView,
     machine: &'a Machine,
     archived: Option<Batch<'a>>,
     meter: ApplyMeter<'a>,
-    /// The store's count of put bytes at which the turn ends.
+    /// The store's count of put bytes at which the batch ends.
     full_at: u64,
     has_changed_members: bool,
 }

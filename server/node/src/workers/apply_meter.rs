@@ -1,4 +1,4 @@
-//! Counts and times what a turn applies, and logs entries that took too long or failed.
+//! Counts and times what a batch applies, and logs entries that took too long or failed.
 
 use crate::observe::describe;
 use bytes::Bytes;
@@ -8,11 +8,11 @@ use oxetcd_metrics::{Metrics, Op};
 use oxetcd_mvcc::Store;
 use std::time::{Duration, Instant};
 
-/// The metrics of one turn. Reads the clock once per entry.
+/// The metrics of one batch. Reads the clock once per entry.
 pub(crate) struct ApplyMeter<'a> {
     metrics: &'a Metrics,
     store: &'a Store,
-    /// [`Store::put_bytes`] when the turn began.
+    /// [`Store::put_bytes`] when the batch began.
     earlier_put_bytes: u64,
     /// Entries that take longer are logged.
     warn_after: Duration,
@@ -33,7 +33,7 @@ struct Counted {
 }
 
 impl<'a> ApplyMeter<'a> {
-    /// The meter of a turn that begins now.
+    /// The meter of a batch that begins now.
     pub(crate) fn new(metrics: &'a Metrics, store: &'a Store, warn_after: Duration) -> Self {
         ApplyMeter {
             metrics,
@@ -108,7 +108,7 @@ impl<'a> ApplyMeter<'a> {
     }
 }
 
-/// The counters are shared with the scraping thread, so they are updated only once per turn.
+/// The counters are shared with the scraping thread, so they are updated only once per batch.
 impl Drop for ApplyMeter<'_> {
     fn drop(&mut self) {
         let (mvcc, counted) = (&self.metrics.mvcc, &self.counted);

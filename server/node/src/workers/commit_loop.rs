@@ -1,11 +1,13 @@
-//! The commit loop: moves the open write batch into the engine, in the background.
+//! The commit loop: moves the applied changes from the write buffer into the engine, in the background.
 //!
-//! It runs every batch interval, or as soon as the batch is full. After each commit the log may take a checkpoint.
+//! It commits every `--backend-batch-interval`, or as soon as the buffer holds `--backend-batch-limit`
+//! operations. Clients do not wait for it, because their writes are already durable in the log. After each
+//! commit the log may take a snapshot; it syncs the engine before it discards any entry.
 
 use crate::{
     FatalError,
     database::Database,
-    log::Sink,
+    log::{CheckpointTime, Sink},
     log_client::LogClient,
     tasks::{Shutdown, Tasks},
 };
@@ -27,7 +29,7 @@ pub(crate) struct CommitLimits {
     pub(crate) ops: usize,
 }
 
-/// A handle on the commit loop.
+/// A handle on the commit loop. Dropping it ends the loop after one last commit.
 pub(crate) struct CommitLoop {
     wake: Sender<()>,
     limit_ops: usize,
@@ -71,16 +73,17 @@ impl CommitLoop {
 impl Worker {
     fn run(&self, wakes: &Receiver<()>) {
         loop {
-            let over = match wakes.recv_timeout(self.limits.interval) {
+            let is_last = match wakes.recv_timeout(self.limits.interval) {
                 Ok(()) | Err(RecvTimeoutError::Timeout) => false,
                 // The apply loop has ended: this is the last commit.
                 Err(RecvTimeoutError::Disconnected) => true,
             };
             if let Err(error) = self.database.committing().during(|| self.commit()) {
+                // The log still has every entry that the engine lacks, so a restart loses nothing.
                 self.shutdown.fail(error);
                 return;
             }
-            if over {
+            if is_last {
                 return;
             }
         }
@@ -90,12 +93,16 @@ impl Worker {
         let machine = self.database.machine();
         // No sync is needed: after a power loss the entries are replayed from the log.
         machine.buffer().commit(Durability::Buffered)?;
-        // Hashes, snapshots and compactions commit too.
+        // The size may have changed even if this commit was empty, because hashes, snapshots and compactions
+        // also commit.
         self.database.measure_if_stale(&machine)?;
-        // An older etcd replays the log from the newest snapshot, and panics at the entry that set a newer version.
+        // After a downgrade, an older etcd replays the log from the newest snapshot, and panics at any entry
+        // that set a newer version. So the downgrade forces one snapshot. The flag is read before that
+        // snapshot is taken, so that the snapshot is certain to cover the downgrade.
         let is_downgraded = is_downgraded(&self.database);
-        let force = is_downgraded && !self.database.is_downgrade_saved();
-        self.log.backend().checkpoint(&*self.sink, force)?;
+        let needs_snapshot = is_downgraded && !self.database.is_downgrade_saved();
+        let when = if needs_snapshot { CheckpointTime::Now } else { CheckpointTime::WhenDue };
+        self.log.backend().checkpoint(&*self.sink, when)?;
         self.database.set_downgrade_saved(is_downgraded);
         Ok(())
     }

@@ -1,5 +1,9 @@
-//! The compaction loop: removes superseded records in small batches with pauses between, so that requests are not
-//! delayed. Between compactions it writes the index cache.
+//! The compaction loop: removes superseded records in small batches with pauses between, so that requests are
+//! not delayed. Between compactions it writes the *index cache*, a copy of the key index that shortens
+//! startup.
+//!
+//! The apply loop has already recorded the compaction, so reads below its revision fail, and the removal is
+//! invisible to clients. If it is interrupted, startup finds that record and resumes it.
 
 use super::index_caching::IndexCaching;
 use crate::{
@@ -29,7 +33,7 @@ use std::{
 const SLICE_RECORDS: usize = 100;
 /// A batch with this many deletions is committed at once. The commit loop would write ten such batches together.
 const COMMIT_RECORDS: u64 = 50;
-/// A compaction goes on beside a snapshot only with this much free disk space.
+/// A compaction continues beside a long reader, such as a snapshot, only with this much free disk space.
 const MIN_FREE_BYTES: u64 = 64 << 20;
 /// Deleting one record may copy a page that holds this many of the largest values.
 const VALUES_PER_PAGE: u64 = 4;
@@ -125,6 +129,8 @@ impl Worker {
     fn run_jobs(&mut self) {
         while let Some(mut job) = self.next_job() {
             let Some(machine) = job.machine.upgrade() else { continue };
+            // A compaction can hash the records for the corruption check. Only a compaction whose hash nobody
+            // wants may be skipped in favor of a later one.
             if machine.buffer().engine().remote().is_none()
                 && !self.integrity.decide_compaction_hash(job.compaction.revision())
             {
@@ -180,7 +186,8 @@ impl Worker {
             }
         }
         self.metrics.mvcc.compaction_pause_ms.observe(worked.as_secs_f64() * 1e3);
-        // On a tight disk, the free space must show each batch before the next one is sized.
+        // On a nearly full disk every batch is committed, so that the next batch is sized by the space that
+        // is really left.
         let is_tight = max_deletions < self.batch_limit;
         let commit_records = if is_tight { 1 } else { Limit::CompactionCommitRecords.cap(COMMIT_RECORDS) };
         if progress == Progress::More && job.removed() - removed >= commit_records {
@@ -196,6 +203,8 @@ impl Worker {
         let was_full = machine.alarms().no_space();
         let is_local = machine.buffer().engine().remote().is_none();
         if is_local {
+            // The record of this compaction must be in the engine before any deletion, or a crash could leave
+            // a history with holes that startup would not know about.
             machine.buffer().prepare_compaction()?;
         }
         let mut has_waited = false;
@@ -210,7 +219,8 @@ impl Worker {
             } else if self.batch(machine, &mut job, max_deletions)? == Progress::Done {
                 break;
             }
-            // The compaction resumes at the next start, or is already complete in the snapshot.
+            // After a shutdown, the next startup resumes the compaction. If a snapshot has replaced the
+            // machine, these records are obsolete.
             if self.shutdown.is_over() || !Arc::ptr_eq(&self.database.machine(), machine) {
                 return Ok(());
             }

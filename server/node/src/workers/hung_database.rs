@@ -11,7 +11,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// A commit is reported after three seconds, and then once a minute.
 const CHECKS_BEFORE_WARNING: u32 = 6;
 const CHECKS_PER_WARNING: u32 = 120;
-/// The pause after an attempt to hand over. One that fails holds up writes for an election timeout.
+/// The pause after an attempt to transfer leadership. A failed attempt delays writes for an election timeout.
 const CHECKS_PER_ATTEMPT: u32 = 60;
 
 /// Never returns.

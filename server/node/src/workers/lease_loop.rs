@@ -44,7 +44,7 @@ impl LeaseLoop {
             leadership.mark_unchanged();
             if let Some(promotion) = lessor.follow_leadership(leases).await {
                 let leases = self.leases.clone();
-                // On another thread, where it does not delay heartbeats.
+                // Promotion sorts all leases, so it runs on a blocking thread, where it delays no heartbeats.
                 tasks::blocking(move || leases.lessor().promote(&*leases, promotion)).await;
             }
             let revoked = lessor.revoke_expired(leases, revokes_left);
@@ -57,7 +57,8 @@ impl LeaseLoop {
         }
     }
 
-    /// The time until the next lease may expire. A lease granted later lives longer than the interval.
+    /// The time until the next lease may expire, at most [`INTERVAL`]. A lease that is granted during the
+    /// wait cannot be missed, because its TTL is longer than that interval.
     fn until_next_end(&self) -> Duration {
         let next_ms = self.leases.machine().leases().lock().next_deadline();
         let left = next_ms.map(|at_ms| Duration::from_millis(at_ms.saturating_sub(self.leases.now_ms())));
@@ -82,6 +83,7 @@ impl LeaseLoop {
 pub(crate) async fn checkpoint_leases(leases: &LeaseManager, log: &LogClient, timeout: Duration) {
     let writing = leases.lessor().resign(leases);
     let written = match log.is_sole_leader() {
+        // A sole member needs only its own disk, so the wait ends without a timeout.
         true => writing.await,
         // The other members may be stopping too, so the quorum may be lost permanently.
         false => match tokio::time::timeout(timeout, writing).await {

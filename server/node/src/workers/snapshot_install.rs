@@ -1,7 +1,11 @@
 //! Replaces the whole state of a running member with a snapshot from the leader.
 //!
-//! The new state machine is built while the old one still serves reads, and replaces it atomically. Reads in progress
-//! finish on the old one; its files are removed after the last of them.
+//! By now the received database is durable as `<index>.snap.db`, and the WAL has recorded the snapshot. If
+//! the process dies during the installation, startup finds the engine behind the WAL, and installs that file
+//! again. The file is therefore removed last.
+//!
+//! The new state machine is built while the old one still serves reads, and replaces it atomically. Reads in
+//! progress finish on the old one; its files are removed after the last of them.
 
 use crate::{
     FatalError,
@@ -47,10 +51,13 @@ impl SnapshotInstall {
         cluster: &ClusterView,
         snapshot: &Snapshot,
     ) -> Result<Option<Compaction>, FatalError> {
+        // If the data directory was replaced under this member, its paths now lead to files that are not its
+        // own.
         database.check_files()?;
         let conf_state = snapshot.conf_state.as_deref().map(oxetcd_datadir::decode_conf_state).transpose()?;
         let metadata =
             &SnapshotMetadata { index: Some(snapshot.index), term: Some(snapshot.term), conf_state };
+        // The bolt engine builds the key index while it installs the file, which saves a second pass.
         let mut keys = IndexBuilder::default();
         let installed = install::install_snapshot(&self.home, snapshot.index, Some(&mut keys))?;
         install::keep_ownership(self.dir.as_deref(), &installed);
@@ -64,7 +71,8 @@ impl SnapshotInstall {
         let old_dir = std::mem::replace(&mut self.dir, installed.dir);
         retire(&old, old_dir);
         if !self.home.is_volatile() {
-            // The engine has the data now. A volatile one needs the file at the next start.
+            // The engine has synced the data. A volatile engine has no files, and needs this one at the next
+            // startup.
             let received = install::snapshot_path(self.home.snap_dir(), metadata.index());
             if let Err(error) = remove_gradually(&received) {
                 tracing::warn!(path = %received.display(), %error, "cannot remove an installed database");
@@ -74,7 +82,8 @@ impl SnapshotInstall {
     }
 }
 
-/// Removes the files of a machine once its last reader is done. If the process ends before, the next start does it.
+/// Removes the files of a replaced state machine once its last reader is done. If the process ends first, the
+/// next startup removes them.
 fn retire(machine: &Arc<Machine>, dir: Option<PathBuf>) {
     let Some(dir) = dir else { return };
     let mut buffer = machine.buffer().clone();
@@ -93,7 +102,9 @@ fn retire(machine: &Arc<Machine>, dir: Option<PathBuf>) {
     }
 }
 
-/// Removes a file or directory. Its blocks are freed in the background, once the unlink is durable.
+/// Removes a file or directory. The files are kept open until the unlink is durable, and their blocks are
+/// then freed gradually in the background, because freeing a large file at once can stall the syncs of the
+/// WAL.
 fn remove_gradually(path: &Path) -> io::Result<()> {
     let _files = if path.is_file() {
         vec![UnlinkedFile::unlink(path)?]

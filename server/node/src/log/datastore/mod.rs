@@ -153,7 +153,7 @@ impl Log for DatastoreLog {
     fn applied(&self, _: u64) {}
 
     /// Does nothing: the engine trims the log after it has flushed.
-    fn checkpoint(&self, _: &dyn Sink, _: bool) -> Result<(), FatalError> {
+    fn checkpoint(&self, _: &dyn Sink, _: super::CheckpointTime) -> Result<(), FatalError> {
         Ok(())
     }
 

@@ -110,8 +110,8 @@ impl Log for RaftLog {
         self.inbox.send(Input::Applied(index));
     }
 
-    fn checkpoint(&self, sink: &dyn Sink, force: bool) -> Result<(), FatalError> {
-        self.snapshotter.run(sink, &self.inbox, force)
+    fn checkpoint(&self, sink: &dyn Sink, when: super::CheckpointTime) -> Result<(), FatalError> {
+        self.snapshotter.run(sink, &self.inbox, when)
     }
 
     fn stop(&self) {

@@ -1,4 +1,4 @@
-//! Puts the [`Gate`] between the transport and the raft loop.
+//! Puts the integrity gate ([`Gate`]) between the transport and the raft loop.
 //!
 //! It runs on the transport's tasks, so a stall of the raft loop does not pass for a silence of the peers.
 
@@ -12,14 +12,14 @@ use std::{
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// See the module's header.
+/// Holds back a peer's raft messages until the integrity gate has checked that peer's data.
 pub(crate) struct PeerGate {
     pub(crate) core: Gate,
     senders: UnboundedSender<Sender>,
 }
 
 impl PeerGate {
-    /// Returns the gate, and the peers that wait for [`Gate::admit`].
+    /// Returns the integrity gate, and the peers that wait for [`Gate::admit`].
     pub(crate) fn new(
         config: &Config,
         inbox: Inbox,
@@ -46,7 +46,7 @@ impl PeerGate {
 
     pub(super) fn receive(&self, message: Message, is_listed: &dyn Fn(u64) -> bool) {
         if let Some(sender) = self.core.receive(message, Self::now(), is_listed) {
-            // Nobody compares once the member stops, and the messages stay held.
+            // The receiver is gone only during shutdown, when the messages may as well stay held back.
             let _ = self.senders.send(sender);
         }
     }

@@ -32,7 +32,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// See the module's header.
+/// The state of the raft loop's thread.
 pub(crate) struct RaftLoop {
     pub(crate) replica: Replica<ReadsUpTo>,
     pub(crate) wal: Wal,
@@ -60,6 +60,8 @@ impl RaftLoop {
     pub(crate) fn run(mut self) {
         let sink = self.sink.clone();
         if let Err(error) = self.serve(&*sink) {
+            // If raft has halted because this log is unfit for its cluster, the reason is stored before the
+            // member exits. A restart might not meet the peer that has revealed it.
             if let Some((refusal, subject)) = Refusal::of_halted(self.replica.node()) {
                 sink.report(Event::Refused(refusal, subject));
             }
@@ -117,20 +119,26 @@ impl RaftLoop {
         }
     }
 
+    /// Performs one piece of the replica's work, and returns only when it is done. The replica orders its
+    /// work so that every write precedes the messages that promise it.
     fn carry_out(&mut self, work: Work<ReadsUpTo>, sink: &dyn Sink) -> Result<(), FatalError> {
         #[cfg(feature = "failpoints")]
         let _after = super::failpoints::around(&work, self.replica.node());
+        // Followers may commit and apply these entries while this member still syncs them. A lease renewal
+        // must know by then that a revocation is among them.
         if let Work::Append { entries, .. } = &work {
             sink.announce(&mut entries.iter().map(|entry| (entry.index(), entry.data())));
         }
         let before_bytes = self.wal.written_bytes();
         work.persist::<FatalError>(&mut self.wal, &self.snapshots)?;
         match work {
+            // A member that the integrity gate has refused must not vote or acknowledge entries.
             Work::Send(_) if self.gate.core.refusal().is_some() => {}
             Work::Send(mut messages) => {
                 transfer_mark::mark_automatic(&mut messages, sink);
                 Transport::send(&mut self.peers, messages);
             }
+            // `persist` has done all that these need.
             Work::SaveSnapshot(_) | Work::RecordSnapshot(_) => {}
             Work::Append { entries, .. } => {
                 self.logged_bytes.fetch_add(self.wal.written_bytes() - before_bytes, Ordering::Relaxed);

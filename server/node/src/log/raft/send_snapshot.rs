@@ -46,7 +46,7 @@ fn send(
     opened: oneshot::Sender<(Snapshot, u64)>,
     sender: &mpsc::Sender<io::Result<Bytes>>,
 ) -> Result<(), FatalError> {
-    let export = sink.view(true)?;
+    let export = sink.guarded_view()?;
     let snapshot = export.raft_snapshot()?;
     let file = export.snapshot_file()?;
     if opened.send((snapshot, file.bytes())).is_ok() {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     FatalError,
-    log::{Sink, View},
+    log::{CheckpointTime, Sink, View},
     protocol::snapshots::{SnapshotHost, Snapshots},
 };
 use bytes::Bytes;
@@ -41,10 +41,12 @@ pub(crate) struct Snapshotter {
 }
 
 impl Snapshotter {
-    pub(super) fn run(&self, sink: &dyn Sink, inbox: &Inbox, force: bool) -> Result<(), FatalError> {
+    /// Offers raft a snapshot if a member needs one, and saves a snapshot if one is due. An offered snapshot
+    /// releases no log, so it needs no sync.
+    pub(super) fn run(&self, sink: &dyn Sink, inbox: &Inbox, when: CheckpointTime) -> Result<(), FatalError> {
         if self.is_wanted.swap(false, Ordering::Relaxed) {
             // Only the metadata: the database is read when the message is sent.
-            let mut snapshot = sink.view(false)?.raft_snapshot()?;
+            let mut snapshot = sink.view()?.raft_snapshot()?;
             snapshot.data = Some(Bytes::new());
             inbox.send(Input::OfferSnapshot(Box::new(snapshot)));
         }
@@ -52,8 +54,8 @@ impl Snapshotter {
             self.logged_bytes.load(Ordering::Relaxed) >= Limit::SnapshotIntervalBytes.cap(INTERVAL_BYTES),
         );
         let mut snapshots = self.snapshots.lock();
-        if force || snapshots.is_due(sink.applied(), is_log_large) {
-            snapshots.save(&mut Saving { snapshotter: self, sink, inbox, saved: Snapshot::default() })?;
+        if when == CheckpointTime::Now || snapshots.is_due(sink.applied(), is_log_large) {
+            snapshots.save(&mut Saving { snapshotter: self, sink, inbox, saved: None })?;
         }
         Ok(())
     }
@@ -64,7 +66,8 @@ struct Saving<'a> {
     snapshotter: &'a Snapshotter,
     sink: &'a dyn Sink,
     inbox: &'a Inbox,
-    saved: Snapshot,
+    /// The snapshot, once its file is durable.
+    saved: Option<Snapshot>,
 }
 
 impl SnapshotHost for Saving<'_> {
@@ -73,23 +76,26 @@ impl SnapshotHost for Saving<'_> {
     }
 
     fn view(&self) -> Result<View, FatalError> {
-        self.sink.view(false)
+        self.sink.view()
     }
 
     fn save_file(&mut self, view: &Export) -> Result<(), FatalError> {
         let Snapshotter { store, logged_bytes, metrics, .. } = self.snapshotter;
-        self.saved = view.raft_snapshot()?;
+        let snapshot = view.raft_snapshot()?;
         logged_bytes.store(0, Ordering::Relaxed);
         let began = Instant::now();
-        store.save(&self.saved)?;
+        store.save(&snapshot)?;
+        self.saved = Some(snapshot);
         metrics.disk.snap_save.observe(began.elapsed().as_secs_f64());
         tracing::info!(index = view.applied().index, "saved snapshot");
         Ok(())
     }
 
     fn release_log(&mut self) -> Result<(), FatalError> {
-        let record = snapshot_record(&self.saved);
+        let saved = self.saved.as_ref().expect("a snapshot's file is synced before the log is released");
+        let record = snapshot_record(saved);
         let index = record.index();
+        // The synced engine has superseded any older database that a leader has sent.
         self.snapshotter.database_purge.record(self.snapshotter.store.release_databases(index));
         self.inbox.send(Input::SnapshotSaved(record));
         // As in etcd, a small `--snapshot-count` also trims the log in memory more often.
