@@ -130,7 +130,7 @@ fn decide(current: Option<Version>, lowest: Option<Version>, raise: bool) -> Opt
 
 async fn lowest(log: &LogClient, cluster: &ClusterView) -> Option<Version> {
     // No official member can join, and some of the listed ones may be gone.
-    if !log.admits_etcd() {
+    if !log.backend().admits_etcd() {
         return meta::version_parts(oxetcd_config::VERSION);
     }
     versions(cluster).await?.into_iter().min()

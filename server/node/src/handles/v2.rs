@@ -96,7 +96,7 @@ impl V2<'_> {
     /// etcd 3.6 and later crash on any v2 entry, also one that changed nothing. A failed write is only a read, so a read
     /// barrier makes its answer linearizable.
     async fn check_first_write(self, request: &Request) -> Result<bool, Error> {
-        if !self.log.admits_etcd() || self.database.machine().v2().lock().is_in_use() {
+        if !self.log.backend().admits_etcd() || self.database.machine().v2().lock().is_in_use() {
             return Ok(false);
         }
         self.sync().await?;

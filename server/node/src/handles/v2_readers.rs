@@ -30,7 +30,7 @@ pub(super) async fn check(database: &Database, log: &LogClient, cluster: &Cluste
         let store = machine.v2().lock();
         (members, store.is_in_use(), store.needs_v2_support())
     };
-    if needs_support || !log.admits_etcd() {
+    if needs_support || !log.backend().admits_etcd() {
         return Ok(());
     }
     others.retain(|other| other.id != log.member_id());

@@ -54,7 +54,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// A peer that fails this many probes in a row is not waited for.
 const FAILED_PROBES: usize = 3;
 /// An official member that has hashed for this long is taken to hang, and no longer holds up the others.
-const MAX_TURN: Duration = Duration::from_secs(600);
+const OFFICIAL_SCAN_TIMEOUT: Duration = Duration::from_secs(600);
 
 fn limit_of(wait: Wait) -> Duration {
     match wait {
@@ -176,7 +176,8 @@ async fn fetch(
     let compacted = integrity.database.machine().store().compacted();
     // etcd walks all records even for a hash of none. But it has kept the hash of its last compaction.
     if revision == NO_RECORDS && compacted > 0 {
-        match in_turn(integrity, peer, compacted, wait, limit.saturating_mul(REVISION_TIMEOUTS)).await {
+        match ask_with_permit(integrity, peer, compacted, wait, limit.saturating_mul(REVISION_TIMEOUTS)).await
+        {
             Err(NoSample::Behind | NoSample::Compacted) => {}
             answer => return answer,
         }
@@ -187,11 +188,11 @@ async fn fetch(
             "asking an official member to scan its store; it stalls meanwhile"
         );
     }
-    in_turn(integrity, peer, revision, wait, limit).await
+    ask_with_permit(integrity, peer, revision, wait, limit).await
 }
 
 /// Asks an official `peer` once no other one hashes for this member. Its answer may then take up to `limit`.
-async fn in_turn(
+async fn ask_with_permit(
     integrity: &Integrity,
     peer: &Peer,
     revision: i64,
@@ -206,7 +207,7 @@ async fn in_turn(
         _ => timeout(limit_of(wait), integrity.official_scan_permit()).await.map_err(|_| timed_out())?,
     };
     let (client, peer) = (integrity.cluster.peer_client().clone(), peer.clone());
-    let request = hash_request(integrity.cluster.cluster_id(), revision).within(MAX_TURN);
+    let request = hash_request(integrity.cluster.cluster_id(), revision).within(OFFICIAL_SCAN_TIMEOUT);
     // etcd does not end a scan whose caller has gone, so the permit outlasts this call.
     let asking = integrity.tasks.shutdown().token().run_until_cancelled_owned(async move {
         let _permit = permit;

@@ -103,7 +103,7 @@ impl RunningNode {
         let Components { database, log, cluster, integrity, tasks, .. } = &*self.member;
         let shutdown = tasks.shutdown();
         let config = &self.config;
-        if !log.has_quorum_rule() {
+        if !log.backend().has_quorum_rule() {
             enrol(log, cluster, shutdown, &config.member.name, datastore::peer_urls(config)).await?;
         }
         self.replay_log().await;
@@ -122,7 +122,7 @@ impl RunningNode {
         if database.has_own_records() {
             monitor!(tasks, "bump-marker", [database, cluster], restore_bump_marker(database, &cluster));
         }
-        if log.admits_etcd() {
+        if log.backend().admits_etcd() {
             monitor!(tasks, "lenient-peers", [database, cluster], lenient_peers::watch(&database, &cluster));
         }
         monitor!(tasks, "contact", [cluster], contact::watch(&cluster));
@@ -178,8 +178,9 @@ impl RunningNode {
     /// the removal from that voter, which then needs this member's vote.
     fn time_to_vote(&self) -> Duration {
         let voters = self.member.cluster.voters().len();
-        let may_be_needed =
-            voters == 1 && !self.has_joined.load(Ordering::Relaxed) && self.member.log.has_quorum_rule();
+        let may_be_needed = voters == 1
+            && !self.has_joined.load(Ordering::Relaxed)
+            && self.member.log.backend().has_quorum_rule();
         if may_be_needed { self.config.raft.election_timeout() * VOTING_TIMEOUTS } else { Duration::ZERO }
     }
 

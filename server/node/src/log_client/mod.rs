@@ -101,16 +101,6 @@ impl LogClient {
         &*self.log
     }
 
-    /// See [`Log::has_quorum_rule`].
-    pub(crate) fn has_quorum_rule(&self) -> bool {
-        self.log.has_quorum_rule()
-    }
-
-    /// See [`Log::admits_etcd`].
-    pub(crate) fn admits_etcd(&self) -> bool {
-        self.log.admits_etcd()
-    }
-
     /// The replication status, or `None` if the log has stopped.
     pub(crate) async fn replication(&self) -> Option<Replication> {
         self.log.replication().await.ok()

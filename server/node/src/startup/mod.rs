@@ -25,8 +25,8 @@ use crate::{
     space::{auto_defrag, quota},
     tasks::{self, monitor},
     workers::{
-        ApplyLoop, AutoCompact, AutoDisarm, CommitLimits, CommitLoop, CompactLoop, Install,
-        LeadershipTransfer, LeaseLoop, StoreHistory, Watching,
+        ApplyLoop, AutoCompact, AutoDisarm, CommitLoop, CompactLoop, Install, LeadershipTransfer, LeaseLoop,
+        StoreHistory, Watching,
         archiving::{self, Archive},
         check_self, sample, watch_database, watch_leader,
     },
@@ -119,17 +119,9 @@ fn start<L: FnOnce() + Send + 'static>(
     member.hub = Arc::downgrade(&hub);
     let member = Arc::new(member);
     let Components { database, log, admission, sink, tasks, metrics, .. } = &*member;
-    let limits = CommitLimits { interval: config.storage.batch_interval, ops: config.storage.batch_limit };
-    let (commits, commit) = CommitLoop::start(database.clone(), log.clone(), sink.clone(), tasks, limits)?;
-    let (compactions, compact) = CompactLoop::start(
-        database,
-        member.integrity.clone(),
-        tasks,
-        metrics.clone(),
-        *log.limits(),
-        config,
-        index_cache,
-    )?;
+    let (commits, commit) = CommitLoop::start(database.clone(), log.clone(), sink.clone(), tasks, config)?;
+    let (compactions, compact) =
+        CompactLoop::start(database, member.integrity.clone(), tasks, metrics.clone(), config, index_cache)?;
     if let Some(compaction) = compaction {
         compactions.run(&database.machine(), compaction);
     }

@@ -52,7 +52,12 @@ pub(crate) fn run(
     let (gate, senders) = PeerGate::new(config, inbox.clone(), stored.refusal_of_data());
     let host_gate = Some(gate.clone());
     listen_if_alone(config, &mut booted)?;
-    let schedule = snapshot_schedule(config, &booted);
+    let schedule = Snapshots {
+        index: booted.snapshots.index,
+        interval: config.raft.snapshot_count,
+        is_outdated: booted.snapshots.is_outdated,
+        is_engine_volatile: booted.home.is_volatile(),
+    };
     let (snapshots, snapshot_wanted) = (Arc::new(booted.snapshots.store), Arc::new(AtomicBool::new(false)));
     let logged_bytes = Arc::new(AtomicU64::new(booted.wal.entries.bytes_after(booted.snapshots.index)));
     let snapshotter = Snapshotter {
@@ -116,15 +121,6 @@ pub(crate) fn run(
         ("raft", move || raft.run())
     })?;
     Ok((started, booted.stop_export))
-}
-
-fn snapshot_schedule(config: &Config, booted: &Booted) -> Snapshots {
-    Snapshots {
-        index: booted.snapshots.index,
-        interval: config.raft.snapshot_count,
-        is_outdated: booted.snapshots.is_outdated,
-        is_engine_volatile: booted.home.is_volatile(),
-    }
 }
 
 /// The peer transport, with no peers added yet.

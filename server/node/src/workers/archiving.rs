@@ -137,8 +137,8 @@ impl Source for MemberSource {
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>> {
         let log = self.log.clone();
         // A sole member of raft is never behind, which also holds after its log has stopped.
-        let is_sole =
-            log.has_quorum_rule() && self.cluster.members().iter().all(|member| member.id == log.member_id());
+        let is_sole = log.backend().has_quorum_rule()
+            && self.cluster.members().iter().all(|member| member.id == log.member_id());
         async move {
             if !is_sole {
                 log.read_barrier().await.ok()?;

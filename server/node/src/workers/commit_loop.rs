@@ -12,6 +12,7 @@ use crate::{
     tasks::{Shutdown, Tasks},
 };
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use oxetcd_config::Config;
 use oxetcd_machine::meta::version_parts;
 use oxetcd_storage::Durability;
 use std::{
@@ -19,15 +20,6 @@ use std::{
     thread::JoinHandle,
     time::{Duration, Instant},
 };
-
-/// Limits on one commit's batch.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CommitLimits {
-    /// Longest time between a change and its commit.
-    pub(crate) interval: Duration,
-    /// The most operations per commit.
-    pub(crate) ops: usize,
-}
 
 /// A handle on the commit loop. Dropping it ends the loop after one last commit.
 pub(crate) struct CommitLoop {
@@ -40,7 +32,8 @@ struct Worker {
     log: Arc<LogClient>,
     sink: Arc<dyn Sink>,
     shutdown: Shutdown,
-    limits: CommitLimits,
+    /// The longest time between a change and its commit.
+    interval: Duration,
 }
 
 impl CommitLoop {
@@ -53,12 +46,18 @@ impl CommitLoop {
         log: Arc<LogClient>,
         sink: Arc<dyn Sink>,
         tasks: &Tasks,
-        limits: CommitLimits,
+        config: &Config,
     ) -> std::io::Result<(CommitLoop, JoinHandle<()>)> {
         let (wake, wakes) = bounded(1);
-        let worker = Worker { database, log, sink, shutdown: tasks.shutdown().clone(), limits };
+        let worker = Worker {
+            database,
+            log,
+            sink,
+            shutdown: tasks.shutdown().clone(),
+            interval: config.storage.batch_interval,
+        };
         let thread = tasks.essential_thread("commit", move || worker.run(&wakes))?;
-        Ok((CommitLoop { wake, limit_ops: limits.ops }, thread))
+        Ok((CommitLoop { wake, limit_ops: config.storage.batch_limit }, thread))
     }
 
     /// Wakes the loop if `pending_ops` make a full batch.
@@ -73,7 +72,7 @@ impl CommitLoop {
 impl Worker {
     fn run(&self, wakes: &Receiver<()>) {
         loop {
-            let is_last = match wakes.recv_timeout(self.limits.interval) {
+            let is_last = match wakes.recv_timeout(self.interval) {
                 Ok(()) | Err(RecvTimeoutError::Timeout) => false,
                 // The apply loop has ended: this is the last commit.
                 Err(RecvTimeoutError::Disconnected) => true,

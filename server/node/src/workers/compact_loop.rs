@@ -10,7 +10,6 @@ use crate::{
     FatalError,
     database::Database,
     integrity::Integrity,
-    log_client::RequestLimits,
     space::quota,
     tasks::{Shutdown, Tasks},
 };
@@ -54,7 +53,8 @@ struct Worker {
     integrity: Arc<Integrity>,
     shutdown: Shutdown,
     metrics: Arc<Metrics>,
-    limits: RequestLimits,
+    max_request_bytes: usize,
+    quota_bytes: Option<u64>,
     caching: Option<IndexCaching>,
     batch_limit: usize,
     pause: Duration,
@@ -73,7 +73,6 @@ impl CompactLoop {
         integrity: Arc<Integrity>,
         tasks: &Tasks,
         metrics: Arc<Metrics>,
-        limits: RequestLimits,
         config: &Config,
         index_cache: Option<IndexCache>,
     ) -> std::io::Result<(CompactLoop, JoinHandle<()>)> {
@@ -83,7 +82,8 @@ impl CompactLoop {
             integrity,
             shutdown: tasks.shutdown().clone(),
             metrics,
-            limits,
+            max_request_bytes: config.limits.max_request_bytes,
+            quota_bytes: config.storage.quota_bytes,
             caching: index_cache.map_or(Ok(None), |cache| IndexCaching::start(database, tasks, cache))?,
             batch_limit: config.storage.compaction_batch_limit,
             pause: config.storage.compaction_sleep_interval,
@@ -209,7 +209,7 @@ impl Worker {
         }
         let mut has_waited = false;
         loop {
-            let max_deletions = max_deletions_for_free_disk(&self.database, self.limits.max_request_bytes);
+            let max_deletions = max_deletions_for_free_disk(&self.database, self.max_request_bytes);
             if max_deletions == 0 {
                 if !std::mem::replace(&mut has_waited, true) {
                     tracing::warn!(
@@ -235,7 +235,7 @@ impl Worker {
         if is_local
             && job.removed() > 0
             && (was_full || machine.alarms().no_space())
-            && let Some(quota_bytes) = self.limits.quota_bytes
+            && let Some(quota_bytes) = self.quota_bytes
         {
             quota::defragment_if_still_full(&self.database, quota_bytes);
         }

@@ -33,7 +33,7 @@ mod watching;
 pub(crate) use apply_loop::{ApplyLoop, Install};
 pub(crate) use auto_compact::AutoCompact;
 pub(crate) use auto_disarm::AutoDisarm;
-pub(crate) use commit_loop::{CommitLimits, CommitLoop, finish_downgrade_snapshot};
+pub(crate) use commit_loop::{CommitLoop, finish_downgrade_snapshot};
 pub(crate) use compact_loop::CompactLoop;
 use compaction_schedule::CompactionSchedule;
 pub use history::StoreHistory;
