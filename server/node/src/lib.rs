@@ -65,8 +65,8 @@ pub use lifecycle::{DataCheck, Served, check_data, open_copy, scan_limit_bytes};
 pub use log::{MemberProgress, Replication};
 pub use log_client::{Progress, RequestLimits};
 pub use node::Node;
+pub use observe::RequestNames;
 pub use observe::describe::request as describe_request;
-pub use observe::names::RequestNames;
 #[cfg(feature = "failpoints")]
 pub use overload::background::failpoint;
 pub use overload::background::{offload, offload_unless_small};

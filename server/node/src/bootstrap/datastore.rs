@@ -1,8 +1,13 @@
 //! Loads a member's state from an external database.
 //!
-//! Such a member has no files of its own. It refuses a halted cluster, opens the records as of their last flush, and scans
-//! the log after that flush for membership changes, to find its own id. The replica applies those entries later.
-//! See `docs/design/datastore-log.md` and `docs/design/datastore-records.md`.
+//! Such a member has no files of its own. The database holds a shared log, and shared records that the leader
+//! updates from the log in *flushes*. If the database loses commits, as in a failover to a lagging replica,
+//! the member that notices *halts* the cluster: it stores a mark that keeps all members from serving until an
+//! operator accepts the loss with `--force-new-cluster`.
+//!
+//! Startup refuses a halted cluster, opens the records as of their last flush, and scans the log after that
+//! flush for membership changes, to find this member's id. The replica applies those entries later. See
+//! `docs/design/datastore-log.md` and `docs/design/datastore-records.md`.
 
 use crate::{
     DatastoreError, FatalError,
@@ -53,8 +58,8 @@ pub(crate) fn peer_urls(config: &Config) -> Vec<String> {
 /// Connects, and loads the state. Waits while the database is unreachable.
 pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded, FatalError> {
     let Connected { cluster_id, logs: [log, store], records } = connect(config).await?;
-    // Empty evidence halts nothing. Unlike a read, this call reports a halt only after committing it again, so a halt that
-    // exists only on a replaced primary does not count.
+    // This call only reads the halt, because empty evidence halts nothing. Unlike a plain read, it reports a
+    // halt only after committing it again, so a halt that exists only on a replaced primary does not count.
     let halted = retry(|| log.halt_if_behind(Evidence::default(), String::new())).await?;
     if let Some(reason) = halt_to_lift(config, halted)? {
         retry(|| log.set_halted(None)).await?;
@@ -137,6 +142,8 @@ async fn newest_members(log: &dyn LogStore, machine: &Machine) -> Result<Members
             empty_reads += 1;
             continue;
         }
+        // A gap means that the entries after the last flush were deleted, so the records cannot be brought up
+        // to date.
         let has_next_entry = batches.first().is_some_and(|first| first.previous.index <= index);
         if !has_next_entry {
             return Err(DatastoreError::from(Stop::Trimmed(index)).into());

@@ -1,4 +1,6 @@
-//! Notices that the data dir was replaced under a running member, typically by a restore before the stop.
+//! Notices that the data directory was replaced under a running member, typically by an operator who restores
+//! a backup before stopping the member. Anything that the member then wrote by path would damage the restored
+//! files.
 
 use std::{
     fs::{File, Metadata},

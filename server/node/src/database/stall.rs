@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// 0 outside the call, and otherwise 1 more than the checks that have seen it. Checks are counted instead of time, so that a
-/// process that was frozen does not blame its disk.
+/// Holds 0 outside the call, and otherwise 1 more than the number of checks that have seen the call. Checks
+/// are counted instead of time, so that a process that was frozen does not blame its disk.
 #[derive(Debug, Default)]
 pub(crate) struct Stall(AtomicU32);
 

@@ -74,6 +74,7 @@ impl Drop for OpenView {
     }
 }
 
+/// An engine checkpoint that stops the member when a scan finds damage, and that counts as a long reader.
 struct Guarded {
     checkpoint: Box<dyn Checkpoint>,
     shutdown: Shutdown,

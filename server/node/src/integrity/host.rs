@@ -1,4 +1,8 @@
-//! The member, as its gate sees it.
+//! The host of the integrity gate: gives its core, which does no I/O, this member's state and the peers'
+//! answers.
+//!
+//! A question that a peer does not answer yields `None` or an error, never a default value, which the core
+//! could mistake for evidence.
 
 use super::{
     Integrity,
@@ -62,7 +66,8 @@ impl Host for Integrity {
         Some(Position { index: applied.index, term: applied.term })
     }
 
-    /// The log reports no commit index until it hands over its first entries.
+    /// The log reports no commit index until it delivers its first entries, but every applied entry is
+    /// committed.
     fn committed(&self) -> u64 {
         let progress = self.log.progress();
         progress.committed.max(progress.applied)
@@ -145,6 +150,8 @@ impl Host for Integrity {
         quorum::gets_leader(self.cluster.peer_client(), &peer.urls, self.cluster.cluster_id()).boxed()
     }
 
+    /// Stores the refusal with the last applied entry, by which a later startup can tell whether the data
+    /// were replaced.
     fn store(&self, refusal: Refusal) {
         let applied = self.database.machine().applied().ok();
         self.database.store_refusal(
@@ -153,6 +160,7 @@ impl Host for Integrity {
         );
     }
 
+    /// Removes the stored refusals of the data. A failure stops the member.
     fn lift(&self) -> bool {
         let cleared =
             Refusal::OF_DATA.into_iter().try_for_each(|refusal| self.database.clear_refusal(refusal));

@@ -1,4 +1,8 @@
 //! Fetches the other members' hashes.
+//!
+//! An *official* member, one that runs etcd itself, stalls while it scans its store. So only one of them is
+//! asked at a time, or a check could cost the cluster its quorum. A peer's [`Rank`] says which kind it is,
+//! and so in which order to ask.
 
 use super::Integrity;
 use crate::peer::{
@@ -23,7 +27,8 @@ pub(super) struct Asked {
     pub(super) answer: Result<Sample, NoSample>,
 }
 
-/// Who asks for a hash. A member that was refused answers only a gate.
+/// Why a hash is requested. A member that its own integrity gate has refused answers only the integrity gates
+/// of its peers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Gate,
@@ -109,6 +114,7 @@ pub(super) async fn yielding_to_compaction<T>(
     done
 }
 
+/// Whether `peer` runs etcd, which lacks a route that oxetcd serves.
 async fn is_official(client: &PeerClient, peer: &Peer, timeout: Duration) -> Result<bool, AskError> {
     let reply = client.ask_any(&peer.urls, &PeerRequest::get(V2_SUPPORTED).within(timeout)).await?;
     Ok(reply.status == StatusCode::NOT_FOUND)
@@ -200,6 +206,7 @@ async fn ask_with_permit(
     limit: Duration,
 ) -> Result<Sample, NoSample> {
     let timed_out = || unreachable(AskError::TimedOut(limit));
+    // An urgent request goes ahead without the permit after half of its time.
     let permit = match wait {
         Wait::Urgent(patience) => {
             timeout(patience / 2, integrity.official_scan_permit()).await.unwrap_or(None)
@@ -219,6 +226,7 @@ async fn ask_with_permit(
     }
 }
 
+/// Awaits `answer`, unless `peer` stops responding first. A scan of a large store has no useful timeout.
 async fn while_alive(
     client: &PeerClient,
     peer: &Peer,

@@ -106,6 +106,8 @@ impl RunningNode {
         if !log.backend().has_quorum_rule() {
             enrol(log, cluster, shutdown, &config.member.name, datastore::peer_urls(config)).await?;
         }
+        // The startup check compares this member's data with its peers', so the entries in its own log are
+        // applied first.
         self.replay_log().await;
         let check = check_start(integrity).await?;
         let client_urls: Vec<String> =
@@ -174,8 +176,9 @@ impl RunningNode {
         }
     }
 
-    /// How much longer a removed member runs if it has started as one, and left a single voter. A crash may have kept the commit of
-    /// the removal from that voter, which then needs this member's vote.
+    /// How much longer a removed member keeps running, if it was already removed at startup and a single
+    /// voter remains. A crash may have kept that voter from learning that the removal is committed. It then
+    /// still counts two voters, and needs this member's vote.
     fn time_to_vote(&self) -> Duration {
         let voters = self.member.cluster.voters().len();
         let may_be_needed = voters == 1
@@ -199,9 +202,11 @@ impl RunningNode {
             // Until they learn of the new leader, followers still forward their proposals here.
             tokio::time::sleep_until((transferred_at + LINGER).into()).await;
         }
+        // These two steps need the log, so they come before it is stopped.
         checkpoint_leases(leases, log, self.transfer_timeout()).await;
         finish_downgrade_snapshot(database, log, shutdown).await;
         log.backend().stop();
+        // The threads end one after the other, and the commit loop makes a last commit.
         let threads = self.threads.clone();
         self.panic = spawn_blocking(move || threads.join()).await.err().map(Into::into);
         if let Some(archive) = self.archive.clone() {
@@ -220,6 +225,7 @@ impl RunningNode {
     /// With the cause, if the member had failed.
     pub async fn finish(&mut self) -> Result<(), FatalError> {
         let shutdown = self.member.tasks.shutdown();
+        // After a failure the state may be damaged, and must not be handed to etcd.
         if self.panic.is_none()
             && shutdown.failure().is_none()
             && let Some(export) = self.stop_export.clone()

@@ -1,7 +1,8 @@
 //! Revocations of leases that are in the log, but not yet applied here.
 //!
-//! Applying can wait for as long as this member's database hangs, while other members acknowledge later entries. A renewal
-//! does not wait for applying, and would promise a lease that is gone.
+//! Applying can wait for as long as this member's database hangs, while other members apply a revocation and
+//! acknowledge it. A renewal normally does not wait for the apply loop, and would then promise a lease that
+//! is gone. So the renewal of a lease that is listed here does wait.
 
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseRevokeRequest};
 use parking_lot::Mutex;

@@ -1,4 +1,5 @@
-//! The task that measures this member's disk, and hands the leadership over if it is slow. [`SlowLeader`] decides.
+//! The task that measures this member's disk, and transfers leadership if the disk is slow. [`SlowLeader`]
+//! decides.
 
 use crate::{
     autopilot::{MemberFiles, record_action},
@@ -33,7 +34,8 @@ pub(crate) struct LeadershipTransfer {
 }
 
 impl LeadershipTransfer {
-    /// Runs until the member begins to stop. Without the gate it only measures, for the sake of a leader that has it.
+    /// Runs until the member begins to stop. With the feature gate disabled it only measures, because a
+    /// leader that has it enabled compares its disk with this one.
     pub(crate) async fn watch_disk(self, config: Config) {
         let is_enabled = config.features.enabled("SlowDiskHandover");
         let mut rule = SlowLeader::default();

@@ -1,8 +1,10 @@
 //! Keeps a forgotten `--force-new-cluster` from lifting a halt.
 //!
-//! The flag accepts a loss that an operator has seen. If it stays in a member's unit, a supervisor's restart would accept the
-//! next loss too. Members have no disk on which to note that the flag was used. So the halt itself records that a member already
-//! had the flag, and the flag does not lift such a halt. The record is a suffix of the reason, which any release can show.
+//! A *halt* is a mark in the external database that keeps all members from serving after it has lost commits.
+//! The flag lifts the halt, and so accepts a loss that an operator has seen. If the flag stays in a member's
+//! configuration, a supervisor's restart would accept the next loss too. Members have no disk on which to
+//! note that the flag was used. So the halt itself records that a member already had the flag, and the flag
+//! does not lift such a halt. The record is a suffix of the halt's reason, which any release can show.
 
 use crate::DatastoreError;
 use oxetcd_datastore::{Batch, Claim, Evidence, Head, LogStore, StoreFuture};
@@ -25,7 +27,8 @@ impl LogStore for RecordingFlag {
             match self.log.halt_if_behind(evidence, own.clone()).await? {
                 // The caller recognizes its own halt by the reason.
                 Some(stored) if stored == own => Ok(Some(reason)),
-                // A member that does not know of the flag was first.
+                // Another member, which does not know of the flag, has halted the cluster first. The suffix
+                // is added to its reason.
                 Some(stored) if DatastoreError::is_lifted_by_flag(&stored) => {
                     let amended = Some(stored + DatastoreError::FORCED_SUFFIX);
                     self.log.set_halted(amended.clone()).await?;

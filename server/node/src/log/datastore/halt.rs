@@ -1,6 +1,10 @@
-//! Checks for lost commits when a member stops for another reason, and if there are any, marks the cluster as
-//! halted in the database. Otherwise a supervisor would restart the member, which would then serve the older
-//! state as if nothing were lost.
+//! Checks whether the external database has lost commits, while a member is stopping for any reason.
+//!
+//! A failover or a restore can roll the database back. Only a running member can notice, because only its
+//! memory knows how far the log had come. So before it exits, it compares that *evidence* with the database,
+//! and after a loss it *halts* the cluster: it stores a mark there that keeps every member from serving.
+//! Otherwise a supervisor would restart the member, which would then serve the older state as if nothing were
+//! lost.
 
 use crate::{DatastoreError, FatalError, log::Read};
 use oxetcd_datastore::{Evidence, LogStore, Replica, Severity, Stop};
@@ -12,9 +16,11 @@ use tokio::time::{Instant, sleep, timeout};
 const PATIENCE: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Checks the log once more before the member stops, and halts the cluster after a rollback. Returns why the
-/// member stops. This takes at most `limit`, unless the database is the cause of `failure`: then `limit`
-/// counts from when `stopped` resolves.
+/// Checks the log once more before the member stops, and halts the cluster after a rollback. Returns the
+/// error with which the member exits, if any.
+///
+/// This takes at most `limit`. If the database itself has caused `failure`, a loss is more likely, so `limit`
+/// only counts from when `stopped` resolves.
 pub(super) async fn if_rolled_back(
     store: &dyn LogStore,
     replica: &Replica<Read>,
@@ -31,6 +37,7 @@ pub(super) async fn if_rolled_back(
         )) => {
             return failure;
         }
+        // The engine has already seen the records go back. Its knowledge is the evidence then.
         Some(FatalError::Datastore(DatastoreError::Records(error @ EngineError::WentBack { known, .. }))) => {
             (evidence.index, reason, has_gone_back) = (*known, error.to_string(), true);
         }
@@ -47,6 +54,7 @@ pub(super) async fn if_rolled_back(
         () = given_up => None,
     };
     match checked {
+        // This check has found the rollback, which explains the shutdown better than `failure` does.
         Some(Some(mark)) if mark == reason && !has_gone_back => {
             return Some(DatastoreError::from(replica.rollback()).into());
         }
@@ -60,16 +68,18 @@ pub(super) async fn if_rolled_back(
     failure
 }
 
-/// Calls `halt_if_behind` until it succeeds; `None` if it gives up. Retries for [`PATIENCE`], or without
-/// limit if a loss is likely. Missing tables make a loss likely: an older dump may replace them at any time,
-/// and only a member that knew the old tables can detect that.
+/// Calls `halt_if_behind` until it succeeds, and returns its result: the reason of the halt, if the cluster
+/// is halted. The outer `None` means that the check gave up.
+///
+/// Retries for [`PATIENCE`], or without limit if a loss is likely. Missing tables make a loss likely: an
+/// older dump may replace them at any time, and only a member that knew the old tables can detect that.
 async fn check(
     store: &dyn LogStore,
     evidence: Evidence,
     reason: &str,
-    is_likely: bool,
+    is_loss_likely: bool,
 ) -> Option<Option<String>> {
-    let mut deadline = (!is_likely).then(|| Instant::now() + PATIENCE);
+    let mut deadline = (!is_loss_likely).then(|| Instant::now() + PATIENCE);
     while deadline.is_none_or(|deadline| Instant::now() < deadline) {
         match timeout(PATIENCE, store.halt_if_behind(evidence, reason.to_owned())).await {
             Ok(Ok(halted)) => return Some(halted),

@@ -60,19 +60,23 @@ impl Membership {
         let (encoded, change) = conf_change::decode(&entry)?;
         let mut verdict =
             Roster::new(self.members.values(), self.removed.iter().copied()).check(&change, max_learners);
-        if verdict.is_ok() && matches!(change, MemberChange::Remove(id) if self.ids(false) == [id]) {
+        if verdict.is_ok() && matches!(change, MemberChange::Remove(id) if self.voters() == [id]) {
             verdict = Err(MemberRefusal::LastVoter);
         }
         if verdict.is_ok() {
             self.make(change.clone());
         }
-        let state = ConfState { voters: self.ids(false), learners: self.ids(true), ..Default::default() };
+        let state = ConfState { voters: self.voters(), learners: self.learners(), ..Default::default() };
         let conf_state = conf_change::encode_state(&state);
         Ok(DecidedChange { id: encoded.id(), verdict: verdict.map(|()| change), conf_state })
     }
 
-    fn ids(&self, learners: bool) -> Vec<u64> {
-        self.members.values().filter(|member| member.is_learner == learners).map(|member| member.id).collect()
+    fn voters(&self) -> Vec<u64> {
+        self.members.values().filter(|member| !member.is_learner).map(|member| member.id).collect()
+    }
+
+    fn learners(&self) -> Vec<u64> {
+        self.members.values().filter(|member| member.is_learner).map(|member| member.id).collect()
     }
 
     fn make(&mut self, change: MemberChange) {

@@ -1,7 +1,8 @@
 //! Validates raft configuration changes.
 //!
-//! A committed change is validated before raft applies it. A rejected one goes to raft without a node id, so that
-//! nothing changes, and its proposer gets the error.
+//! A change is validated after it has committed, against the member list as of the previous entry, so that
+//! all members reach the same verdict. A rejected change goes to raft without a node id, so that nothing
+//! changes, and its proposer gets the error.
 
 use crate::{ConfChangeError, FatalError, log::DecidedChange};
 use oxetcd_consensus::{

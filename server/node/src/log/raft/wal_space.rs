@@ -8,7 +8,7 @@ use std::{path::PathBuf, time::Duration};
 /// The bytes of entries kept for lagging followers even if the database is smaller, disk space permitting.
 const MIN_KEPT_BYTES: u64 = 1 << 30;
 
-/// See the module's header.
+/// Purges the WAL's segments, and limits the entries that are kept for followers.
 pub(crate) struct WalSpace {
     dir: PathBuf,
     entries: WalEntries,
@@ -41,7 +41,7 @@ impl WalSpace {
         }
     }
 
-    /// Purges again if raft has let go of segments that the last purge had to leave.
+    /// Purges again if raft has released segments that the last purge had to leave.
     pub(super) fn purge_unpinned(&mut self, wal: &mut Wal) {
         if self.pinned_segment.is_some() && self.pinned_segment != self.entries.oldest_segment() {
             self.purge(wal);
