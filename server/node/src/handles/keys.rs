@@ -75,6 +75,7 @@ impl Keys<'_> {
     pub async fn put(self, context: &Context, request: PutRequest) -> Result<PutResponse, Error> {
         check::put(&request)?;
         let (bytes, mut span) = (quota::of_put(&request), spans::put(context.span.as_ref(), &request));
+        self.reads.admission().wait_for_watchers(context.client).await;
         response!(
             self.writes,
             Put,
@@ -119,6 +120,7 @@ impl Keys<'_> {
                 );
             }
         }
+        self.reads.admission().wait_for_watchers(context.client).await;
         let applied = write(self.writes, context, 0, &mut span, entry!(delete_range: request)).await?;
         response!(self.writes, DeleteRange, applied).map(Encoded::whole)
     }
@@ -162,6 +164,7 @@ impl Keys<'_> {
         form: Form,
         span: &mut Traced,
     ) -> Result<EncodedTxn, Error> {
+        self.reads.admission().wait_for_watchers(context.client).await;
         let counted = self.reads.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
         let applied =
             write(self.writes, context, quota::of_txn(&request), span, entry!(txn: request)).await?;

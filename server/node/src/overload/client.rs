@@ -52,6 +52,10 @@ impl Reporter {
         self.held_back(client.user.as_deref(), client.remote, "reads");
     }
 
+    pub(super) fn waited_for_watchers(&self, remote: Remote) {
+        self.held_back(None, remote, "watch_lag");
+    }
+
     pub(super) fn short_of_memory(&self, account: &Account, shortage: Shortage) {
         let reason = match shortage {
             Shortage::Delayed => "memory",

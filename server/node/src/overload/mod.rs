@@ -3,15 +3,18 @@
 pub(crate) mod background;
 mod client;
 mod memory;
+mod watch_backpressure;
 
 pub(crate) use client::Client;
 pub(crate) use memory::{MemoryBudget, peak_memory_bytes};
 pub use memory::{async_workers, datastore_cache_bytes, free_memory_bytes};
 pub(crate) use oxetcd_admission::ClientId;
+pub(crate) use watch_backpressure::StreamLag;
 
 use client::Reporter;
 use oxetcd_admission::{Memory, Threads, Turn};
 use oxetcd_metrics::Metrics;
+use oxetcd_transport::server::Remote;
 use oxetcd_watch::Hub;
 use parking_lot::Mutex;
 use std::{
@@ -20,6 +23,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::sync::OwnedMutexGuard;
+use watch_backpressure::WatchBackpressure;
 
 /// A longer wait for a thread is reported.
 const LONG_WAIT: Duration = Duration::from_millis(100);
@@ -31,6 +35,7 @@ pub struct Admission {
     pub(crate) connections: Arc<Memory>,
     /// The total size of the responses' spool files.
     pub(crate) spooled_bytes: Arc<AtomicU64>,
+    pub(crate) watch_backpressure: WatchBackpressure,
     threads: Arc<Threads>,
     small_read_threads: Arc<Threads>,
     exclusive: Mutex<HashMap<ClientId, Weak<tokio::sync::Mutex<()>>>>,
@@ -50,6 +55,7 @@ impl Admission {
                 of_memory.short_of_memory(account, shortage);
             }),
             spooled_bytes: Arc::default(),
+            watch_backpressure: WatchBackpressure::default(),
             threads: Threads::new(memory.threads(), memory.suspended_reads()),
             small_read_threads: Threads::new(memory.small_read_threads(), 0),
             exclusive: Mutex::default(),
@@ -75,6 +81,15 @@ impl Admission {
             self.reporter.waited_for_thread(client);
         }
         turn
+    }
+
+    /// Delays a new write of keys from `remote` while a watch stream holds writes back.
+    pub(crate) async fn wait_for_watchers(&self, remote: Remote) {
+        if self.watch_backpressure.is_held() {
+            self.reporter.waited_for_watchers(remote);
+            // Boxed to keep the future of every write small.
+            Box::pin(self.watch_backpressure.wait()).await;
+        }
     }
 
     /// Waits until no other task holds the lock of `key`.

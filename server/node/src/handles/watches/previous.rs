@@ -16,7 +16,7 @@ use crate::{
         read,
         segments::Segment,
     },
-    overload::Client,
+    overload::{Client, StreamLag},
 };
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_admission::Account;
@@ -34,6 +34,11 @@ const SHORT_BYTES: usize = 64 << 10;
 /// as many bytes as the largest usual value.
 const SHARED_EVENTS: usize = 1024;
 const SHARED_BYTES: usize = 2 << 20;
+
+/// A stream with this many events or bytes waiting has a backlog. Without one, it may be many revisions
+/// behind only because other keys are written often, and it does not delay writes.
+const BACKLOG_EVENTS: usize = 128;
+const BACKLOG_BYTES: usize = 1 << 20;
 
 /// The size up to which a lookup adds the previous values of later replies.
 #[derive(Clone, Copy)]
@@ -63,6 +68,7 @@ pub(super) struct Lookups {
     done_in_turn: usize,
     /// How many of the next events the last [prefetch](Lookup::prefetches) has covered.
     prefetched: usize,
+    lag: Arc<StreamLag>,
 }
 
 impl Lookups {
@@ -76,6 +82,7 @@ impl Lookups {
             is_in_parts: false,
             done_in_turn: 0,
             prefetched: 0,
+            lag: Arc::default(),
         }
     }
 
@@ -135,11 +142,15 @@ impl Lookups {
             })
         };
         let reads = self.reads.clone();
+        let lag = self.lag.clone();
         Some(Box::pin(async move {
             if must_yield {
                 tokio::task::yield_now().await;
             }
-            detached_if_pending(Box::pin(async move { lookup().run(&reads).await })).await
+            detached_if_pending(Box::pin(async move {
+                lookup().run_with_backpressure(&reads, &lag, oldest).await
+            }))
+            .await
         }))
     }
 }
@@ -180,6 +191,27 @@ struct Lookup {
 }
 
 impl Lookup {
+    /// Runs the lookup, and delays new writes meanwhile if lookups keep the stream behind. `oldest` is the
+    /// revision of the stream's oldest waiting event.
+    async fn run_with_backpressure(
+        self: Arc<Self>,
+        reads: &Arc<ReadPath>,
+        lag: &StreamLag,
+        oldest: i64,
+    ) -> Result<Vec<Message>, Error> {
+        let began_at = self.machine.store().revision();
+        let holds_writes = lag.begin_lookup(began_at - oldest) && self.has_backlog();
+        let _hold = holds_writes.then(|| reads.admission().watch_backpressure.hold());
+        let messages = self.clone().run(reads).await;
+        lag.end_lookup(self.machine.store().revision() - began_at);
+        messages
+    }
+
+    fn has_backlog(&self) -> bool {
+        self.sets.iter().map(EventSet::len).sum::<usize>() >= BACKLOG_EVENTS
+            || self.sets.iter().map(EventSet::size_bytes).sum::<usize>() >= BACKLOG_BYTES
+    }
+
     async fn run(self: Arc<Self>, reads: &Arc<ReadPath>) -> Result<Vec<Message>, Error> {
         let bytes = if self.events.len() <= SHARED_EVENTS { self.lengths().sum() } else { usize::MAX };
         let (batch_events, batch_bytes) = match self.sets.len() > 1 && self.may_share(bytes) {
