@@ -12,8 +12,11 @@ const DEFAULT_DIVISOR: u64 = 4;
 const FALLBACK_BYTES: u64 = 1 << 30;
 /// A smaller budget is raised to this.
 const MIN_BYTES: u64 = 16 << 20;
-/// The cap on the write buffer and on queued events. More would only add delay.
-const MAX_QUEUE_BYTES: usize = 256 << 20;
+/// The cap on the write buffer. When the buffer is full, all writes wait until the engine has stored its
+/// content, so a larger buffer means longer stalls: this much takes half a second at 125 MB/s.
+const MAX_WRITE_BUFFER_BYTES: usize = 64 << 20;
+/// The cap on queued events. More would only add delay.
+const MAX_EVENTS_BYTES: usize = 256 << 20;
 /// The budget that justifies one more async worker and one more thread for long reads. Between them, they keep several
 /// megabytes in buffers and in the allocator's per-thread heaps.
 const BYTES_PER_THREAD: usize = 32 << 20;
@@ -108,12 +111,12 @@ impl MemoryBudget {
 
     /// For applied changes that the engine does not have yet.
     pub(crate) fn write_buffer_bytes(self) -> usize {
-        Limit::WriteBufferBytes.cap((self.total_bytes / 4).min(MAX_QUEUE_BYTES))
+        Limit::WriteBufferBytes.cap((self.total_bytes / 4).min(MAX_WRITE_BUFFER_BYTES))
     }
 
     /// For events that watch streams have not sent yet.
     pub(crate) fn events_bytes(self) -> usize {
-        (self.total_bytes / 8).min(MAX_QUEUE_BYTES)
+        (self.total_bytes / 8).min(MAX_EVENTS_BYTES)
     }
 
     /// For applied entries that followers may need. Older ones are read from the WAL.

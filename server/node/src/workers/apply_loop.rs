@@ -47,9 +47,6 @@ const BATCH_BYTES: u64 = 4 << 20;
 /// A batch also ends after an entry that took this long, so that a response waits for at most one slow entry
 /// after its own.
 const BATCH_ENTRY_TIME: Duration = Duration::from_millis(1);
-/// The cap on the write buffer with a remote engine, which has a backlog of its own. Beyond it, applying
-/// waits.
-const REMOTE_PENDING_LIMIT_BYTES: usize = 64 << 20;
 /// The log is notified after this many applied entries, so that it can free them.
 const NOTIFY_AFTER: u64 = 256;
 
@@ -206,9 +203,7 @@ impl ApplyLoop {
         let machine = self.database.machine();
         let pending = machine.buffer().pending();
         self.commits.wake_if_full(pending.ops);
-        let is_remote = machine.buffer().engine().remote().is_some();
-        let limit_bytes = self.write_buffer_bytes;
-        if pending.bytes > if is_remote { limit_bytes.min(REMOTE_PENDING_LIMIT_BYTES) } else { limit_bytes } {
+        if pending.bytes > self.write_buffer_bytes {
             CodePath::ApplyThrottled.taken();
             self.metrics.queues.apply_held_back.inc();
             self.database.held_back().during(|| machine.buffer().commit(Durability::Synced))?;
