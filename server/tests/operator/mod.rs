@@ -53,6 +53,7 @@ mod upkeep;
 mod v2;
 mod watch_batches;
 mod watch_consumers;
+mod watch_lag;
 mod watch_memory;
 mod watch_previous;
 mod watch_reasons;

@@ -19,7 +19,7 @@ use std::{
     io::ErrorKind,
     path::Path,
     sync::{
-        Arc, Mutex, OnceLock,
+        Arc, Condvar, Mutex, OnceLock,
         atomic::{AtomicUsize, Ordering::SeqCst},
     },
     time::Duration,
@@ -33,14 +33,36 @@ const LONG_THREADS: usize = 2;
 const SMALL_THREADS: usize = 4;
 const LARGE_BYTES: usize = 200_000;
 
-/// No record is in the page cache, and reading one with the value `hangs` blocks until `resumed` is set.
+/// No record is in the page cache. Until the disk is resumed, reading a record with the value `hangs` blocks,
+/// and a lookup takes two ticks of `clock` for each record with the value `slow`.
 #[derive(Default)]
 pub(super) struct Disk {
     tables: Memory,
     pub(super) hanging: AtomicUsize,
-    pub(super) resumed: OnceLock<()>,
+    resumed: OnceLock<()>,
+    clock: Mutex<usize>,
+    ticked: Condvar,
     /// The number of keys of each lookup that has succeeded.
     pub(super) lookups: Mutex<Vec<usize>>,
+}
+
+impl Disk {
+    pub(super) fn advance_clock(&self, ticks: usize) {
+        *self.clock.lock().unwrap() += ticks;
+        self.ticked.notify_all();
+    }
+
+    /// Ends all waits, for good.
+    pub(super) fn resume(&self) {
+        self.resumed.get_or_init(|| ());
+        self.advance_clock(0);
+    }
+
+    fn wait(&self, ticks: usize) {
+        let clock = self.clock.lock().unwrap();
+        let due = *clock + ticks;
+        drop(self.ticked.wait_while(clock, |now| *now < due && self.resumed.get().is_none()));
+    }
 }
 
 #[derive(Clone, Default)]
@@ -68,6 +90,7 @@ impl Engine for Cold {
 
     fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
         let records = keys.iter().map(|key| self.get(table, key)).collect::<Result<Vec<_>>>()?;
+        self.0.wait(2 * records.iter().flatten().filter(|record| record.ends_with(b"slow")).count());
         self.0.lookups.lock().unwrap().push(keys.len());
         let _ = records.iter().enumerate().try_for_each(|(at, record)| visit(at, record.as_deref()));
         Ok(())
@@ -101,14 +124,19 @@ impl EngineFactory for Cold {
 }
 
 pub(super) async fn launch(dir: &Path, engine: &Cold, budget_mib: usize) -> (Member, Channel) {
-    let config = Config::parse_flags([
-        format!("--data-dir={}", dir.display()).as_str(),
+    let budget = format!("--memory-budget-bytes={}", budget_mib << 20);
+    launch_with(dir, engine, &[budget, "--listen-peer-urls=http://127.0.0.1:0".to_owned()]).await
+}
+
+pub(super) async fn launch_with(dir: &Path, engine: &Cold, flags: &[String]) -> (Member, Channel) {
+    let data_dir = format!("--data-dir={}", dir.display());
+    let common = [
+        data_dir.as_str(),
         "--listen-client-urls=http://127.0.0.1:0",
         "--advertise-client-urls=http://127.0.0.1:0",
-        "--listen-peer-urls=http://127.0.0.1:0",
-        &format!("--memory-budget-bytes={}", budget_mib << 20),
         "--unsafe-no-fsync",
-    ]);
+    ];
+    let config = Config::parse_flags(common.into_iter().chain(flags.iter().map(String::as_str)));
     let member = Member::launch_with(config.unwrap(), Arc::new(engine.clone())).await.unwrap();
     let endpoint = Channel::from_shared(format!("http://{}", member.addresses().client[0])).unwrap();
     (member, endpoint.timeout(PATIENCE).connect().await.unwrap())
@@ -161,7 +189,7 @@ impl Busy {
     }
 
     fn resume(&self) {
-        self.engine.0.resumed.get_or_init(|| ());
+        self.engine.0.resume();
     }
 }
 

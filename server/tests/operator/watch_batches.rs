@@ -81,7 +81,7 @@ impl Watched {
     }
 
     fn resume(&self) {
-        self.engine.0.resumed.get_or_init(|| ());
+        self.engine.0.resume();
     }
 
     /// Updates the pods in order, and returns the last revision.
