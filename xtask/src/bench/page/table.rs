@@ -145,6 +145,12 @@ impl Table {
         &mut self.cells[at]
     }
 
+    /// One server's median over the rounds; `None` if it has not reached this figure.
+    pub(in crate::bench) fn median(&self, load: &str, figure: Figure, column: usize) -> Option<f64> {
+        let values = &self.cells[self.position(load, figure)?].rounds[column];
+        values.get(values.len() / 2).copied()
+    }
+
     fn position(&self, load: &str, figure: Figure) -> Option<usize> {
         self.cells.iter().position(|cells| cells.load == load && cells.figure == figure)
     }

@@ -1,10 +1,13 @@
 //! `cargo xtask bench --pods GB`: a large Kubernetes cluster's pods with as much history, updated through each [`Phase`].
 //!
+//! It prints the figures of each phase, and then the [`summary`] for the manual.
+//!
 //! A server's run ends at wrong data, at a member's exit, or at a phase's time limit. It keeps the figures that it has
 //! reached, the other servers still run, and the task fails. Failed updates and lost leases are only counted.
 
 mod data;
 mod phases;
+mod summary;
 mod traffic;
 
 use super::page::table::Table;
@@ -14,7 +17,7 @@ use crate::{
 };
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use phases::{Phase, Run};
+use phases::{Phase, Run, WatchAt};
 use std::{path::Path, time::Duration};
 
 const MIN_GIGABYTES: f64 = 0.01;
@@ -34,6 +37,9 @@ pub(super) struct Options {
     #[arg(long, value_delimiter = ',', requires = "pods")]
     #[arg(default_value = "history,steady,compact,list,snapshot,defrag,restart,join")]
     phases: Vec<Phase>,
+    /// The member that serves the watch. The updates go to all voters in either case.
+    #[arg(long, value_name = "MEMBER", default_value = "any", requires = "pods")]
+    watch_at: WatchAt,
     /// The time limit of a phase; by default 120, and 120 more for each gigabyte and member.
     #[arg(long, value_name = "SECONDS", requires = "pods")]
     phase_seconds: Option<u32>,
@@ -63,6 +69,11 @@ impl Options {
 
 pub(super) fn print(sources: &[Source], options: &super::Options, gigabytes: f64) -> Result<()> {
     ensure!(gigabytes >= MIN_GIGABYTES && gigabytes.is_finite(), "--pods must be at least {MIN_GIGABYTES}");
+    let has_follower = options.members.get() > 1;
+    ensure!(
+        has_follower || options.pods.watch_at == WatchAt::Any,
+        "--watch-at follower needs --members 2 or more"
+    );
     let mut table = Table::new("Phase", sources.iter().map(|source| source.name.clone()).collect());
     let mut failures = Vec::new();
     for _ in 0..options.rounds.max(1) {
@@ -73,7 +84,9 @@ pub(super) fn print(sources: &[Source], options: &super::Options, gigabytes: f64
             }
         }
     }
-    print!("{table}");
+    let heads: Vec<String> =
+        sources.iter().map(|source| format!("{}, {gigabytes} GB", source.name)).collect();
+    print!("{table}\n{}", summary::markdown(&table, &heads));
     ensure!(failures.is_empty(), "{}", failures.join("; "));
     Ok(())
 }
@@ -97,7 +110,8 @@ fn measure(
         .enable_all()
         .build()?;
     runtime.block_on(async {
-        let mut run = Run::new(target, (gigabytes * 1e9) as usize / data::MEAN_BYTES, own.rate).await?;
+        let pods = (gigabytes * 1e9) as usize / data::MEAN_BYTES;
+        let mut run = Run::new(target, pods, own.rate, own.watch_at).await?;
         let mut done = Vec::new();
         for &phase in [Phase::Fill].iter().chain(&own.phases).chain(&[Phase::Verify]) {
             // A repeated phase gets a row of its own; the table would otherwise take it for another round.

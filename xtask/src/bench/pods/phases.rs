@@ -4,7 +4,12 @@ use super::{
     data::{self, PREFIX},
     traffic::{POLL, Traffic},
 };
-use crate::{bench::page::table::Figure, dial::connect, paced::Waits, target::Target};
+use crate::{
+    bench::page::table::Figure,
+    dial::connect,
+    paced::Waits,
+    target::{self, Target},
+};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use oxetcd_api::etcdserverpb::{
@@ -52,19 +57,28 @@ pub(super) enum Phase {
     Verify,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum WatchAt {
+    /// Whichever voter the client picks. The watch shares its connection with updates.
+    Any,
+    /// A member that is a follower when the watch starts, over a connection of its own.
+    Follower,
+}
+
 pub(super) struct Run {
     target: Target,
     /// The voters' client URLs.
     voters: Vec<String>,
     traffic: Arc<Traffic>,
     per_s: u32,
+    watch_at: WatchAt,
 }
 
 impl Run {
-    pub(super) async fn new(target: Target, pods: usize, per_s: u32) -> Result<Run> {
+    pub(super) async fn new(target: Target, pods: usize, per_s: u32, watch_at: WatchAt) -> Result<Run> {
         let voters: Vec<_> = target.members().iter().map(Member::url).collect();
         let traffic = Traffic::new(Client::connect(Config::new(&voters)).await?, pods);
-        Ok(Run { target, voters, traffic, per_s })
+        Ok(Run { target, voters, traffic, per_s, watch_at })
     }
 
     /// Runs `phase` under its load, and waits until the watch has caught up.
@@ -149,7 +163,7 @@ impl Run {
         match phase {
             Phase::Fill => {
                 let waits = traffic.unpaced(move |number| (number < pods).then_some(number)).await;
-                traffic.follow();
+                traffic.follow(self.watch_client().await?);
                 return Ok(waits);
             }
             Phase::History => {
@@ -198,6 +212,17 @@ impl Run {
             }
         }
         Ok(Waits::default())
+    }
+
+    async fn watch_client(&self) -> Result<Client> {
+        let members = self.target.members();
+        match self.watch_at {
+            WatchAt::Any => Ok(self.traffic.client.clone()),
+            WatchAt::Follower => {
+                let follower = (target::leader(members).await? + 1) % members.len();
+                client_of(&members[follower].url()).await
+            }
+        }
     }
 
     /// Reads and checks all pods at one revision. With `verifies`, they must be the member's own and the latest.

@@ -163,15 +163,15 @@ impl Traffic {
         writers.join_all().await.into_iter().fold(Waits::default(), Waits::merge)
     }
 
-    /// Starts the watch and the lease, which last as long as the runtime.
-    pub(super) fn follow(self: &Arc<Self>) {
+    /// Starts the watch, through `watch_client`, and the lease. Both last as long as the runtime.
+    pub(super) fn follow(self: &Arc<Self>, watch_client: Client) {
         let mut seen = self.seen();
         let newest = seen.newest;
         seen.history_start = newest;
         seen.watched = Some(newest);
         let traffic = self.clone();
         tokio::spawn(async move {
-            if let Err(error) = traffic.watch(newest).await {
+            if let Err(error) = traffic.watch(&watch_client, newest).await {
                 traffic.seen().fault.get_or_insert(error);
             }
         });
@@ -179,14 +179,14 @@ impl Traffic {
     }
 
     /// Checks all events after `revision`. Only pods are written, so each revision has exactly one.
-    async fn watch(&self, mut revision: i64) -> Result<()> {
+    async fn watch(&self, client: &Client, mut revision: i64) -> Result<()> {
         let request = WatchCreateRequest {
             start_revision: revision + 1,
             prev_kv: true,
             ..WatchCreateRequest::prefix(PREFIX)
         };
         // Without backpressure, the client would answer a burst by cancelling the watch and creating it again.
-        let watcher = self.client.watcher().with_backpressure();
+        let watcher = client.watcher().with_backpressure();
         let mut watch = watcher.watch(request);
         loop {
             let update = watch.next().await.context("the watch has ended")?;
