@@ -36,19 +36,24 @@ impl StoreHistory {
                 wanted.flat_map(|batch| batch.events).for_each(visit);
                 Ok(next.min(to_rev + 1))
             }
-            Err(oxetcd_mvcc::Error::Compacted) => Err(HistoryError::Compacted(machine.store().compacted())),
-            // The member keeps running after it finds rows lost, so its watchers must not wait for them.
-            Err(error) if machine.buffer().engine().remote().is_some() && !is_unavailable(&error) => {
-                Err(HistoryError::lost(error))
-            }
-            Err(error) => {
-                let unavailable = HistoryError::Unavailable(error.to_string());
-                if is_store_damage(&error) {
-                    (self.fail)(error);
-                }
-                Err(unavailable)
-            }
+            Err(error) => Err(self.read_failed(machine, error)),
         }
+    }
+
+    /// Translates the error of a read, and reports a damaged database.
+    fn read_failed(&self, machine: &Machine, error: oxetcd_mvcc::Error) -> HistoryError {
+        if matches!(error, oxetcd_mvcc::Error::Compacted) {
+            return HistoryError::Compacted(machine.store().compacted());
+        }
+        // A member keeps running after a shared database has lost rows, so its watchers must not wait for them.
+        if machine.buffer().engine().remote().is_some() && !is_unavailable(&error) {
+            return HistoryError::lost(error);
+        }
+        let unavailable = HistoryError::Unavailable(error.to_string());
+        if is_store_damage(&error) {
+            (self.fail)(error);
+        }
+        unavailable
     }
 }
 
@@ -87,16 +92,45 @@ impl History for StoreHistory {
         Some(self.pass_on(&machine, read, to_rev, visit))
     }
 
+    /// Cannot report a failure, so it waits through an outage of a remote engine. Watches use `try_previous`.
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes> {
-        // The stream has prefetched it. If it was evicted since, the event must still not go out without it.
-        match oxetcd_storage::retrying(|| (self.machine)().store().previous(key, mod_rev)) {
-            Ok(previous) => previous,
-            // The member is stopping.
-            Err(error) if is_unavailable(&error) => None,
-            Err(error) => {
-                (self.fail)(error);
-                None
-            }
+        oxetcd_storage::retrying(|| self.try_previous(key, mod_rev)).ok().flatten()
+    }
+
+    fn try_previous(&self, key: &[u8], mod_rev: i64) -> Result<Option<Bytes>, HistoryError> {
+        let machine = (self.machine)();
+        machine.store().previous(key, mod_rev).map_err(|error| self.read_failed(&machine, error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oxetcd_api::{Revision, etcdserverpb::PutRequest};
+    use oxetcd_lease::LeaseConfig;
+    use oxetcd_mvcc::NoLeases;
+    use oxetcd_storage::{Batch, Buffer, Durability, Engine, Memory, Table};
+
+    #[test]
+    fn lost_previous_value_is_an_error() {
+        let engine = Arc::new(Memory::new());
+        let buffer = Arc::new(Buffer::new(engine.clone()));
+        let machine = Arc::new(Machine::open(buffer.clone(), LeaseConfig::default()).unwrap().0);
+        for value in ["old", "new"] {
+            machine
+                .store()
+                .apply_put(&buffer.begin(), &PutRequest::new("key", value), &mut NoLeases)
+                .unwrap();
         }
+        buffer.commit(Durability::Synced).unwrap();
+        let history = StoreHistory { machine: Box::new(move || machine.clone()), fail: Box::new(drop) };
+        assert_eq!(history.try_previous(b"key", 2), Ok(None));
+        assert!(history.try_previous(b"key", 3).unwrap().is_some());
+
+        let mut loss = Batch::new();
+        loss.delete(Table::Key, Revision::new(2, 0).to_bytes().to_vec());
+        engine.commit(&loss, Durability::Synced).unwrap();
+        let error = history.try_previous(b"key", 3).unwrap_err();
+        assert!(error.to_string().contains("the record of revision 2.0 is missing"), "{error}");
     }
 }
