@@ -13,9 +13,9 @@
 
 use crate::{
     CatchUp, HistoryError, Hub, ReadLimit,
-    cohort::{Member, Stage},
     gap::Gap,
-    sorter::Sorter,
+    matcher::Matcher,
+    round::{Participant, Stage},
 };
 use oxetcd_api::{Event, KeyRange};
 use std::collections::HashMap;
@@ -48,22 +48,23 @@ impl Hub {
     /// read, and with no lock held.
     pub fn catch_up_with_pauses(&self, max_rounds: usize, pause: &dyn Fn(usize)) -> CatchUp {
         for _ in 0..max_rounds {
-            let mut members = self.gather();
-            if members.is_empty() {
+            let mut participants = self.gather();
+            if participants.is_empty() {
                 break;
             }
-            let to = self.open_gap(&members);
-            let outcome =
-                self.look_up(&mut members, to, pause).and_then(|()| self.scan(&mut members, to, pause));
-            for step in members.chunks_mut(LOCK_STEP) {
-                self.locked(|state| step.iter_mut().for_each(|member| state.release(member)));
+            let to = self.open_gap(&participants);
+            let outcome = self
+                .look_up(&mut participants, to, pause)
+                .and_then(|()| self.scan(&mut participants, to, pause));
+            for step in participants.chunks_mut(LOCK_STEP) {
+                self.locked(|state| step.iter_mut().for_each(|participant| state.release(participant)));
             }
             // Frees the gap without the lock.
             drop(self.locked(|state| state.gap.take()));
             match outcome {
                 Ok(()) => {}
                 // Record the compaction. The next round cancels the watchers that are behind it.
-                Err(HistoryError::Compacted(revision)) if members.iter().any(|m| m.next < revision) => {
+                Err(HistoryError::Compacted(revision)) if participants.iter().any(|m| m.next < revision) => {
                     self.locked(|state| state.compacted = state.compacted.max(revision));
                 }
                 Err(_) => return CatchUp::Failed,
@@ -77,22 +78,22 @@ impl Hub {
     }
 
     /// Takes the waiting watchers, longest wait first.
-    fn gather(&self) -> Vec<Member> {
+    fn gather(&self) -> Vec<Participant> {
         let compacted = self.history().compacted_revision();
         let waiting = self.locked(|state| {
             state.compacted = state.compacted.max(compacted);
             state.ready_len()
         });
-        let mut members = Vec::with_capacity(waiting);
+        let mut participants = Vec::with_capacity(waiting);
         for _ in 0..waiting.div_ceil(LOCK_STEP) {
-            self.locked(|state| state.enlist(LOCK_STEP, &mut members));
+            self.locked(|state| state.take_ready(LOCK_STEP, &mut participants));
         }
-        members
+        participants
     }
 
-    /// Begins to record the new events of the members. Returns the last revision that they must read from the history.
-    fn open_gap(&self, members: &[Member]) -> i64 {
-        let gap = Gap::new(members.iter().map(|member| &member.range), self.read_limit());
+    /// Begins to record the new events of the participants. Returns the last revision that they must read from the history.
+    fn open_gap(&self, participants: &[Participant]) -> i64 {
+        let gap = Gap::new(participants.iter().map(|participant| &participant.range), self.read_limit());
         self.locked(|state| {
             state.gap.insert(gap).start = state.current + 1;
             state.current
@@ -105,80 +106,93 @@ impl Hub {
         ReadLimit { size_bytes: CHUNK_LIMIT.size_bytes.min(share_bytes), ..CHUNK_LIMIT }
     }
 
-    /// Serves the members whose ranges the store can look up in its index.
-    fn look_up(&self, members: &mut [Member], to: i64, pause: &dyn Fn(usize)) -> Result<(), HistoryError> {
+    /// Serves the participants whose ranges the store can look up in its index.
+    fn look_up(
+        &self,
+        participants: &mut [Participant],
+        to: i64,
+        pause: &dyn Fn(usize),
+    ) -> Result<(), HistoryError> {
         let mut numbers: HashMap<KeyRange, usize> = HashMap::new();
-        let mut groups: Vec<Vec<&mut Member>> = Vec::new();
-        for member in members.iter_mut().filter(|member| !member.needs_scan) {
-            let number = *numbers.entry(member.range.clone()).or_insert(groups.len());
+        let mut groups: Vec<Vec<&mut Participant>> = Vec::new();
+        for participant in participants.iter_mut().filter(|participant| !participant.needs_scan) {
+            let number = *numbers.entry(participant.range.clone()).or_insert(groups.len());
             groups.resize_with(groups.len().max(number + 1), Vec::new);
-            groups[number].push(member);
+            groups[number].push(participant);
         }
         for mut group in groups {
             // Earlier groups may have filled the sinks.
             for step in group.chunks_mut(LOCK_STEP) {
-                self.locked(|state| step.iter_mut().for_each(|member| state.block_if_full(member)));
+                self.locked(|state| step.iter_mut().for_each(|participant| state.block_if_full(participant)));
             }
             self.serve(&mut group, to, Access::Index, pause)?;
         }
         Ok(())
     }
 
-    /// Serves the other members from scans.
-    fn scan(&self, members: &mut [Member], to: i64, pause: &dyn Fn(usize)) -> Result<(), HistoryError> {
-        let mut rest: Vec<&mut Member> = members.iter_mut().filter(|member| member.needs_scan).collect();
+    /// Serves the other participants from scans.
+    fn scan(
+        &self,
+        participants: &mut [Participant],
+        to: i64,
+        pause: &dyn Fn(usize),
+    ) -> Result<(), HistoryError> {
+        let mut rest: Vec<&mut Participant> =
+            participants.iter_mut().filter(|participant| participant.needs_scan).collect();
         self.serve(&mut rest, to, Access::Scan, pause)
     }
 
     /// Runs the passes of one round, from the three revisions that the module's documentation names.
     fn serve(
         &self,
-        members: &mut [&mut Member],
+        participants: &mut [&mut Participant],
         to: i64,
         access: Access,
         pause: &dyn Fn(usize),
     ) -> Result<(), HistoryError> {
         let near = to - CHUNK_LIMIT.revisions as i64;
         for turn in 0..3 {
-            let mut waiting = members.iter().filter(|m| m.stage == Stage::Waiting).map(|m| m.next);
+            let mut waiting = participants.iter().filter(|m| m.stage == Stage::Waiting).map(|m| m.next);
             let from = match turn {
                 0 => waiting.filter(|next| *next > near).min(),
                 1 => waiting.min(),
                 _ => waiting.next(),
             };
             let Some(from) = from else { continue };
-            let mut covered: Vec<&mut Member> = members
+            let mut covered: Vec<&mut Participant> = participants
                 .iter_mut()
-                .filter(|member| member.stage != Stage::Gone && (from..=to).contains(&member.next))
-                .map(|member| &mut **member)
+                .filter(|participant| {
+                    participant.stage != Stage::Gone && (from..=to).contains(&participant.next)
+                })
+                .map(|participant| &mut **participant)
                 .collect();
             if !self.pass(&mut covered, from, to, access, pause)? {
-                members.iter_mut().for_each(|member| member.needs_scan = true);
+                participants.iter_mut().for_each(|participant| participant.needs_scan = true);
                 break;
             }
         }
         Ok(())
     }
 
-    /// Reads consecutive chunks from revision `from` on, and delivers them. No member is behind `from`. `false` if the
+    /// Reads consecutive chunks from revision `from` on, and delivers them. No participant is behind `from`. `false` if the
     /// index cannot serve them.
     fn pass(
         &self,
-        members: &mut [&mut Member],
+        participants: &mut [&mut Participant],
         mut from: i64,
         to: i64,
         access: Access,
         pause: &dyn Fn(usize),
     ) -> Result<bool, HistoryError> {
-        let mut sorter = Sorter::new(members);
-        let (range, mut present) = (sorter.range().clone(), members.len());
+        let mut matcher = Matcher::new(participants);
+        let (range, mut present) = (matcher.range().clone(), participants.len());
         let mut outcome = Ok(true);
-        for _ in 0..members.len().div_ceil(WATCHERS_PER_READ) {
+        for _ in 0..participants.len().div_ceil(WATCHERS_PER_READ) {
             let limit = self.read_limit();
             let mut read_bytes = 0;
             let take = &mut |event: Event| {
                 read_bytes += event.kv.len();
-                sorter.take(event, from..=to);
+                matcher.take(event, from..=to);
             };
             let read = match access {
                 Access::Index => self.history().indexed_events(&range, from, to, limit, take),
@@ -189,11 +203,11 @@ impl Hub {
                 break;
             };
             from = next.clamp(from + 1, to + 1);
-            for step in sorter.finish(members, self.budget()).chunks(LOCK_STEP) {
+            for step in matcher.finish(participants, self.budget()).chunks(LOCK_STEP) {
                 self.locked(|state| {
                     for (at, events) in step {
-                        state.deliver(members[*at], events, from, to);
-                        present -= usize::from(members[*at].stage == Stage::Gone);
+                        state.deliver(participants[*at], events, from, to);
+                        present -= usize::from(participants[*at].stage == Stage::Gone);
                     }
                 });
             }
@@ -204,13 +218,13 @@ impl Hub {
                 break;
             }
         }
-        members.iter_mut().for_each(|member| member.advance(from));
+        participants.iter_mut().for_each(|participant| participant.advance(from));
         if let Err(error) = &outcome
             && error.is_lost()
         {
-            // A member that starts later may be past the loss. It gets a read of its own in a later pass.
-            for member in members.iter_mut().filter(|member| member.next <= from) {
-                self.locked(|state| state.end(member, error.to_string()));
+            // A participant that starts later may be past the loss. It gets a read of its own in a later pass.
+            for participant in participants.iter_mut().filter(|participant| participant.next <= from) {
+                self.locked(|state| state.end(participant, error.to_string()));
             }
             return Ok(true);
         }

@@ -3,7 +3,6 @@
 mod budget;
 mod catch_up;
 mod chunk;
-mod cohort;
 #[cfg(feature = "contract")]
 pub mod contract;
 mod deprecated;
@@ -12,6 +11,7 @@ mod gap;
 mod history;
 mod hub;
 mod index;
+mod matcher;
 mod memory;
 mod parts;
 mod progress;
@@ -19,8 +19,8 @@ mod publish;
 mod queue;
 mod reply;
 mod resumption;
+mod round;
 mod sink;
-mod sorter;
 mod state;
 mod stream;
 mod tree;

@@ -27,12 +27,12 @@ impl Watcher {
     ///
     /// Only if it has asked for notifications: other programs take the first event of each response. And only if that moves
     /// its resume point, since older clients resume *at* a notification's revision, and could get its event twice.
-    fn gets_parting_progress(&self, current: i64) -> bool {
+    fn gets_final_progress(&self, current: i64) -> bool {
         self.options.progress && self.is_current(current) && self.resume.revision <= current
     }
 
     fn resumption(&self, current: i64, compacted: i64) -> Resumption {
-        if self.gets_parting_progress(current) {
+        if self.gets_final_progress(current) {
             return Resumption::Safe;
         }
         if !matches!(self.status, Status::Synced(_)) || self.resume.revision < compacted {
@@ -91,7 +91,7 @@ impl Stream {
             state.update_resume_points(self.key);
             for (id, key) in &state.streams[self.key].watchers {
                 let watcher = &mut state.watchers[*key];
-                if watcher.gets_parting_progress(state.current) {
+                if watcher.gets_final_progress(state.current) {
                     watcher.sink.send_control(WatchReply::new(*id, state.current, ReplyBody::Progress));
                     watcher.resume.advance_past(state.current);
                 }

@@ -26,12 +26,12 @@ use std::{
 pub(crate) struct StreamState {
     pub(crate) sink: Arc<dyn Sink>,
     /// Set while watchers are blocked; shared with the stream's reader.
-    pub(crate) flag: Arc<AtomicBool>,
+    pub(crate) has_blocked: Arc<AtomicBool>,
     /// By the id that the client knows.
     pub(crate) watchers: BTreeMap<i64, usize>,
     /// Ids of watchers ended by compaction. They stay in use until the client cancels them, and that cancel gets a
     /// reply: etcd does the same, and its client relies on it.
-    pub(crate) retired: BTreeSet<i64>,
+    pub(crate) compacted_ids: BTreeSet<i64>,
     pub(crate) next_id: i64,
     pub(crate) progress: SentProgress,
     /// Watchers waiting for sink capacity, longest wait first.
@@ -106,12 +106,12 @@ impl State {
         self.ready.len()
     }
 
-    pub(crate) fn open_stream(&mut self, sink: Arc<dyn Sink>, flag: Arc<AtomicBool>) -> usize {
+    pub(crate) fn open_stream(&mut self, sink: Arc<dyn Sink>, has_blocked: Arc<AtomicBool>) -> usize {
         self.streams.insert(StreamState {
             sink,
-            flag,
+            has_blocked,
             watchers: BTreeMap::new(),
-            retired: BTreeSet::new(),
+            compacted_ids: BTreeSet::new(),
             next_id: 0,
             progress: SentProgress::default(),
             blocked: BTreeMap::new(),
@@ -148,7 +148,7 @@ impl State {
 
     /// Removes a watcher, whatever its status.
     pub(crate) fn remove(&mut self, key: usize) {
-        self.leave(key);
+        self.detach(key);
         let watcher = self.watchers.remove(key);
         let stream = &mut self.streams[watcher.stream];
         stream.watchers.remove(&watcher.id);
@@ -156,16 +156,16 @@ impl State {
     }
 
     /// Ends a watcher that asks for compacted history.
-    pub(crate) fn retire(&mut self, key: usize, compacted: i64) {
+    pub(crate) fn cancel_compacted(&mut self, key: usize, compacted: i64) {
         let watcher = &self.watchers[key];
         // etcd leaves the header's revision out here.
         watcher.sink.send_control(WatchReply::new(watcher.id, 0, ReplyBody::Compacted(compacted)));
-        self.streams[watcher.stream].retired.insert(watcher.id);
+        self.streams[watcher.stream].compacted_ids.insert(watcher.id);
         self.remove(key);
     }
 
     /// Detaches a watcher from the index or queue that it is in.
-    fn leave(&mut self, key: usize) {
+    fn detach(&mut self, key: usize) {
         let watcher = &mut self.watchers[key];
         let stream = watcher.stream;
         match std::mem::replace(&mut watcher.status, Status::Detached) {
@@ -180,14 +180,14 @@ impl State {
             }
             Status::Ready(ticket) => {
                 self.ready.remove(&ticket);
-                self.leave_queue(stream);
+                self.release_slot(stream);
             }
-            Status::Reading(_) => self.leave_queue(stream),
+            Status::Reading(_) => self.release_slot(stream),
         }
     }
 
     /// A watcher of the stream has stopped catching up, so another may use its slot in the sink.
-    fn leave_queue(&mut self, stream: usize) {
+    fn release_slot(&mut self, stream: usize) {
         self.streams[stream].queued -= 1;
         if !self.streams[stream].blocked.is_empty() {
             self.unblock(stream);
@@ -195,30 +195,30 @@ impl State {
     }
 
     /// Moves a watcher into the index if it is up to date, or else into the ready queue.
-    pub(crate) fn settle(&mut self, key: usize) {
-        if self.watchers[key].next > self.current { self.join(key) } else { self.enqueue(key) }
+    pub(crate) fn sync_or_enqueue(&mut self, key: usize) {
+        if self.watchers[key].next > self.current { self.mark_synced(key) } else { self.enqueue(key) }
     }
 
-    /// As [`State::settle`], for a watcher that a round has served. If it is still behind, it waits its turn after the
+    /// As [`State::sync_or_enqueue`], for a watcher that a round has served. If it is still behind, it waits its turn after the
     /// blocked watchers of its stream. Otherwise it would keep its slot in the sink from them for as long as it lags.
-    pub(crate) fn settle_in_turn(&mut self, key: usize) {
+    pub(crate) fn sync_or_requeue_fairly(&mut self, key: usize) {
         let watcher = &self.watchers[key];
         if watcher.next <= self.current && !self.streams[watcher.stream].blocked.is_empty() {
             self.block(key);
         } else {
-            self.settle(key);
+            self.sync_or_enqueue(key);
         }
     }
 
-    fn join(&mut self, key: usize) {
-        self.leave(key);
+    fn mark_synced(&mut self, key: usize) {
+        self.detach(key);
         let watcher = &mut self.watchers[key];
         watcher.needs_scan = false;
         watcher.status = Status::Synced(self.index.insert(&watcher.options.range, key));
     }
 
     fn enqueue(&mut self, key: usize) {
-        self.leave(key);
+        self.detach(key);
         let ticket = self.next_ticket();
         self.enqueue_as(key, ticket);
     }
@@ -233,7 +233,7 @@ impl State {
 
     /// Blocks a watcher until its sink has capacity.
     pub(crate) fn block(&mut self, key: usize) {
-        self.leave(key);
+        self.detach(key);
         let ticket = self.next_ticket();
         let watcher = &mut self.watchers[key];
         watcher.status = Status::Blocked(ticket);
@@ -247,7 +247,7 @@ impl State {
     pub(crate) fn unblock(&mut self, stream: usize) {
         loop {
             let state = &mut self.streams[stream];
-            state.flag.store(!state.blocked.is_empty(), Ordering::SeqCst);
+            state.has_blocked.store(!state.blocked.is_empty(), Ordering::SeqCst);
             let free = state.sink.room_within(&self.budget).saturating_sub(state.queued);
             if free == 0 || state.blocked.is_empty() {
                 return;
@@ -269,9 +269,9 @@ impl State {
         let watcher = &mut self.watchers[key];
         let Status::Ready(ticket) = watcher.status else { return false };
         if watcher.next < self.compacted {
-            self.retire(key, self.compacted);
+            self.cancel_compacted(key, self.compacted);
         } else if watcher.next > self.current {
-            self.join(key);
+            self.mark_synced(key);
         } else if watcher.sink.room_within(&self.budget) == 0 {
             self.block(key);
         } else {
@@ -285,7 +285,7 @@ impl State {
     /// Returns a watcher whose read brought nothing to its old position in the queue.
     pub(crate) fn stop_reading(&mut self, key: usize) {
         if let Status::Reading(ticket) = self.watchers[key].status {
-            self.leave(key);
+            self.detach(key);
             self.enqueue_as(key, ticket);
         }
     }

@@ -103,9 +103,9 @@ impl Stream {
         let next = state.watchers[key].next;
         state.compacted = state.compacted.max(self.hub.history().compacted_revision());
         if next <= state.current && next < state.compacted {
-            state.retire(key, state.compacted);
+            state.cancel_compacted(key, state.compacted);
         } else {
-            state.settle(key);
+            state.sync_or_enqueue(key);
         }
         Some(id)
     }
@@ -113,8 +113,8 @@ impl Stream {
     fn choose_id(&self, state: &mut State, wanted: i64) -> Option<i64> {
         let stream = &mut state.streams[self.key];
         let watchers = &stream.watchers;
-        let retired = &stream.retired;
-        let taken = |id: &i64| watchers.contains_key(id) || retired.contains(id);
+        let compacted_ids = &stream.compacted_ids;
+        let taken = |id: &i64| watchers.contains_key(id) || compacted_ids.contains(id);
         if wanted == 0 {
             let mut id = stream.next_id;
             while taken(&id) {
@@ -143,7 +143,7 @@ impl Stream {
             let stream = &mut state.streams[self.key];
             if let Some(key) = stream.watchers.get(&id).copied() {
                 state.remove(key);
-            } else if !stream.retired.remove(&id) {
+            } else if !stream.compacted_ids.remove(&id) {
                 return false;
             }
             self.reply(state, id, why);

@@ -14,7 +14,7 @@ pub(crate) type End = Option<Bytes>;
 /// No node.
 const NIL: usize = usize::MAX;
 
-struct Node {
+struct Interval {
     start: Bytes,
     end: End,
     /// The greatest end of this node and all below.
@@ -27,7 +27,7 @@ struct Node {
 
 /// A set of distinct intervals, each with a value.
 pub(crate) struct IntervalTree {
-    nodes: Slab<Node>,
+    nodes: Slab<Interval>,
     root: usize,
     /// The source of priorities. Its seed is fixed, so that runs are reproducible.
     rng: fastrand::Rng,
@@ -42,7 +42,7 @@ impl IntervalTree {
     pub(crate) fn insert(&mut self, start: Bytes, end: End, value: usize) {
         let priority = self.rng.u64(..);
         let reach = end.clone();
-        let node = self.nodes.insert(Node { start, end, reach, value, priority, left: NIL, right: NIL });
+        let node = self.nodes.insert(Interval { start, end, reach, value, priority, left: NIL, right: NIL });
         let (left, right) = self.split(self.root, node);
         let left = self.merge(left, node);
         self.root = self.merge(left, right);

@@ -89,7 +89,7 @@ fn a_full_sink_is_counted_in_bytes_too() {
 }
 
 #[test]
-fn a_stream_has_room_for_one_reply_to_each_of_its_watchers() {
+fn queue_holds_one_reply_per_watcher() {
     let world = World::new();
     let client = world.slow_client(1);
     for _ in 0..50 {
@@ -101,7 +101,7 @@ fn a_stream_has_room_for_one_reply_to_each_of_its_watchers() {
 }
 
 #[test]
-fn many_watchers_of_one_full_stream_all_get_their_turn() {
+fn no_watcher_of_a_full_stream_starves() {
     let world = World::new();
     let client = world.slow_client(1);
     for _ in 0..40 {
@@ -289,7 +289,7 @@ fn catch_up_continues_after_short_history_reads() {
 }
 
 #[test]
-fn a_history_that_fails_loses_nothing() {
+fn failed_history_read_loses_no_event() {
     let world = World::new();
     world.put("a", "1");
     let client = world.client();

@@ -100,7 +100,7 @@ proptest! {
 }
 
 #[test]
-fn a_stream_is_as_safe_as_its_worst_watcher() {
+fn one_unsafe_watcher_makes_its_stream_unsafe_to_resume() {
     let world = World::new();
     world.put("a", "1");
     let client = world.client();
@@ -130,7 +130,7 @@ fn a_progress_reply_moves_only_the_watchers_that_got_it() {
 }
 
 #[test]
-fn a_stream_stays_until_it_has_the_stored_history() {
+fn stream_is_unsafe_to_resume_while_a_watcher_lags() {
     let world = World::new();
     world.put("a", "1");
     let client = world.client();
@@ -153,7 +153,7 @@ fn a_failed_read_is_not_taken_for_the_absence_of_an_event() {
 }
 
 #[test]
-fn a_watcher_with_an_event_of_the_current_revision_gets_no_parting_progress() {
+fn a_watcher_with_an_event_of_the_current_revision_gets_no_final_progress() {
     let world = World::new();
     let client = world.client();
     for key in ["a", "b"] {

@@ -3,15 +3,15 @@
 use crate::{
     budget::Budget,
     chunk::{Chunk, EventSet, Variants},
-    cohort::{Member, Stage},
     index::Index,
+    round::{Participant, Stage},
 };
 use bytes::Bytes;
 use oxetcd_api::{Event, KeyRange};
 use std::{collections::HashMap, ops::RangeInclusive, sync::Arc};
 
-/// Matches the events of consecutive reads to the members of a pass; events that match none are dropped.
-pub(crate) struct Sorter {
+/// Matches the events of consecutive reads to the participants of a pass; events that match none are dropped.
+pub(crate) struct Matcher {
     index: Index,
     range: KeyRange,
     events: Vec<Event>,
@@ -19,20 +19,20 @@ pub(crate) struct Sorter {
     matches: Vec<(usize, u32)>,
 }
 
-impl Sorter {
-    /// `members` is not empty.
-    pub(crate) fn new(members: &[&mut Member]) -> Self {
-        let (mut index, mut range) = (Index::new(), members[0].range.clone());
-        for (at, member) in members.iter().enumerate() {
-            index.insert(&member.range, at);
-            if member.range != range {
-                range = hull(&range, &member.range);
+impl Matcher {
+    /// `participants` is not empty.
+    pub(crate) fn new(participants: &[&mut Participant]) -> Self {
+        let (mut index, mut range) = (Index::new(), participants[0].range.clone());
+        for (at, participant) in participants.iter().enumerate() {
+            index.insert(&participant.range, at);
+            if participant.range != range {
+                range = hull(&range, &participant.range);
             }
         }
-        Sorter { index, range, events: Vec::new(), matches: Vec::new() }
+        Matcher { index, range, events: Vec::new(), matches: Vec::new() }
     }
 
-    /// A range that holds the ranges of all members.
+    /// A range that holds the ranges of all participants.
     pub(crate) fn range(&self) -> &KeyRange {
         &self.range
     }
@@ -49,21 +49,26 @@ impl Sorter {
         }
     }
 
-    /// Ends a read, and returns the events of each member that has any, by its position in `members`. Members with the
+    /// Ends a read, and returns the events of each participant that has any, by its position in `participants`. Members with the
     /// same range, start and filter share one set.
-    pub(crate) fn finish(&mut self, members: &[&mut Member], budget: &Arc<Budget>) -> Vec<(usize, EventSet)> {
+    pub(crate) fn finish(
+        &mut self,
+        participants: &[&mut Participant],
+        budget: &Arc<Budget>,
+    ) -> Vec<(usize, EventSet)> {
         let chunk = Arc::new(Chunk::new(std::mem::take(&mut self.events), budget));
         let mut deliveries = Vec::new();
         self.matches.sort_unstable();
         for run in self.matches.chunk_by(|a, b| a.0 == b.0) {
             let picks: Vec<u32> = run.iter().map(|(_, event)| *event).collect();
             let mut by_skip: HashMap<usize, Variants<'_>> = HashMap::new();
-            for at in self.index.members(run[0].0).iter().filter(|at| members[**at].stage != Stage::Gone) {
-                let member = &members[*at];
-                let seen = |pick: &u32| chunk.events()[*pick as usize].revision.main < member.next;
+            for at in self.index.members(run[0].0).iter().filter(|at| participants[**at].stage != Stage::Gone)
+            {
+                let participant = &participants[*at];
+                let seen = |pick: &u32| chunk.events()[*pick as usize].revision.main < participant.next;
                 let skip = picks.partition_point(seen);
                 let variants = by_skip.entry(skip).or_insert_with(|| Variants::new(&chunk, &picks[skip..]));
-                deliveries.extend(variants.get(member.filter).map(|events| (*at, events.clone())));
+                deliveries.extend(variants.get(participant.filter).map(|events| (*at, events.clone())));
             }
         }
         self.matches.clear();
