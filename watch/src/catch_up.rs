@@ -34,6 +34,17 @@ enum Access {
     Scan,
 }
 
+/// The watcher at whose revision a pass starts.
+#[derive(Clone, Copy)]
+enum Start {
+    /// One near the current revision, so that an almost synced watcher never waits for one far behind.
+    NearlySynced,
+    /// The one furthest behind. Its pass picks up the others on its way, so that they share the reads.
+    FurthestBehind,
+    /// The one that has waited longest, so that none starves.
+    LongestWait,
+}
+
 impl Hub {
     /// Serves watchers that are behind, in at most `max_rounds` rounds. A round reads a few bounded chunks of the history
     /// (up to 1,000 revisions or about 1 MiB each), and more if many watchers wait.
@@ -151,12 +162,12 @@ impl Hub {
         pause: &dyn Fn(usize),
     ) -> Result<(), HistoryError> {
         let near = to - CHUNK_LIMIT.revisions as i64;
-        for turn in 0..3 {
+        for start in [Start::NearlySynced, Start::FurthestBehind, Start::LongestWait] {
             let mut waiting = participants.iter().filter(|m| m.stage == Stage::Waiting).map(|m| m.next);
-            let from = match turn {
-                0 => waiting.filter(|next| *next > near).min(),
-                1 => waiting.min(),
-                _ => waiting.next(),
+            let from = match start {
+                Start::NearlySynced => waiting.filter(|next| *next > near).min(),
+                Start::FurthestBehind => waiting.min(),
+                Start::LongestWait => waiting.next(),
             };
             let Some(from) = from else { continue };
             let mut covered: Vec<&mut Participant> = participants

@@ -162,10 +162,6 @@ impl EventSet {
         (&self.chunk.events[at], if self.previous { self.chunk.previous(at) } else { None })
     }
 
-    pub(crate) fn wants_previous(&self) -> bool {
-        self.previous
-    }
-
     /// The previous value of the event at position `at`: the one that the watchers share, or else that in `history`.
     pub(crate) fn read_previous(
         &self,
@@ -188,20 +184,6 @@ impl EventSet {
     pub(crate) fn lacking_previous(&self) -> impl Iterator<Item = usize> {
         let picks = if self.previous { self.picks.as_slice() } else { &[] };
         picks.iter().map(|at| *at as usize).filter(|at| self.chunk.lacks_previous(*at))
-    }
-
-    pub(crate) fn look_up_previous_with<E>(
-        &self,
-        read: impl FnOnce(&[&Event]) -> Result<Vec<Option<Bytes>>, E>,
-    ) -> Result<(), E> {
-        let lacking: Vec<usize> = self.lacking_previous().collect();
-        if !lacking.is_empty() {
-            let events: Vec<&Event> = lacking.iter().map(|at| &self.chunk.events[*at]).collect();
-            for (at, record) in lacking.into_iter().zip(read(&events)?) {
-                self.chunk.set_previous(at, record);
-            }
-        }
-        Ok(())
     }
 }
 

@@ -30,7 +30,7 @@ impl WatchReply {
     }
 
     fn share_previous(&self, history: &dyn History, part: Range<usize>) {
-        let Some(events) = self.events().filter(|events| events.wants_previous()) else { return };
+        let Some(events) = self.events().filter(|events| events.previous) else { return };
         for at in part.start..part.end.min(events.len()) {
             // After a failure `lacks_previous` stays true, and the next lookup reads again.
             if let Ok(record) = events.read_previous(at, history) {

@@ -15,6 +15,8 @@ use std::ops::Range;
 
 /// A response with previous values ends at the revision that reaches this size.
 const RESPONSE_BYTES: usize = 1 << 20;
+/// A [`FrameWriter`] does not copy records of this size or more.
+const UNCOPIED_BYTES: usize = 16 << 10;
 
 /// Field numbers of `WatchResponse`.
 mod response {
@@ -177,9 +179,14 @@ impl Frame {
         }
     }
 
-    /// Writes the framing of one step of a [`FrameWriter`](crate::FrameWriter). Returns the record that must follow it,
+    /// A writer whose pieces add up to what [`Frame::encode`] writes.
+    pub fn into_writer(self) -> FrameWriter {
+        FrameWriter { frame: self, step: 0 }
+    }
+
+    /// Writes the framing of one step of a [`FrameWriter`]. Returns the record that must follow it,
     /// if any, without copying that record.
-    pub(crate) fn encode_step(&self, step: usize, out: &mut impl BufMut) -> Option<&Bytes> {
+    fn encode_step(&self, step: usize, out: &mut impl BufMut) -> Option<&Bytes> {
         let Some(step) = step.checked_sub(1) else {
             self.encode_fields(out);
             return None;
@@ -221,6 +228,36 @@ impl Frame {
             out.put_slice(fields.reason.as_bytes());
         }
         put_number(response::FRAGMENT, self.more.into(), out);
+    }
+}
+
+/// Writes a [`Frame`] in pieces, so that a large message is never copied whole for each of its watchers.
+#[derive(Debug)]
+pub struct FrameWriter {
+    frame: Frame,
+    /// 0 for the fields before the events, and then two steps per event: its record, and its previous record.
+    step: usize,
+}
+
+impl FrameWriter {
+    /// Whether the whole message was written.
+    pub fn is_done(&self) -> bool {
+        self.step > 2 * self.frame.event_count()
+    }
+
+    /// Appends the next piece to `out`, which must be growable. A large record is returned instead of being copied: it
+    /// follows what was appended.
+    pub fn write_next(&mut self, out: &mut impl BufMut) -> Option<Bytes> {
+        if self.is_done() {
+            return None;
+        }
+        self.step += 1;
+        let record = self.frame.encode_step(self.step - 1, out)?;
+        if record.len() >= UNCOPIED_BYTES {
+            return Some(record.clone());
+        }
+        out.put_slice(record);
+        None
     }
 }
 

@@ -25,12 +25,11 @@ mod state;
 mod stream;
 mod tree;
 mod watcher;
-mod writer;
 
 pub use chunk::EventSet;
 #[doc(hidden)]
 pub use chunk::MissingPrevious;
-pub use frame::{Frame, Frames, Header};
+pub use frame::{Frame, FrameWriter, Frames, Header};
 pub use history::{History, HistoryError, ReadLimit};
 pub use hub::{CatchUp, Hub, Stats};
 pub use memory::MemoryHistory;
@@ -41,4 +40,3 @@ pub use reply::{ReplyBody, WatchReply};
 pub use resumption::Resumption;
 pub use sink::{Sink, SinkError};
 pub use stream::{Stream, progress_period};
-pub use writer::FrameWriter;

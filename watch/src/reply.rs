@@ -1,6 +1,6 @@
 //! The replies sent to a stream.
 
-use crate::EventSet;
+use crate::{EventSet, MissingPrevious};
 use bytes::Bytes;
 use oxetcd_api::Event;
 use std::borrow::Cow;
@@ -76,7 +76,15 @@ impl WatchReply {
         &self,
         read: impl FnOnce(&[&Event]) -> Result<Vec<Option<Bytes>>, E>,
     ) -> Result<(), E> {
-        self.events().map_or(Ok(()), |events| events.look_up_previous_with(read))
+        let sets = self.events().map_or(&[][..], std::slice::from_ref);
+        let missing: Vec<_> = MissingPrevious::among(sets).map(|(_, missing)| missing).collect();
+        if !missing.is_empty() {
+            let events: Vec<&Event> = missing.iter().map(|missing| missing.event()).collect();
+            for (missing, record) in missing.iter().zip(read(&events)?) {
+                missing.share(record);
+            }
+        }
+        Ok(())
     }
 
     /// Whether a wanted previous value has not been looked up yet, by any watcher.
@@ -86,6 +94,6 @@ impl WatchReply {
 
     /// Whether the watcher of these events asked for previous values.
     pub fn wants_previous(&self) -> bool {
-        self.events().is_some_and(EventSet::wants_previous)
+        self.events().is_some_and(|events| events.previous)
     }
 }

@@ -4,6 +4,7 @@
 //! when the round releases it.
 
 use crate::{
+    ReplyBody, WatchReply,
     chunk::{EventSet, Filter},
     gap::Missed,
     state::State,
@@ -118,8 +119,8 @@ impl State {
     pub(crate) fn end(&mut self, participant: &mut Participant, reason: String) {
         if self.is_reading(participant) {
             let watcher = &self.watchers[participant.key];
-            let body = crate::ReplyBody::Ended(reason.into());
-            watcher.sink.send_control(crate::WatchReply::new(watcher.id, self.current, body));
+            let body = ReplyBody::Ended(reason.into());
+            watcher.sink.send_control(WatchReply::new(watcher.id, self.current, body));
             self.remove(participant.key);
         }
         participant.stage = Stage::Gone;

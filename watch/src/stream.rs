@@ -49,17 +49,13 @@ pub struct Stream {
 impl Hub {
     /// Opens a stream whose replies go to `sink`. The stream ends when it is dropped.
     pub fn open(self: &Arc<Self>, sink: Arc<dyn Sink>) -> Stream {
-        Stream::open(self.clone(), sink)
+        let blocked = Arc::new(AtomicBool::new(false));
+        let key = self.locked(|state| state.open_stream(sink.clone(), blocked.clone()));
+        Stream { hub: self.clone(), sink, key, blocked }
     }
 }
 
 impl Stream {
-    fn open(hub: Arc<Hub>, sink: Arc<dyn Sink>) -> Stream {
-        let blocked = Arc::new(AtomicBool::new(false));
-        let key = hub.locked(|state| state.open_stream(sink.clone(), blocked.clone()));
-        Stream { hub, sink, key, blocked }
-    }
-
     /// Creates a watcher and replies with [`ReplyBody::Created`], or with [`ReplyBody::Refused`] and the reason.
     /// Returns the watcher's id.
     ///
