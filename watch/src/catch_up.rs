@@ -1,15 +1,13 @@
-//! Catching up: watchers behind the current revision are served from the history.
+//! Serves lagging watchers from the history.
 //!
-//! A round serves all waiting watchers. Those whose events the store finds in its index are read range by range. The
-//! others share scans of the history, which start at up to three revisions:
+//! The work is done in *rounds*. A round takes all waiting watchers, its [participants](Participant), and reads
+//! for them up to the revision at which it began. A *pass* reads consecutive chunks of the history, and
+//! delivers each chunk to every participant that needs it. A range whose events the store can find in its key
+//! index gets passes of its own. All other participants share scans, which have up to three [starts](Start).
 //!
-//! * near the current revision, so that a watcher that is almost synced never waits for one far behind;
-//! * at the watcher furthest behind, which picks up the others on its way, so that all need only one pass;
-//! * at the watcher that has waited longest, so that none starves.
-//!
-//! The hub's lock is held for a few watchers at a time, and never during a read. Publishing and stream requests continue
-//! in between, so each watcher's state is checked again before delivery. What is published meanwhile is kept in a
-//! [`Gap`], so that a watcher becomes synced at the end of its round although writes go on.
+//! The hub's lock is held for a few watchers at a time, and never during a read. Publishing and stream
+//! requests continue in between, so each watcher's state is checked again before delivery. Events that are
+//! published meanwhile are kept in a [`Gap`], so that a watcher can become synced although writes go on.
 
 use crate::{
     CatchUp, HistoryError, Hub, ReadLimit,
@@ -153,7 +151,7 @@ impl Hub {
         self.serve(&mut rest, to, Access::Scan, pause)
     }
 
-    /// Runs the passes of one round, from the three revisions that the module's documentation names.
+    /// Runs up to one pass from each [`Start`]. If the index cannot serve the participants, marks them for a scan.
     fn serve(
         &self,
         participants: &mut [&mut Participant],
@@ -185,8 +183,8 @@ impl Hub {
         Ok(())
     }
 
-    /// Reads consecutive chunks from revision `from` on, and delivers them. No participant is behind `from`. `false` if the
-    /// index cannot serve them.
+    /// Reads consecutive chunks from revision `from` on, and delivers them. No participant may be behind
+    /// `from`, or it would skip events. Returns `false` if the index cannot serve the range.
     fn pass(
         &self,
         participants: &mut [&mut Participant],
@@ -213,6 +211,7 @@ impl Hub {
                 outcome = read.transpose().map(|_| false);
                 break;
             };
+            // The clamp keeps a history that breaks its contract from stalling the pass or overshooting the round.
             from = next.clamp(from + 1, to + 1);
             for step in matcher.finish(participants, self.budget()).chunks(LOCK_STEP) {
                 self.locked(|state| {

@@ -102,9 +102,11 @@ pub struct EventSet {
     chunk: Arc<Chunk>,
     picks: Picks,
     size_bytes: usize,
+    /// Whether the watcher has asked for previous values.
     pub(crate) previous: bool,
+    /// Whether the watcher allows a revision to be split over several messages.
     pub(crate) fragment: bool,
-    /// The last revision has more events, in the next part of the same reply.
+    /// Whether the last revision has more events, in the next part of the same reply.
     pub(crate) is_continued: bool,
 }
 
@@ -116,7 +118,8 @@ impl EventSet {
         EventSet { chunk, picks, size_bytes, previous: false, fragment: false, is_continued: false }
     }
 
-    /// A set for the same watcher that has its own copy of `part`, so that those previous values are freed with it.
+    /// Creates a set for the same watcher with a chunk of its own, so that the previous values in `part` are
+    /// freed with that set.
     pub(crate) fn with_own(&self, part: Vec<(Event, Option<Bytes>)>, is_continued: bool) -> Self {
         let (events, previous): (Vec<_>, Vec<_>) = part.into_iter().unzip();
         let picks = Picks::Some((0..).take(events.len()).collect());
@@ -162,7 +165,7 @@ impl EventSet {
         (&self.chunk.events[at], if self.previous { self.chunk.previous(at) } else { None })
     }
 
-    /// The previous value of the event at position `at`: the one that the watchers share, or else that in `history`.
+    /// The previous value of the event at position `at`: the shared copy, or else read from `history`.
     pub(crate) fn read_previous(
         &self,
         at: usize,
@@ -196,7 +199,7 @@ pub struct MissingPrevious<'a> {
 }
 
 impl<'a> MissingPrevious<'a> {
-    /// Those of `sets` in order, each with the position of its set. An event that several sets share comes once.
+    /// Lists the missing values of `sets` in order, each with the position of its set. An event that several sets share comes once.
     pub fn among(sets: &'a [EventSet]) -> impl Iterator<Item = (usize, Self)> {
         let mut seen = HashSet::new();
         let all = sets.iter().enumerate().flat_map(|(number, set)| {
@@ -242,7 +245,7 @@ impl Filter {
 /// Number of different filters; see [`Filter::variant`].
 const FILTER_VARIANTS: usize = 4;
 
-/// The events of one group, with one lazily built set per filter.
+/// The events that match one range, with one lazily built set per filter.
 pub(crate) struct Variants<'a> {
     chunk: &'a Arc<Chunk>,
     matching: &'a [u32],

@@ -4,8 +4,8 @@
 //! and all messages but the last have `fragment` set. A [`Frame`] is one such message, whose length is known before it
 //! is written, as a gRPC codec requires.
 //!
-//! The hub bounds a reply by its events alone, whose previous values may be far larger. So a reply with those is also split between
-//! revisions, into complete responses.
+//! The hub bounds a reply by its events alone, and their previous values may be far larger. A reply with
+//! previous values is therefore also split between revisions, into complete responses.
 
 use crate::{EventSet, ReplyBody, WatchReply};
 use bytes::{BufMut, Bytes};
@@ -149,7 +149,7 @@ impl Iterator for Frames {
 }
 
 impl Frame {
-    /// The reply it is made of.
+    /// The reply that this message belongs to.
     pub fn reply(&self) -> &WatchReply {
         &self.reply
     }

@@ -20,7 +20,7 @@ pub(crate) struct Gap {
     /// The first revision that is recorded.
     pub(crate) start: i64,
     ranges: Index,
-    /// By the group of `ranges`. A range without events has no entry.
+    /// The events of each range, by its group in `ranges`. A range without events has no entry.
     recorded: HashMap<usize, Recorded>,
     /// The most events that one range keeps.
     max_events: usize,

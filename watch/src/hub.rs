@@ -1,4 +1,4 @@
-//! The hub: the one object that the server holds.
+//! The hub, through which a store publishes events and streams are opened.
 
 use crate::{History, budget::Budget, state::State};
 use oxetcd_api::EventBatch;

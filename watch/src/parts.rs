@@ -1,7 +1,7 @@
 //! Reads the previous values of a reply in parts of bounded size.
 //!
 //! The hub bounds a reply by its events alone, and a short deletion may have replaced a large value. Each part has its own
-//! previous values: were they kept with the shared events, a stuck watcher would hold all that the others have read.
+//! previous values. If those were kept with the shared events, a stuck watcher would hold all that the others have read.
 
 use crate::{EventSet, History, HistoryError, ReplyBody, WatchReply};
 use bytes::Bytes;

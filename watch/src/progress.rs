@@ -1,4 +1,7 @@
 //! Progress replies: on request for a whole stream, and periodically for the watchers that have asked for them.
+//!
+//! A progress reply promises that all events up to its revision were sent, and clients resume after it. So it is
+//! sent only for watchers that are synced, and through the same queue as their events.
 
 use crate::{
     ReplyBody, WatchReply,
@@ -36,7 +39,7 @@ impl State {
         self.deferred_progress = waiting;
     }
 
-    /// Sends one reply for all watchers of `stream`, if it has some and all are current. Returns whether it did.
+    /// Sends one reply for all watchers of `stream`, if it has some and all are current. Returns whether it was sent.
     fn send_stream_progress(&mut self, stream: usize) -> bool {
         let State { streams, watchers, current, .. } = self;
         let keys = &streams[stream].watchers;

@@ -38,12 +38,13 @@ impl State {
         }
         for key in lagging {
             let watcher = &mut self.watchers[key];
+            // The watcher has had all earlier revisions, so it resumes at the one that it has just missed.
             watcher.next = watcher.next.max(revision);
             self.block(key);
         }
     }
 
-    /// Pairs of group and event, grouped by group, in order of the events.
+    /// Matches `events` to the index. Returns pairs of a group and an event's position, sorted by both.
     fn matches(&self, events: &[Event]) -> Vec<(usize, u32)> {
         let mut matches = Vec::new();
         if self.index.len() == 0 {
@@ -58,11 +59,15 @@ impl State {
         matches
     }
 
-    /// Offers a group of watchers its events; those that cannot take them are added to `lagging`.
+    /// Queues the events of a group for its watchers, and adds the watchers with a full sink to `lagging`.
     fn fan_out(&mut self, group: usize, mut variants: Variants<'_>, revision: i64, lagging: &mut Vec<usize>) {
         for key in self.index.members(group) {
             let watcher = &mut self.watchers[*key];
-            debug_assert!(matches!(watcher.status, Status::Synced(_)));
+            debug_assert!(
+                matches!(watcher.status, Status::Synced(_)),
+                "the index holds only synced watchers"
+            );
+            // The watcher starts at a later revision.
             if watcher.next > revision {
                 continue;
             }

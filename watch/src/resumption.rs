@@ -14,19 +14,20 @@ use oxetcd_api::KeyRange;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resumption {
-    /// Each would continue exactly where it is.
+    /// Each watcher would continue exactly where it is.
     Safe,
-    /// It depends on the history: call [`Stream::check_creations`].
+    /// The outcome depends on the history: call [`Stream::check_creations`].
     Unchecked,
-    /// One is still catching up, or would end as compacted, or would get an event from before its creation.
+    /// A watcher is still catching up, or would end as compacted, or would get an event from before its creation.
     Unsafe,
 }
 
 impl Watcher {
-    /// Whether it gets a progress notification before its stream ends.
+    /// Whether the watcher gets a progress notification before its stream ends.
     ///
-    /// Only if it has asked for notifications: other programs take the first event of each response. And only if that moves
-    /// its resume point, since older clients resume *at* a notification's revision, and could get its event twice.
+    /// The watcher must have asked for notifications, because other programs expect an event in each response.
+    /// The notification must also move its resume point: older clients resume *at* a notification's revision,
+    /// and could get an event of that revision twice.
     fn gets_final_progress(&self, current: i64) -> bool {
         self.options.progress && self.is_current(current) && self.resume.revision <= current
     }
@@ -84,7 +85,7 @@ impl Stream {
         }
     }
 
-    /// Sends a last progress notification to the watchers that have asked for those, before the stream is ended.
+    /// Sends a last progress notification to the watchers that have asked for notifications, before the stream is ended.
     #[doc(hidden)]
     pub fn prepare_resumption(&self) {
         self.hub.locked(|state| {
@@ -114,7 +115,8 @@ impl Creation {
     }
 }
 
-/// For each of `group`, which share a revision, whether that has an event for it.
+/// Reads the revision at which all watchers of `group` were created, and returns for each watcher whether that
+/// revision has an event for it.
 fn has_events(history: &dyn History, group: &[Creation]) -> Result<Vec<bool>, HistoryError> {
     let revision = group[0].resume.revision;
     let mut found = vec![false; group.len()];

@@ -12,10 +12,10 @@ use crate::{
 };
 use oxetcd_api::KeyRange;
 
-/// The progress of a cohort's watcher in the current round.
+/// The progress of a participant in its round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// No read has reached it.
+    /// No read has reached the watcher.
     Waiting,
     /// The watcher has advanced.
     Served,
@@ -23,12 +23,12 @@ pub(crate) enum Stage {
     Gone,
 }
 
-/// One watcher of a round.
+/// A round's copy of one watcher.
 pub(crate) struct Participant {
     key: usize,
     /// Identifies this wait: the watcher may be canceled meanwhile, and its slot reused.
     ticket: Ticket,
-    /// The first revision that was not read for it.
+    /// The first revision that was not read for the watcher.
     pub(crate) next: i64,
     pub(crate) filter: Filter,
     pub(crate) range: KeyRange,
@@ -37,7 +37,7 @@ pub(crate) struct Participant {
 }
 
 impl Participant {
-    /// Records that it has all its events before revision `next`.
+    /// Records that the watcher has all its events before revision `next`.
     pub(crate) fn advance(&mut self, next: i64) {
         if self.stage != Stage::Gone && self.next < next {
             (self.next, self.stage) = (next, Stage::Served);
@@ -65,6 +65,8 @@ impl State {
         }
     }
 
+    /// Whether the participant's watcher still waits for this round. The ticket tells it from a new watcher in
+    /// the same slot, which must not get the old one's events.
     fn is_reading(&self, participant: &Participant) -> bool {
         let status = self.watchers.get(participant.key).map(|watcher| watcher.status);
         participant.stage != Stage::Gone && status == Some(Status::Reading(participant.ticket))
@@ -103,7 +105,7 @@ impl State {
         participant.stage = Stage::Gone;
     }
 
-    /// If the round has read everything for a participant, gives it the events that were published since.
+    /// Gives a participant the events that were published during the round, if it has all earlier ones.
     fn close_gap(&mut self, participant: &mut Participant) {
         let Some(gap) = self.gap.as_mut().filter(|gap| gap.start == participant.next) else { return };
         let next = self.current + 1;
@@ -126,7 +128,7 @@ impl State {
         participant.stage = Stage::Gone;
     }
 
-    /// Ends the round for a participant. One that was not served keeps its position in the queue.
+    /// Ends the round for a participant. A watcher that was not served keeps its position in the queue.
     pub(crate) fn release(&mut self, participant: &mut Participant) {
         self.close_gap(participant);
         if !self.is_reading(participant) {

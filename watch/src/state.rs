@@ -1,11 +1,15 @@
-//! All watchers and streams, and the transitions between a watcher's states.
+//! All watchers and streams, and the transitions between a watcher's states. The hub's lock guards them.
 //!
-//! This is what the hub's lock guards. After each change every watcher is in exactly one place: the index (synced), the
-//! ready queue, a read in progress, or its stream's blocked list.
+//! Between two changes, every watcher has exactly one [`Status`]:
 //!
-//! Invariant: a watcher is blocked only while its stream's `blocked` flag is set, and only if the sink was seen to be
-//! full after the flag was set. The stream's reader first takes replies and then checks the flag, so at least one side
-//! sees the other, and no wake-up is lost.
+//! * A *synced* watcher is in the index, and gets events as they are published.
+//! * A *blocked* watcher has found its stream's sink full, and waits in that stream's list.
+//! * A *ready* watcher is behind, has room in its sink, and waits for the catch-up thread.
+//! * A *reading* watcher takes part in a round of catching up. Afterwards it is in one of the other states.
+//!
+//! Invariant: a watcher is blocked only while its stream's `has_blocked` flag is set, and only if the sink was
+//! seen to be full after the flag was set. The stream's reader first takes replies and then checks the flag, so
+//! at least one side sees the other, and no wake-up is lost.
 
 use crate::{
     ReplyBody, Sink, WatchReply,
@@ -27,7 +31,7 @@ pub(crate) struct StreamState {
     pub(crate) sink: Arc<dyn Sink>,
     /// Set while watchers are blocked; shared with the stream's reader.
     pub(crate) has_blocked: Arc<AtomicBool>,
-    /// By the id that the client knows.
+    /// The key of each watcher in [`State::watchers`], by the id that the client knows.
     pub(crate) watchers: BTreeMap<i64, usize>,
     /// Ids of watchers ended by compaction. They stay in use until the client cancels them, and that cancel gets a
     /// reply: etcd does the same, and its client relies on it.
@@ -36,7 +40,7 @@ pub(crate) struct StreamState {
     pub(crate) progress: SentProgress,
     /// Watchers waiting for sink capacity, longest wait first.
     blocked: BTreeMap<Ticket, usize>,
-    /// Number of its watchers that are ready or being read for. Each may soon need one slot in the sink.
+    /// The number of its watchers that are ready or reading. Each may soon need one slot in the sink.
     queued: usize,
 }
 
@@ -45,7 +49,7 @@ pub(crate) struct StreamState {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SentProgress {
     pub(crate) replies: u64,
-    /// That of the last reply.
+    /// The revision of the last reply.
     pub(crate) revision: i64,
 }
 
@@ -71,9 +75,9 @@ pub(crate) struct State {
     pub(crate) gap: Option<Gap>,
     pub(crate) budget: Arc<Budget>,
     pub(crate) events_sent: u64,
-    /// By stream.
+    /// The unanswered progress requests, by the key of their stream.
     pub(crate) deferred_progress: BTreeMap<usize, DeferredProgress>,
-    /// Watchers to read for, longest wait first.
+    /// The ready watchers, longest wait first.
     ready: BTreeMap<Ticket, usize>,
     last_ticket: Ticket,
     /// Whether the catch-up thread has new work since [`State::take_wake`].
@@ -186,7 +190,7 @@ impl State {
         }
     }
 
-    /// A watcher of the stream has stopped catching up, so another may use its slot in the sink.
+    /// Frees the slot in the sink that a ready or reading watcher had reserved, and passes it to a blocked one.
     fn release_slot(&mut self, stream: usize) {
         self.streams[stream].queued -= 1;
         if !self.streams[stream].blocked.is_empty() {
@@ -199,7 +203,7 @@ impl State {
         if self.watchers[key].next > self.current { self.mark_synced(key) } else { self.enqueue(key) }
     }
 
-    /// As [`State::sync_or_enqueue`], for a watcher that a round has served. If it is still behind, it waits its turn after the
+    /// As [`State::sync_or_enqueue`], for a watcher that a round has served. If it is still behind, it queues after the
     /// blocked watchers of its stream. Otherwise it would keep its slot in the sink from them for as long as it lags.
     pub(crate) fn sync_or_requeue_fairly(&mut self, key: usize) {
         let watcher = &self.watchers[key];
@@ -264,7 +268,7 @@ impl State {
         self.ready.first_key_value().map(|(ticket, key)| (*ticket, *key))
     }
 
-    /// Marks a ready watcher as being read for. `false` if it was instead synced, blocked or ended.
+    /// Moves a ready watcher to the reading state. Returns `false` if it was synced, blocked or canceled instead.
     pub(crate) fn start_reading(&mut self, key: usize) -> bool {
         let watcher = &mut self.watchers[key];
         let Status::Ready(ticket) = watcher.status else { return false };

@@ -13,7 +13,7 @@ pub(crate) type Ticket = u64;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct WatchOptions {
     pub(crate) range: KeyRange,
-    /// First revision wanted; 0 means "from now on".
+    /// The request's start revision, in which 0 means the revision after the watcher's creation.
     pub(crate) start: i64,
     pub(crate) filter: Filter,
     pub(crate) previous: bool,
@@ -45,7 +45,7 @@ pub(crate) struct ResumePoint {
 }
 
 impl ResumePoint {
-    /// Of a new watcher that asks for events from `start` on (0: from now on), at the store's `revision`.
+    /// The resume point of a watcher with the start revision `start` that is created at the store's `revision`.
     pub(crate) fn new(start: i64, revision: i64) -> Self {
         match start {
             0 => ResumePoint { revision, repeats_event: None },
@@ -69,12 +69,13 @@ pub(crate) struct Watcher {
     /// The first revision not yet delivered. A synced watcher has received all published revisions, so for it this is
     /// only a lower bound, which holds back a watcher with a future start revision.
     pub(crate) next: i64,
-    /// Where its client would resume it, after all replies that were queued, but for its stream's progress replies: see `State::update_resume_points`.
+    /// Where the client would resume the watcher after all queued replies. Progress replies for the whole stream
+    /// count only after `State::update_resume_points`.
     pub(crate) resume: ResumePoint,
-    /// How many of those preceded its creation.
+    /// The number of progress replies for the whole stream that preceded the watcher's creation.
     pub(crate) earlier_progress_replies: u64,
     pub(crate) status: Status,
-    /// Whether the next tick sends it progress: nothing was sent since the last one.
+    /// Whether nothing was sent since the last tick, so that the next tick sends a progress notification.
     pub(crate) progress_due: bool,
     /// The store's index could not serve its range, and is not asked again until the watcher has caught up.
     pub(crate) needs_scan: bool,
@@ -113,7 +114,7 @@ impl Watcher {
         Ok(())
     }
 
-    /// Whether it has seen everything up to `current`, and `current` is not before its start revision. Only then is a
+    /// Whether the watcher has seen everything up to `current`, and `current` is not before its start revision. Only then is a
     /// progress reply at `current` correct (etcd issue 20221).
     pub(crate) fn is_current(&self, current: i64) -> bool {
         let begun = self.options.start == 0 || current >= self.options.start;
