@@ -22,7 +22,7 @@ const FRAMING_BYTES: usize = 24;
 /// Events that are measured between two pauses.
 const MEASURED_EVENTS: usize = 512;
 
-/// The field `events` of all messages of one reply.
+/// Produces the encoded field `events` of all messages of one reply.
 pub(super) struct EventReader {
     events: EventSet,
     pub(super) previous: Arc<PreviousReader>,
@@ -69,7 +69,7 @@ impl EventReader {
         LARGE_PART_BYTES.max(FRAMING_BYTES + self.longest_len)
     }
 
-    /// Reads up to `max_bytes`.
+    /// Reads and encodes the next events, up to `max_bytes`.
     pub(super) fn next_part(&mut self, max_bytes: usize, pause: &dyn Fn()) -> Result<Vec<Bytes>> {
         let (mut events, mut bytes) = (Vec::new(), 0);
         for (event, _) in self.events.iter_from(self.next) {

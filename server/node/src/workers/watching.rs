@@ -15,18 +15,19 @@ use std::{
 const ROUNDS: usize = 16;
 /// Pause after the history could not be read.
 const RETRY: Duration = Duration::from_millis(10);
-/// The rate of catching up while events exceed their memory limit. It leaves time to disconnect the clients that are stuck.
+/// The rate of catching up while events exceed their memory limit. The low rate leaves time to
+/// disconnect the clients that are stuck.
 const OVERDRAWN_BYTES_PER_S: f64 = 16e6;
 
 /// The watch hub and its thread.
 pub struct Watching {
     hub: Arc<Hub>,
-    over: Arc<AtomicBool>,
+    is_stopped: Arc<AtomicBool>,
     wake: Sender<()>,
 }
 
 impl Watching {
-    /// A hub over `history`, with a thread that catches up.
+    /// Creates a hub over `history`, and starts the thread that serves its lagging watchers.
     ///
     /// # Errors
     /// When no thread can be started.
@@ -37,10 +38,10 @@ impl Watching {
             // If the channel is full, a wake-up is already pending.
             let _ = waker.try_send(());
         });
-        let over = Arc::new(AtomicBool::new(false));
-        let (for_thread, over_there) = (hub.clone(), over.clone());
-        tasks.essential_thread("watch", move || catch_up(&for_thread, &wakes, &over_there))?;
-        Ok(Watching { hub, over, wake })
+        let is_stopped = Arc::new(AtomicBool::new(false));
+        let (thread_hub, thread_is_stopped) = (hub.clone(), is_stopped.clone());
+        tasks.essential_thread("watch", move || catch_up(&thread_hub, &wakes, &thread_is_stopped))?;
+        Ok(Watching { hub, is_stopped, wake })
     }
 
     /// The hub.
@@ -52,15 +53,15 @@ impl Watching {
 /// Stops the thread without waiting for it.
 impl Drop for Watching {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Release);
+        self.is_stopped.store(true, Ordering::Release);
         let _ = self.wake.try_send(());
     }
 }
 
-fn catch_up(hub: &Hub, wakes: &Receiver<()>, over: &AtomicBool) {
+fn catch_up(hub: &Hub, wakes: &Receiver<()>, is_stopped: &AtomicBool) {
     let throttle =
         |bytes: usize| std::thread::sleep(Duration::from_secs_f64(bytes as f64 / OVERDRAWN_BYTES_PER_S));
-    while !over.load(Ordering::Acquire) {
+    while !is_stopped.load(Ordering::Acquire) {
         match hub.catch_up_with_pauses(ROUNDS, &throttle) {
             CatchUp::More => {}
             CatchUp::Failed => std::thread::sleep(RETRY),

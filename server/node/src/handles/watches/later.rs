@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 /// A frame, and the source of its events if they are read while it is sent.
 pub(super) type Message = (Frame, Option<LaterEvents>);
 
-/// The encoded events of one message. Take all of them before those of the next message.
+/// The encoded events of one message. Take all of them before the events of the next message.
 pub struct LaterEvents {
     feed: Arc<Mutex<Feed>>,
     remaining_len: usize,

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 /// The kinds of messages that are timed separately.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub(super) enum MessageKind {
     /// This many events.
     Events(usize),
     /// A response to a request, or a watcher's cancellation.
@@ -27,7 +27,7 @@ pub(super) struct WatchMeter {
     progress: Histogram,
     taken: IntCounter,
     /// The message being sent, and since when.
-    sending: Option<(Kind, Instant)>,
+    sending: Option<(MessageKind, Instant)>,
 }
 
 impl WatchMeter {
@@ -44,7 +44,7 @@ impl WatchMeter {
     }
 
     /// Records that a message is handed to the connection.
-    pub(super) fn begin(&mut self, kind: Kind) {
+    pub(super) fn begin(&mut self, kind: MessageKind) {
         self.sending = Some((kind, Instant::now()));
     }
 
@@ -53,32 +53,32 @@ impl WatchMeter {
         let Some((kind, since)) = self.sending.take() else { return };
         let took_s = since.elapsed().as_secs_f64();
         match kind {
-            Kind::Events(count) => {
+            MessageKind::Events(count) => {
                 self.events.observe(took_s);
                 self.per_event.observe(took_s / count.max(1) as f64);
                 self.taken.inc_by(count as u64);
             }
-            Kind::Control => self.control.observe(took_s),
-            Kind::Progress => self.progress.observe(took_s),
+            MessageKind::Control => self.control.observe(took_s),
+            MessageKind::Progress => self.progress.observe(took_s),
         }
     }
 
     /// Accounts for events that will never be delivered, including those last handed to the connection.
     pub(super) fn dropped(&mut self, events: usize) {
         let sending = match self.sending.take() {
-            Some((Kind::Events(count), _)) => count,
+            Some((MessageKind::Events(count), _)) => count,
             _ => 0,
         };
         self.taken.inc_by((events + sending) as u64);
     }
 }
 
-impl Kind {
-    pub(super) fn of(frame: &Frame) -> Kind {
+impl MessageKind {
+    pub(super) fn of(frame: &Frame) -> MessageKind {
         match &frame.reply().body {
-            ReplyBody::Events(_) => Kind::Events(frame.event_count()),
-            ReplyBody::Progress => Kind::Progress,
-            _ => Kind::Control,
+            ReplyBody::Events(_) => MessageKind::Events(frame.event_count()),
+            ReplyBody::Progress => MessageKind::Progress,
+            _ => MessageKind::Control,
         }
     }
 }

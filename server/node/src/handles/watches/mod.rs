@@ -2,13 +2,17 @@
 //!
 //! The hub matches events to watchers. Here a stream's requests become calls of the hub, and the replies that the hub
 //! queues become frames. Events were encoded once, when they were applied.
+//!
+//! A stream has two halves. The [`RequestLoop`] is a task that serves the client's requests. The [`WatchStream`]
+//! runs only when the connection has room: it takes a batch of replies from the queue, checks the
+//! [permissions] again, adds the [previous] values, and yields one message after another.
 
 mod later;
 mod meter;
 mod permissions;
 mod previous;
-mod receiver;
 mod redirector;
+mod request_loop;
 
 pub use later::LaterEvents;
 
@@ -21,14 +25,14 @@ use crate::{
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use later::Message;
-use meter::{Kind, WatchMeter};
+use meter::{MessageKind, WatchMeter};
 use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use oxetcd_watch::{Frame, Frames, Header, Hub, QueueLimit, ReplyQueue, WatchReply};
 use permissions::Permissions;
-use previous::{Lookups, Pending};
+use previous::{Lookups, PendingLookup};
 use prost::Message as _;
-use receiver::Receiver;
 use redirector::Redirector;
+use request_loop::RequestLoop;
 use std::{
     collections::VecDeque,
     pin::Pin,
@@ -54,14 +58,14 @@ pub struct Watches<'a> {
     pub(crate) reads: &'a Arc<ReadPath>,
 }
 
-/// What a protocol adds to a stream.
+/// The options of a stream that depend on its protocol.
 #[doc(hidden)]
 #[derive(Default)]
 #[non_exhaustive]
 pub struct WatchStreamOptions {
     /// Whether a member without a leader would refuse the stream.
     pub requires_leader: bool,
-    /// Is told of each request for a watcher, and of its result.
+    /// Called with each request to create a watcher, and with its result.
     pub on_create: Option<OnCreate>,
 }
 
@@ -125,7 +129,7 @@ impl Watches<'_> {
         let context = context.with_retries(false);
         let lookups = Lookups::new(self.reads.clone(), &context);
         let interval = Duration::from_millis(self.reads.limits().watch_progress_interval_ms);
-        let receiver = Receiver::new(
+        let request_loop = RequestLoop::new(
             self.authorizer.logins().changes(),
             interval,
             context,
@@ -136,7 +140,7 @@ impl Watches<'_> {
         let failed = session.clone();
         crate::tasks::job(
             "watch-stream",
-            receiver.run(requests.map_err(drop).boxed(), redirector),
+            request_loop.run(requests.map_err(drop).boxed(), redirector),
             async move {
                 failed.has_panicked.store(true, Ordering::SeqCst);
                 failed.queue.close();
@@ -171,7 +175,7 @@ pub struct WatchStream {
     /// The remaining messages of a reply whose previous values had to be looked up.
     looked_up: std::vec::IntoIter<Message>,
     /// The running lookup of previous values for the first of `replies`.
-    lookup: Option<Pending>,
+    lookup: Option<PendingLookup>,
     ended: bool,
     meter: WatchMeter,
     _done: DropGuard,
@@ -206,7 +210,7 @@ impl WatchStream {
                     )]
                     tokio::task::block_in_place(|| oxetcd_failpoints::hit("beforeSendWatchResponse"));
                 }
-                self.meter.begin(Kind::of(&frame));
+                self.meter.begin(MessageKind::of(&frame));
                 return Poll::Ready(Some(Ok((frame, later))));
             }
             if let Some(lookup) = &mut self.lookup {
@@ -260,7 +264,7 @@ impl WatchStream {
         })
     }
 
-    /// Keeps the replies that the client may still see.
+    /// Moves `batch` to `self.replies`, without the replies whose watchers have lost their permission.
     fn admit(&mut self, mut batch: Vec<WatchReply>) {
         let Session { stream, taken, permissions, .. } = &*self.session;
         taken.notify_one();

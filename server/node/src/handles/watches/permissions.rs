@@ -1,8 +1,8 @@
 //! Permission checks for the watchers of one stream.
 //!
 //! A watcher outlives its permission check, so the check is repeated whenever users or roles change: by the stream's
-//! receiving half, which is notified of changes, and by its sending half, before it sends anything. The second is what
-//! counts: a permission change precedes later events in the log, so a task that holds such an event sees the change
+//! receiving half, which is notified of changes, and by its sending half, before it sends anything. The second check
+//! is the one that guarantees safety: a permission change precedes later events in the log, so a task that holds such an event sees the change
 //! too, and events queued for a cancelled watcher are dropped. Only the watchers of users whose rights have changed are
 //! checked.
 
@@ -49,7 +49,7 @@ struct Watchers {
 #[derive(Default)]
 struct Ending {
     watchers: usize,
-    /// Whether one of them has lost its permission. The queued events of all are then dropped.
+    /// Whether any of those watchers has lost its permission. The queued events of the id are then dropped.
     is_revoked: bool,
 }
 
@@ -60,10 +60,14 @@ impl Ending {
     }
 }
 
-/// The auth revision, and whether auth is enabled.
+/// Packs the auth revision and, in the lowest bit, whether auth is enabled, so that one atomic can hold both.
 fn auth_state(machine: &Machine) -> u64 {
     let auth = machine.auth();
     auth.revision() << 1 | u64::from(auth.is_enabled())
+}
+
+fn is_auth_enabled(state: u64) -> bool {
+    state & 1 == 1
 }
 
 fn may_watch(machine: &Machine, caller: Option<&Caller>, range: &KeyRange) -> Result<(), AuthError> {
@@ -127,7 +131,7 @@ impl Permissions {
         watchers.users.entry(user.clone()).or_default();
         watchers.allowed.insert(id, (user, range));
         // The permission may have been revoked between the check and the creation.
-        if auth_state(&self.authorizer.machine()) != before || before & 1 == 0 {
+        if auth_state(&self.authorizer.machine()) != before || !is_auth_enabled(before) {
             watchers.users.values_mut().for_each(|checked| *checked = None);
             self.recheck_all(stream, &mut watchers);
         }
@@ -136,7 +140,8 @@ impl Permissions {
 
     /// Cancels a watcher at its client's request.
     ///
-    /// No later check covers the watcher, but its events may still be queued. So it is checked once more, after the last of them.
+    /// No later check covers the watcher, but its events may still be queued. So its permission is checked once
+    /// more, after its last event was queued.
     pub(super) fn cancel(&self, stream: &Stream, id: i64) {
         let mut watchers = self.watchers.lock();
         let allowed = watchers.allowed.remove(&id);
@@ -148,8 +153,8 @@ impl Permissions {
         }
     }
 
-    /// Whether the client could create its watchers again on a new stream. It opened this one with `token`.
-    pub(super) fn would_pass_again(&self, token: Option<&str>) -> bool {
+    /// Whether the client could create its watchers again on a new stream. It opened this stream with `token`.
+    pub(super) fn can_recreate_watchers(&self, token: Option<&str>) -> bool {
         let machine = self.authorizer.machine();
         let (auth, watchers) = (machine.auth(), self.watchers.lock());
         if !auth.is_enabled() {
@@ -179,7 +184,7 @@ impl Permissions {
         let machine = self.authorizer.machine();
         let state = auth_state(&machine);
         let Watchers { allowed, users, ending, .. } = watchers;
-        for (user, checked) in users.iter_mut().filter(|_| state & 1 == 1) {
+        for (user, checked) in users.iter_mut().filter(|_| is_auth_enabled(state)) {
             // A deleted user counts as revision 0, which differs from every revision that it had.
             let revision = Some(machine.auth().rights_revision(user).unwrap_or(0));
             if std::mem::replace(checked, revision) == revision {

@@ -1,10 +1,12 @@
-//! Adds the previous values to a stream's replies. The index tells their size first.
+//! Adds the previous values to a stream's replies. Their size is first measured in the key index.
 //!
 //! * **Shared.** If they are few and the hub has room, they are read once and kept with the events, for all watchers.
 //! * **Private.** Otherwise the stream reads them for itself: a small reply at once, any other as it is sent, like a large range.
 //!
-//! A reply usually has one event, and its previous value may cost a wait for the disk or the network. So a shared lookup also reads
-//! those of the replies behind it, in the same pass over the engine. The further a stream is behind, the larger its batches get.
+//! A reply usually has one event, and its previous value may cost a wait for the disk or the network. So a
+//! shared lookup also reads the previous values of later replies, in the same pass over the engine. The further a
+//! stream is behind, the larger its batches get. If the writers are faster even so, the lookup delays them: see
+//! [`StreamLag`].
 
 use super::later::{Feed, Message};
 use crate::{
@@ -26,9 +28,9 @@ use oxetcd_mvcc::PreviousReader;
 use oxetcd_watch::{EventSet, Frames, MissingPrevious, WatchReply};
 use std::{collections::VecDeque, sync::Arc};
 
-/// Previous values that a stream reads before it yields its worker.
-const LOOKUPS_PER_TURN: usize = 128;
-/// A stream reads up to this much on its worker, and without a reservation.
+/// The number of previous values that a stream reads before it yields its async worker.
+const EVENTS_PER_YIELD: usize = 128;
+/// A stream reads up to this many bytes on its async worker, without reserving memory for them.
 const SHORT_BYTES: usize = 64 << 10;
 /// The limits up to which previous values are shared: as many events as one read of the history returns, and
 /// as many bytes as the largest usual value.
@@ -47,17 +49,17 @@ struct BatchLimit {
     bytes: usize,
 }
 
-/// On an async worker.
-const SHORT_BATCH: BatchLimit = BatchLimit { events: LOOKUPS_PER_TURN, bytes: SHORT_BYTES };
-/// On a thread for small reads.
+/// The limit on an async worker.
+const SHORT_BATCH: BatchLimit = BatchLimit { events: EVENTS_PER_YIELD, bytes: SHORT_BYTES };
+/// The limit on a thread for small reads.
 const SMALL_BATCH: BatchLimit = BatchLimit { events: read::SMALL_RECORDS, bytes: SHARED_BYTES };
-/// On a thread for long reads: as many bytes as a stream's queue holds of events.
+/// The limit on a thread for long reads: as many bytes as a stream's queue holds of events.
 const LONG_BATCH: BatchLimit = BatchLimit { events: SHARED_EVENTS, bytes: 4 << 20 };
 
 /// The messages of a reply, once its previous values are read or measured.
-pub(super) type Pending = BoxFuture<'static, Result<Vec<Message>, Error>>;
+pub(super) type PendingLookup = BoxFuture<'static, Result<Vec<Message>, Error>>;
 
-/// The state of one stream.
+/// Starts the lookups of one stream, one at a time.
 pub(super) struct Lookups {
     reads: Arc<ReadPath>,
     client: Client,
@@ -65,7 +67,7 @@ pub(super) struct Lookups {
     /// Whether the consumer takes [`LaterEvents`](super::LaterEvents). Otherwise all values are shared.
     pub(super) is_in_parts: bool,
     /// The events with previous values since the stream last yielded.
-    done_in_turn: usize,
+    events_since_yield: usize,
     /// How many of the next events the last [prefetch](Lookup::prefetches) has covered.
     prefetched: usize,
     lag: Arc<StreamLag>,
@@ -80,21 +82,21 @@ impl Lookups {
             client,
             account: context.account.clone(),
             is_in_parts: false,
-            done_in_turn: 0,
+            events_since_yield: 0,
             prefetched: 0,
             lag: Arc::default(),
         }
     }
 
-    /// Makes the messages of the first of `replies`; `None` if it lacks no previous value. If the engine cannot reach one, the
-    /// stream fails, and the client resumes after its last complete response.
+    /// Starts the lookup for the first of `replies`; `None` if that reply lacks no previous value. If the engine
+    /// cannot read a value, the stream fails, and the client resumes after its last complete response.
     pub(super) fn begin(
         &mut self,
         replies: &VecDeque<WatchReply>,
         frames: impl FnOnce(WatchReply) -> Frames,
-    ) -> Option<Pending> {
+    ) -> Option<PendingLookup> {
         let reply = replies.front().filter(|reply| reply.wants_previous())?;
-        self.done_in_turn += reply.event_count();
+        self.events_since_yield += reply.event_count();
         let is_prefetched = self.prefetched >= reply.event_count();
         self.prefetched = self.prefetched.saturating_sub(reply.event_count());
         if !reply.lacks_previous() {
@@ -112,11 +114,11 @@ impl Lookups {
         let machine = self.reads.machine().clone();
         let prefetches = !is_prefetched && machine.store().prefetch().is_some();
         if prefetches {
-            let covered = sets.iter().map(EventSet::len).sum::<usize>().min(LOOKUPS_PER_TURN);
+            let covered = sets.iter().map(EventSet::len).sum::<usize>().min(EVENTS_PER_YIELD);
             self.prefetched = covered.saturating_sub(events.len());
         }
-        let must_yield = self.done_in_turn >= LOOKUPS_PER_TURN;
-        self.done_in_turn %= LOOKUPS_PER_TURN;
+        let must_yield = self.events_since_yield >= EVENTS_PER_YIELD;
+        self.events_since_yield %= EVENTS_PER_YIELD;
         let frames = frames(reply.clone());
         let (client, account, is_in_parts) = (self.client.clone(), self.account.clone(), self.is_in_parts);
         let lookup = move || {
@@ -161,7 +163,7 @@ fn first_revision(events: &EventSet) -> Option<i64> {
 
 /// Moves a lookup that has to wait to a task, which ends with this future. A stream is polled only as its client reads, and must
 /// not keep a pin, a lock or a turn on a thread meanwhile.
-async fn detached_if_pending(mut lookup: Pending) -> Result<Vec<Message>, Error> {
+async fn detached_if_pending(mut lookup: PendingLookup) -> Result<Vec<Message>, Error> {
     if let Some(outcome) = (&mut lookup).now_or_never() {
         return outcome;
     }
@@ -170,7 +172,7 @@ async fn detached_if_pending(mut lookup: Pending) -> Result<Vec<Message>, Error>
     task.join_next().await.and_then(Result::ok).ok_or(Error::Stopped)?
 }
 
-/// The previous values of one reply, and of those behind it if they are shared.
+/// A read of the previous values of one reply. If they can be shared, it also covers later replies.
 struct Lookup {
     client: Client,
     account: Option<Arc<Account>>,
@@ -182,7 +184,7 @@ struct Lookup {
     frames: Frames,
     /// The revision of the first event.
     revision: i64,
-    /// `events`, and then those of the later replies that want previous values.
+    /// `events`, followed by the events of the later replies that want previous values.
     sets: Vec<EventSet>,
     /// The reader for `sets`. Its pin may be older than that of `previous`, which a large reply holds while it is sent.
     all_previous: Arc<PreviousReader>,
@@ -216,13 +218,14 @@ impl Lookup {
         let bytes = if self.events.len() <= SHARED_EVENTS { self.lengths().sum() } else { usize::MAX };
         let (batch_events, batch_bytes) = match self.sets.len() > 1 && self.may_share(bytes) {
             true => {
-                let (batch, bytes) = self.batch(bytes, BatchLimit { events: LOOKUPS_PER_TURN, ..LONG_BATCH });
+                let (batch, bytes) = self.batch(bytes, BatchLimit { events: EVENTS_PER_YIELD, ..LONG_BATCH });
                 (batch.len(), bytes)
             }
             false => (0, bytes),
         };
-        let is_short = self.events.len() <= LOOKUPS_PER_TURN && batch_bytes <= SHORT_BYTES;
-        // Watchers of the same events wait for the first one's lookup, but a small one not for one that queues behind long reads.
+        let is_short = self.events.len() <= EVENTS_PER_YIELD && batch_bytes <= SHORT_BYTES;
+        // Watchers of the same events wait for the first watcher's lookup, and then find the values shared. Small
+        // lookups have a separate lock, so that they never wait for a lookup that queues behind long reads.
         let _exclusive = match !is_short && self.may_share(bytes) {
             true => {
                 Some(reads.admission().exclusive(("previous", self.revision, self.is_small(bytes))).await)
@@ -239,8 +242,8 @@ impl Lookup {
             Box::pin(self.clone().read_on_thread(reads, bytes, batch_events)).await
         };
         Ok(match outcome? {
-            Outcome::Read(messages) => messages,
-            Outcome::Measured(reader, frames) => {
+            LookupResult::Read(messages) => messages,
+            LookupResult::Measured(reader, frames) => {
                 let segments = vec![Segment::Events(reader)];
                 let remainder =
                     RangeRemainder::new(reads, self.client.clone(), self.machine.clone(), segments);
@@ -250,13 +253,14 @@ impl Lookup {
         })
     }
 
-    /// A reply that is a small read never waits behind long reads: unless a thread for those is idle, its batch stays small too.
+    /// Reads on a background thread. A reply that is a small read never waits behind long reads: unless a thread
+    /// for long reads is idle, its batch stays small too.
     async fn read_on_thread(
         self: Arc<Self>,
         reads: &Arc<ReadPath>,
         bytes: usize,
         batch_events: usize,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<LookupResult, Error> {
         let client = self.client.clone();
         let turn = if !self.is_small(bytes) {
             Some(reads.admission().thread_for(&client).await)
@@ -277,7 +281,8 @@ impl Lookup {
         bytes <= SMALL_BATCH.bytes && self.lengths().count() <= SMALL_BATCH.events
     }
 
-    /// The values to share, and their size: all of the first reply, which has `bytes`, and later ones up to `limit`.
+    /// Selects the values to share, and returns them with their size. They are all values of the first reply,
+    /// which take `bytes`, and the values of later replies up to `limit`.
     fn batch(&self, mut bytes: usize, limit: BatchLimit) -> (Vec<MissingPrevious<'_>>, usize) {
         let mut batch = Vec::new();
         for (number, missing) in MissingPrevious::among(&self.sets) {
@@ -309,26 +314,26 @@ impl Lookup {
 
     /// Reads the previous values, or only measures them if they are private and large. Sharing is decided
     /// only now, because other streams may have filled the hub while this one waited for a thread.
-    fn read(&self, bytes: usize, limit: BatchLimit, pause: &dyn Fn()) -> oxetcd_mvcc::Result<Outcome> {
+    fn read(&self, bytes: usize, limit: BatchLimit, pause: &dyn Fn()) -> oxetcd_mvcc::Result<LookupResult> {
         if self.may_share(bytes) {
             let (batch, _) = self.batch(bytes, limit);
             let events: Vec<&Event> = batch.iter().map(|missing| missing.event()).collect();
             for (missing, record) in batch.into_iter().zip(self.all_previous.read(&events, pause)?) {
                 missing.share(record);
             }
-            return Ok(Outcome::Read(self.complete_frames()));
+            return Ok(LookupResult::Read(self.complete_frames()));
         }
         if self.prefetches && bytes <= SHORT_BYTES {
             let mut ahead =
-                self.sets.iter().flat_map(EventSet::iter).take(LOOKUPS_PER_TURN).map(|(event, _)| event);
+                self.sets.iter().flat_map(EventSet::iter).take(EVENTS_PER_YIELD).map(|(event, _)| event);
             self.machine.store().prefetch_previous(&mut ahead)?;
         }
         let (mut reader, frames) =
             EventReader::open(self.events.clone(), self.frames.clone(), self.previous.clone(), pause);
         if reader.remaining_len > SHORT_BYTES {
-            return Ok(Outcome::Measured(Box::new(reader), frames));
+            return Ok(LookupResult::Measured(Box::new(reader), frames));
         }
-        Ok(Outcome::Read(Feed::whole(reader.next_part(usize::MAX, pause)?).divide(frames)))
+        Ok(LookupResult::Read(Feed::whole(reader.next_part(usize::MAX, pause)?).divide(frames)))
     }
 
     fn complete_frames(&self) -> Vec<Message> {
@@ -336,7 +341,9 @@ impl Lookup {
     }
 }
 
-enum Outcome {
+enum LookupResult {
+    /// The values are in memory, and the messages are ready.
     Read(Vec<Message>),
+    /// The values will be read as they are sent. Each frame comes with the encoded length of its events.
     Measured(Box<EventReader>, Vec<(oxetcd_watch::Frame, usize)>),
 }

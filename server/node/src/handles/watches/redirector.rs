@@ -1,6 +1,6 @@
-//! Ends a stream while this member [redirects](crate::health::Redirection), so that its client resumes it at another.
+//! Ends a stream while this member [redirects](crate::health::Redirection), so that its client resumes it at another member.
 //!
-//! etcd ends no stream for that, so a stream stays whenever the move could harm one of its watchers: see
+//! etcd never ends a stream for this reason, so a stream stays if the move could harm any of its watchers: see
 //! `docs/design/sick-members.md`.
 
 use super::Session;
@@ -51,9 +51,10 @@ impl Redirector {
 
     /// Resolves when a watcher may be created here.
     ///
-    /// One that asks for no stored history gains nothing here. Without a start revision it would even begin at this member's stale
-    /// revision, and then get past events or end as compacted. So it first waits for its stream to move. It does not if its client
-    /// insists: without a quorum it must open here, as with etcd.
+    /// A watcher that asks for no stored history gains nothing at a degraded member. Without a start revision it would
+    /// even begin at this member's stale revision, and then get past events or end as compacted. So its creation
+    /// waits for the stream to be redirected. The exception is a client that keeps coming back: without a quorum,
+    /// its watcher must open here, as with etcd.
     pub(super) async fn admit(&self, create: &WatchCreateRequest) {
         let redirection = self.health.redirection();
         let (start, current) = (create.start_revision, self.session.stream.history().current_revision());
@@ -70,12 +71,12 @@ impl Redirector {
         }
     }
 
-    /// Resolves when it has ended the stream. A stream that stays is considered again after each hold.
+    /// Resolves once the stream was ended. A stream that stays is considered again whenever a redirection is due.
     pub(super) async fn run(&self) {
         loop {
             self.health.redirection().due(Retries::Promptly).await;
             // Boxed, because every stream would pay for its size.
-            if Box::pin(self.may_move()).await {
+            if Box::pin(self.may_redirect()).await {
                 break;
             }
             self.stays.notify_waiters();
@@ -85,7 +86,7 @@ impl Redirector {
         self.session.queue.close();
     }
 
-    async fn may_move(&self) -> bool {
+    async fn may_redirect(&self) -> bool {
         let Session { stream, .. } = &*self.session;
         // The limit is for a client that never stops creating watchers.
         let _ = tokio::time::timeout(self.health.redirection().election_timeout(), self.until_idle()).await;
@@ -103,7 +104,7 @@ impl Redirector {
         self.health.redirection().is_on() && stream.resumption() == Resumption::Safe
     }
 
-    /// Waits until the client has asked for no history for a hold. It resumes its watchers one by one, and without a quorum no
+    /// Waits until the client has stopped asking for stored history. A client resumes its watchers one by one, and without a quorum no
     /// other member would keep the stream longer.
     async fn until_idle(&self) {
         let hold = self.health.redirection().shortest_hold();
@@ -116,7 +117,7 @@ impl Redirector {
     /// Whether every member that the client may pick would accept its watchers. clientv3 gives them up after a refusal.
     async fn would_be_admitted(&self) -> bool {
         !self.health.has_started_learner()
-            && self.session.permissions.would_pass_again(self.token.as_deref())
+            && self.session.permissions.can_recreate_watchers(self.token.as_deref())
             && (!self.requires_leader || self.health.do_all_have_leader().await)
     }
 }

@@ -16,7 +16,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 type Requests = BoxStream<'static, Result<WatchRequest, ()>>;
 
-pub(super) struct Receiver {
+pub(super) struct RequestLoop {
     auth_changes: watch::Receiver<u64>,
     progress_interval: Duration,
     context: Context,
@@ -28,7 +28,7 @@ pub(super) struct Receiver {
     on_create: Option<OnCreate>,
 }
 
-impl Receiver {
+impl RequestLoop {
     pub(super) fn new(
         auth_changes: watch::Receiver<u64>,
         progress_interval: Duration,
@@ -37,7 +37,15 @@ impl Receiver {
         done: CancellationToken,
         on_create: Option<OnCreate>,
     ) -> Self {
-        Receiver { auth_changes, progress_interval, context, session, done, spans: HashMap::new(), on_create }
+        RequestLoop {
+            auth_changes,
+            progress_interval,
+            context,
+            session,
+            done,
+            spans: HashMap::new(),
+            on_create,
+        }
     }
 
     /// Serves `requests` until the stream ends or is redirected. Both run in one task, so no watcher is created between the
