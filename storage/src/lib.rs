@@ -23,6 +23,8 @@ mod ownership;
 pub mod pieces;
 mod remote;
 mod sorted_map;
+#[doc(hidden)]
+pub mod spool;
 mod synced_mark;
 mod table;
 mod unlinked_file;

@@ -3,19 +3,19 @@
 
 use super::{InputError, Problem, Record};
 use bytes::Bytes;
+use oxetcd_storage::spool::{self, read_record, write_record};
 use prost::Message as _;
 use std::{
     collections::HashMap,
-    fs::File,
     hash::{BuildHasher, RandomState},
-    io::{self, BufReader, BufWriter, Read, Seek, Write},
+    io::{self, BufReader, BufWriter, Read, Write},
 };
 
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Records in an unlinked file, each after its length.
 pub(crate) struct Spool {
-    file: BufWriter<File>,
+    file: BufWriter<spool::Spool>,
     count: u64,
     last_key: Bytes,
     is_ascending: bool,
@@ -23,7 +23,8 @@ pub(crate) struct Spool {
 
 impl Spool {
     pub(crate) fn new() -> Result<Self, InputError> {
-        let file = BufWriter::with_capacity(BUFFER_BYTES, tempfile::tempfile().map_err(InputError::Spool)?);
+        let file = spool::Spool::create_in(&std::env::temp_dir()).map_err(InputError::Spool)?;
+        let file = BufWriter::with_capacity(BUFFER_BYTES, file);
         Ok(Spool { file, count: 0, last_key: Bytes::new(), is_ascending: true })
     }
 
@@ -36,16 +37,14 @@ impl Spool {
         self.is_ascending &= self.last_key < record.key;
         self.last_key = record.key.clone();
         self.count += 1;
-        let encoded = record.encode_to_vec();
-        let written =
-            self.file.write_all(&encoded.len().to_ne_bytes()).and_then(|()| self.file.write_all(&encoded));
-        written.map_err(InputError::Spool)
+        write_record(&mut self.file, &record.encode_to_vec()).map_err(InputError::Spool)
     }
 
     /// The records, from the first.
     pub(crate) fn records(&mut self) -> Result<impl Iterator<Item = Result<Record, InputError>>, InputError> {
-        self.file.rewind().map_err(InputError::Spool)?;
-        let mut file = BufReader::with_capacity(BUFFER_BYTES, self.file.get_ref());
+        self.file.flush().map_err(InputError::Spool)?;
+        self.file.get_mut().rewind();
+        let mut file = BufReader::with_capacity(BUFFER_BYTES, self.file.get_mut());
         Ok((0..self.count).map(move |_| next(&mut file).map_err(InputError::Spool)))
     }
 
@@ -79,9 +78,5 @@ impl Spool {
 }
 
 fn next(file: &mut impl Read) -> io::Result<Record> {
-    let mut length = [0; size_of::<usize>()];
-    file.read_exact(&mut length)?;
-    let mut encoded = vec![0; usize::from_ne_bytes(length)];
-    file.read_exact(&mut encoded)?;
-    Ok(Record::decode(Bytes::from(encoded))?)
+    Ok(Record::decode(Bytes::from(read_record(file)?))?)
 }

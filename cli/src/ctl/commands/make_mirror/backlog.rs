@@ -3,13 +3,12 @@
 //! The source may compact its history while the destination is down, so the mirror cannot stop reading. What exceeds a few
 //! megabytes goes to an unlinked temporary file. Only when that is full too, or cannot be written, does reading pause.
 
-use std::{cell::RefCell, collections::VecDeque, fs::File, io, os::unix::fs::FileExt as _, path::PathBuf};
+use oxetcd_storage::spool::{Spool, read_record};
+use std::{cell::RefCell, collections::VecDeque, io, path::PathBuf};
 use tokio::sync::Notify;
 
 const MEMORY_BYTES: usize = 4 << 20;
 const FILE_BYTES: u64 = 1 << 30;
-/// Each record in the file is preceded by its length.
-const LENGTH_BYTES: usize = size_of::<usize>();
 
 /// A bounded queue of records, for one producer and one consumer on the same thread.
 pub(super) struct Backlog {
@@ -65,17 +64,11 @@ struct Records {
     memory: VecDeque<Vec<u8>>,
     memory_bytes: usize,
     /// `None` while no record is in a file.
-    spill: Option<Spill>,
+    spill: Option<Spool>,
     dir: PathBuf,
     max_file_bytes: u64,
     is_closed: bool,
     has_warned: bool,
-}
-
-struct Spill {
-    file: File,
-    read_offset: u64,
-    write_offset: u64,
 }
 
 impl Records {
@@ -100,16 +93,13 @@ impl Records {
     fn append_to_file(&mut self, record: &[u8]) -> io::Result<()> {
         let spill = match self.spill.take() {
             Some(spill) => spill,
-            None => Spill { file: tempfile::tempfile_in(&self.dir)?, read_offset: 0, write_offset: 0 },
+            None => Spool::create_in(&self.dir)?,
         };
         let spill = self.spill.insert(spill);
-        if spill.write_offset >= self.max_file_bytes {
+        if spill.written_bytes() >= self.max_file_bytes {
             return Err(io::Error::other("the file has reached its limit"));
         }
-        let framed = [&record.len().to_le_bytes()[..], record].concat();
-        spill.file.write_all_at(&framed, spill.write_offset)?;
-        spill.write_offset += framed.len() as u64;
-        Ok(())
+        spill.push(record)
     }
 
     fn pop(&mut self) -> io::Result<Option<Vec<u8>>> {
@@ -117,14 +107,8 @@ impl Records {
             self.memory_bytes -= record.len();
             return Ok(Some(record));
         }
-        self.spill.take_if(|spill| spill.read_offset == spill.write_offset);
-        let Some(spill) = &mut self.spill else { return Ok(None) };
-        let mut length = [0; LENGTH_BYTES];
-        spill.file.read_exact_at(&mut length, spill.read_offset)?;
-        let mut record = vec![0; usize::from_le_bytes(length)];
-        spill.file.read_exact_at(&mut record, spill.read_offset + LENGTH_BYTES as u64)?;
-        spill.read_offset += (LENGTH_BYTES + record.len()) as u64;
-        Ok(Some(record))
+        self.spill.take_if(|spill| spill.unread_bytes() == 0);
+        self.spill.as_mut().map(read_record).transpose()
     }
 }
 
@@ -134,6 +118,7 @@ mod tests {
 
     #[tokio::test]
     async fn records_keep_their_order_and_the_limits_with_any_room_on_disk() {
+        const LENGTH_BYTES: usize = 8;
         const LARGEST_BYTES: usize = 1 << 20;
         let record = |number: u8| vec![number; [0, 1, 1000, LARGEST_BYTES][usize::from(number % 4)]];
         let dir = tempfile::tempdir().unwrap();
@@ -148,7 +133,7 @@ mod tests {
                         tokio::task::yield_now().await;
                     }
                     let records = backlog.records.borrow();
-                    let file_bytes = records.spill.as_ref().map_or(0, |spill| spill.write_offset);
+                    let file_bytes = records.spill.as_ref().map_or(0, Spool::written_bytes);
                     assert!(records.memory_bytes < MEMORY_BYTES + LARGEST_BYTES);
                     assert!(file_bytes <= max_file_bytes + (LENGTH_BYTES + LARGEST_BYTES) as u64);
                 }
