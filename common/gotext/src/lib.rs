@@ -12,3 +12,5 @@ pub mod quote;
 pub mod url;
 #[doc(hidden)]
 pub mod utf8;
+#[doc(hidden)]
+pub mod version;

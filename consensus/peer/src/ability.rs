@@ -5,8 +5,9 @@
 //! peers that declare the ability in every request and response. [`PeerHost`](crate::PeerHost) says which
 //! messages contain such entries.
 
-use crate::headers::{FAILOVER, READS_V2, SERVER_VERSION, Version, parse_version, text};
+use crate::headers::{FAILOVER, READS_V2, SERVER_VERSION, Version, text};
 use http::HeaderMap;
+use oxetcd_gotext::version::major_minor;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 /// The first version of etcd that does not read entries of the v2 API.
@@ -50,7 +51,7 @@ pub(crate) fn declared(headers: &HeaderMap) -> Option<bool> {
     if headers.contains_key(READS_V2) {
         return Some(true);
     }
-    parse_version(text(headers, &SERVER_VERSION)).map(|version| version < FIRST_WITHOUT_V2)
+    major_minor(text(headers, &SERVER_VERSION)).map(|version| version < FIRST_WITHOUT_V2)
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ impl Common {
         Common {
             id: config.id,
             cluster_id: config.cluster_id,
-            server_version: headers::parse_version(&config.server_version).unwrap_or((3, 0)),
+            server_version: oxetcd_gotext::version::major_minor(&config.server_version).unwrap_or((3, 0)),
             dial_timeout: config.dial_timeout,
             read_timeout: config.read_timeout.max(LEAST_READ_TIMEOUT),
             write_timeout: config.write_timeout,

@@ -1,6 +1,7 @@
 //! The headers of requests between members, and their validation.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use oxetcd_gotext::version::major_minor;
 
 pub(crate) const SERVER_FROM: HeaderName = HeaderName::from_static("x-server-from");
 pub(crate) const SERVER_VERSION: HeaderName = HeaderName::from_static("x-server-version");
@@ -41,12 +42,6 @@ pub(crate) enum Rejection {
 /// Major and minor version: what compatibility depends on.
 pub(crate) type Version = (u64, u64);
 
-/// Reads `3.7.1` and the like.
-pub(crate) fn parse_version(text: &str) -> Option<Version> {
-    let mut parts = text.split('.');
-    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
-}
-
 /// The text of a header; empty if it is missing.
 pub(crate) fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> &'a str {
     headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
@@ -66,9 +61,9 @@ pub(crate) fn check(headers: &HeaderMap, own_version: Version, cluster_id: u64) 
     // Members older than these headers were 2.0.
     let version = |name: HeaderName| match text(headers, &name) {
         "" => Some((2, 0)),
-        text => parse_version(text),
+        text => major_minor(text),
     };
-    let oldest_cluster = parse_version(OLDEST_CLUSTER).unwrap_or_default();
+    let oldest_cluster = major_minor(OLDEST_CLUSTER).unwrap_or_default();
     let server_fits = version(SERVER_VERSION).is_some_and(|server| server >= oldest_cluster);
     let cluster_fits = version(MIN_CLUSTER_VERSION).is_some_and(|oldest| oldest <= own_version);
     if !server_fits || !cluster_fits {

@@ -155,11 +155,7 @@ pub fn follow_cluster_version(step: &Step<'_>, version: &str) {
 
 /// Major and minor of a version such as `3.7.0`.
 pub fn version_parts(version: &str) -> Option<(u64, u64)> {
-    let mut parts = version.split('.').map(str::parse);
-    match (parts.next(), parts.next()) {
-        (Some(Ok(major)), Some(Ok(minor))) => Some((major, minor)),
-        _ => None,
-    }
+    oxetcd_gotext::version::major_minor(version)
 }
 
 /// Stores the storage version.

@@ -1,5 +1,6 @@
 //! Version numbers of etcd.
 
+use oxetcd_gotext::version;
 use std::fmt;
 
 /// Major, minor and patch number. A cluster version has the patch number 0.
@@ -14,8 +15,8 @@ impl Release {
 
     /// Parses `3.5`, `3.5.1` or `3.6.0-rc.1`.
     pub(super) fn parse(text: &str) -> Option<Release> {
-        let mut numbers = text.split(['.', '-', '+']).map_while(|number| number.parse().ok());
-        Some(Release(numbers.next()?, numbers.next()?, numbers.next().unwrap_or(0)))
+        let (major, minor) = version::major_minor(text)?;
+        Some(Release(major, minor, version::patch(text).unwrap_or(0)))
     }
 
     /// Its minor version.
