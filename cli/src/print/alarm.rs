@@ -1,6 +1,6 @@
 //! Alarms.
 
-use super::{Answer, Json, Page, ToJson, Unsupported, line};
+use super::{Answer, Json, Page, ToJson, Unsupported, json_and_protobuf, line};
 use oxetcd_api::etcdserverpb::{AlarmMember, AlarmResponse};
 use prost::Message as _;
 
@@ -39,12 +39,5 @@ impl Answer for AlarmResponse {
         Ok(())
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.encode_to_vec())
-    }
+    json_and_protobuf!();
 }

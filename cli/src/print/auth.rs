@@ -1,6 +1,6 @@
 //! Users, roles and auth status.
 
-use super::{Answer, Json, Page, ToJson, Unsupported, line};
+use super::{Answer, Json, Page, ToJson, Unsupported, json_and_protobuf, line};
 use crate::go::quote::quote;
 use oxetcd_api::{
     KeyRange,
@@ -39,14 +39,7 @@ macro_rules! header_formats {
             Ok(())
         }
 
-        fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-            self.response.object(json);
-            Ok(())
-        }
-
-        fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-            Ok(self.response.encode_to_vec())
-        }
+        json_and_protobuf!(response);
     };
 }
 
@@ -183,14 +176,7 @@ impl Answer for RoleShown {
         Ok(())
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.response.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.response.encode_to_vec())
-    }
+    json_and_protobuf!(response);
 }
 
 fn permission_line(page: &mut Page<'_>, permission: &Permission) {
@@ -222,14 +208,7 @@ impl Answer for AuthRoleListResponse {
         Ok(())
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.encode_to_vec())
-    }
+    json_and_protobuf!();
 }
 
 /// The roles of a user.
@@ -247,14 +226,7 @@ impl Answer for UserShown {
         line!(page, "User: {}\nRoles:{}", self.user, roles.concat());
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.response.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.response.encode_to_vec())
-    }
+    json_and_protobuf!(response);
 }
 
 impl Answer for AuthUserListResponse {
@@ -264,14 +236,7 @@ impl Answer for AuthUserListResponse {
         }
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.encode_to_vec())
-    }
+    json_and_protobuf!();
 }
 
 impl Answer for AuthStatusResponse {
@@ -280,12 +245,5 @@ impl Answer for AuthStatusResponse {
         line!(page, "AuthRevision: {}", self.auth_revision);
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.encode_to_vec())
-    }
+    json_and_protobuf!();
 }

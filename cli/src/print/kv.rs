@@ -1,6 +1,6 @@
 //! Keys, values, transactions, events.
 
-use super::{Answer, Json, Page, ToJson, Unsupported, line};
+use super::{Answer, Json, Page, ToJson, Unsupported, json_and_protobuf, line};
 use crate::go::quote::quote;
 use oxetcd_api::{
     etcdserverpb::{
@@ -71,14 +71,7 @@ impl Answer for PutResponse {
         Ok(())
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.encode_to_vec())
-    }
+    json_and_protobuf!();
 }
 
 impl Answer for RangeResponse {
@@ -94,14 +87,7 @@ impl Answer for RangeResponse {
         Ok(())
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.encode_to_vec())
-    }
+    json_and_protobuf!();
 }
 
 impl Answer for DeleteRangeResponse {
@@ -117,14 +103,7 @@ impl Answer for DeleteRangeResponse {
         Ok(())
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.encode_to_vec())
-    }
+    json_and_protobuf!();
 }
 
 impl Answer for TxnResponse {
@@ -155,14 +134,7 @@ impl Answer for TxnResponse {
         Ok(())
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.encode_to_vec())
-    }
+    json_and_protobuf!();
 }
 
 impl ToJson for TxnResponse {

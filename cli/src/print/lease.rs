@@ -3,7 +3,7 @@
 //! etcd's tools show these responses through structs of their own with the header's fields inside, so the JSON is flat,
 //! and the protobuf form is the header alone.
 
-use super::{Answer, Json, Page, ToJson, Unsupported, kv::padded_hex, line};
+use super::{Answer, Json, Page, ToJson, Unsupported, json_and_protobuf, kv::padded_hex, line};
 use crate::go::quote::quote;
 use oxetcd_api::{
     LeaseId,
@@ -106,14 +106,7 @@ impl Answer for LeaseRevoked {
         Ok(())
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.response.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.response.encode_to_vec())
-    }
+    json_and_protobuf!(response);
 }
 
 /// A lease's remaining TTL.

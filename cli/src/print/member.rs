@@ -1,6 +1,6 @@
 //! Members, the leader, the version of the cluster.
 
-use super::{Answer, Json, Page, Table, ToJson, Unsupported, line};
+use super::{Answer, Json, Page, Table, ToJson, Unsupported, json_and_protobuf, line};
 use crate::go::quote::quote;
 use oxetcd_api::etcdserverpb::{
     DowngradeResponse, Member, MemberAddResponse, MemberListResponse, MemberPromoteResponse,
@@ -205,14 +205,7 @@ impl Answer for LeaderMoved {
         line!(page, "Leadership transferred from {:x} to {:x}", self.from, self.to);
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.response.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.response.encode_to_vec())
-    }
+    json_and_protobuf!(response);
 }
 
 /// A step of a downgrade.
@@ -229,12 +222,5 @@ impl Answer for DowngradeDone {
         line!(page, "Downgrade {} success, cluster version {}", self.step, self.response.version);
     }
 
-    fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
-        self.response.object(json);
-        Ok(())
-    }
-
-    fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
-        Ok(self.response.encode_to_vec())
-    }
+    json_and_protobuf!(response);
 }

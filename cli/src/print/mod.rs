@@ -156,3 +156,19 @@ macro_rules! line {
     }};
 }
 pub(crate) use line;
+
+/// Defines [`Answer::json`] and [`Answer::protobuf`] for a response that these formats show as the server sent it.
+/// The response is `self`, or the field of `self` that is given.
+macro_rules! json_and_protobuf {
+    ($($field:ident)?) => {
+        fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {
+            self$(.$field)?.object(json);
+            Ok(())
+        }
+
+        fn protobuf(&self) -> Result<Vec<u8>, Unsupported> {
+            Ok(self$(.$field)?.encode_to_vec())
+        }
+    };
+}
+use json_and_protobuf;

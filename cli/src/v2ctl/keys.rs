@@ -3,11 +3,11 @@
 use super::{
     cluster::{Call, Cluster, store_index},
     error::RequestError,
-    urls::{canonical, form},
+    urls::form,
 };
 use bytes::Bytes;
 use http::{Method, Response};
-use oxetcd_gotext::url::escape_path;
+use oxetcd_gotext::url::{clean_path, escape_path};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -195,7 +195,7 @@ impl Keys<'_> {
 
 fn path(key: &str, query: &[(&str, String)]) -> String {
     let slash = if key.is_empty() || key.starts_with('/') { "" } else { "/" };
-    let path = escape_path(&canonical(&format!("{PREFIX}{slash}{key}")));
+    let path = escape_path(&clean_path(&format!("{PREFIX}{slash}{key}")));
     if query.is_empty() { path } else { format!("{path}?{}", form(query)) }
 }
 

@@ -3,11 +3,10 @@
 use super::{
     cluster::{Call, Cluster},
     error::RequestError,
-    urls::canonical,
 };
 use bytes::Bytes;
 use http::{Method, Response};
-use oxetcd_gotext::url::{Url, escape_path};
+use oxetcd_gotext::url::{clean_path, Url, escape_path};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -62,7 +61,7 @@ impl Members<'_> {
         peer_urls: &[&str],
         deadline: Instant,
     ) -> Result<(), RequestError> {
-        let path = escape_path(&canonical(&format!("{PATH}/{id}")));
+        let path = escape_path(&clean_path(&format!("{PATH}/{id}")));
         let response =
             self.0.call(&Call::new(Method::PUT, path).json(peers(peer_urls)?), Some(deadline)).await?;
         expect(&response, &[204, 404, 409])?;
@@ -70,7 +69,7 @@ impl Members<'_> {
     }
 
     pub(super) async fn remove(&self, id: &str, deadline: Instant) -> Result<(), RequestError> {
-        let path = escape_path(&canonical(&format!("{PATH}/{id}")));
+        let path = escape_path(&clean_path(&format!("{PATH}/{id}")));
         let response = self.0.call(&Call::new(Method::DELETE, path), Some(deadline)).await?;
         expect(&response, &[204, 410])
     }

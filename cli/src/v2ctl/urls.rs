@@ -1,20 +1,6 @@
-//! Paths and forms as Go's `net/url` writes them.
+//! Forms as Go's `net/url` writes them.
 
 use oxetcd_gotext::url::escape_query;
-
-/// Cleans a path: adds a leading slash, resolves `.`, `..` and empty segments, and keeps a trailing slash.
-pub(super) fn canonical(path: &str) -> String {
-    let mut parts: Vec<&str> = Vec::new();
-    for part in path.split('/') {
-        match part {
-            "" | "." => {}
-            ".." => drop(parts.pop()),
-            part => parts.push(part),
-        }
-    }
-    let clean = format!("/{}", parts.join("/"));
-    if path.ends_with('/') && clean != "/" { clean + "/" } else { clean }
-}
 
 /// Names and values as a form or a query: sorted by name, as Go does.
 pub(super) fn form(pairs: &[(&str, String)]) -> String {
@@ -27,14 +13,15 @@ pub(super) fn form(pairs: &[(&str, String)]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{canonical, form};
+    use super::form;
+    use oxetcd_gotext::url::clean_path;
 
     #[test]
     fn paths_are_made_canonical() {
         for (given, expected) in
             [("", "/"), ("a", "/a"), ("/a//b/", "/a/b/"), ("a/../b/./c", "/b/c"), ("//", "/")]
         {
-            assert_eq!(canonical(given), expected, "{given}");
+            assert_eq!(clean_path(given), expected, "{given}");
         }
     }
 

@@ -5,17 +5,16 @@ use super::{
     error::RequestError,
     members::{decode_error, expect, read},
     roles::Role,
-    urls::canonical,
 };
 use bytes::Bytes;
 use http::{Method, Response};
-use oxetcd_gotext::url::escape_path;
+use oxetcd_gotext::url::{clean_path, escape_path};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 /// The path of something below `/v2/auth`.
 pub(super) fn auth_path(kind: &str, name: &str) -> String {
-    escape_path(canonical(&format!("/v2/auth/{kind}/{name}")).trim_end_matches('/'))
+    escape_path(clean_path(&format!("/v2/auth/{kind}/{name}")).trim_end_matches('/'))
 }
 
 /// Fails with the body's message unless the response has one of `statuses`.

@@ -5,9 +5,9 @@ use crate::{
     args::{Command, Failure, Flag, Invocation},
     v2ctl::{
         roles::{Access, Roles},
-        urls::canonical,
     },
 };
+use oxetcd_gotext::url::clean_path;
 
 static PATH: Flag = Flag::text("path", "", "a path, or a path prefix followed by `*`");
 static READ: Flag = Flag::switch("read", "read access");
@@ -100,7 +100,7 @@ async fn change(invocation: &mut Invocation, grants: bool) -> Result<(), Failure
     if path.is_empty() {
         return Err(plain("No path specified; please use `--path`"));
     }
-    let expected = canonical(&path);
+    let expected = clean_path(&path);
     if expected != path {
         return Err(plain(format!("Not canonical path; please use `--path={expected}`")));
     }
