@@ -2,17 +2,10 @@
 
 #[cfg(doc)]
 use crate::Error;
-use crate::{
-    Config,
-    options::{CallOptions, Limit},
-    order::Order,
-    shared::{PendingWatches, renewal::Renewals, watch::SharedStreams},
-    token_store::TokenStore,
-    transport::Balancer,
-};
-use std::{fmt, sync::Arc, time::Duration};
-use tokio::time::Instant;
-use tonic::metadata::AsciiMetadataValue;
+use crate::{Config, options::{CallOptions, Limit}, order::Order, shared::{PendingWatches, renewal::Renewals, watch::SharedStreams}, transport::Balancer};
+use std::{fmt, sync::{Arc, PoisonError, RwLock}, time::Duration};
+use tokio::{time::Instant, sync::Mutex};
+use tonic::metadata::{AsciiMetadataValue, Ascii, MetadataValue};
 
 /// A handle to a cluster. Cheap to clone; clones share connections and token.
 #[derive(Clone)]
@@ -117,5 +110,24 @@ impl Client {
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client").field("config", &self.inner.config).field("options", &self.options).finish()
+    }
+}
+
+/// The token in use, if any.
+#[derive(Default)]
+pub(crate) struct TokenStore {
+    current: RwLock<Option<MetadataValue<Ascii>>>,
+    /// When it was fetched. Locked during a login, so that calls rejected together log in only once.
+    pub(crate) fetched: Mutex<Option<Instant>>,
+}
+
+impl TokenStore {
+    pub(crate) fn current(&self) -> Option<MetadataValue<Ascii>> {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set(&self, token: Option<&str>) {
+        let value = token.and_then(|token| token.parse().ok());
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = value;
     }
 }

@@ -1,14 +1,6 @@
 //! Creates a client: builds its shared state, logs in, and starts the endpoint sync.
 
-use crate::{
-    Client, Config, Error,
-    client::Inner,
-    options::CallOptions,
-    shared::{renewal::Renewals, watch::SharedStreams},
-    sync,
-    token_store::TokenStore,
-    transport::Balancer,
-};
+use crate::{Client, Config, Error, client::{Inner, TokenStore}, options::CallOptions, shared::{renewal::Renewals, watch::SharedStreams}, sync, transport::Balancer};
 use std::sync::Arc;
 
 impl Client {

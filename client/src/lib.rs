@@ -32,7 +32,6 @@ mod shared;
 mod sync;
 mod tls_connector;
 mod token;
-mod token_store;
 mod transport;
 mod watch;
 

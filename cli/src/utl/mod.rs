@@ -1,17 +1,15 @@
 //! etcdutl: its command tree. The commands work on the files of stopped members.
 
 mod archive;
-mod completion;
 mod convert;
 mod defrag;
 mod export;
 mod hashkv;
-mod help;
 mod migrate;
 mod migrate_v2;
 mod recover;
 mod snapshot;
-mod version;
+mod utility;
 
 use crate::{
     args::{Command, Failure, Flag, Invocation},
@@ -27,15 +25,15 @@ pub static ETCDUTL: Command = Command {
         &defrag::DEFRAG,
         &snapshot::SNAPSHOT,
         &hashkv::HASHKV,
-        &version::VERSION,
-        &completion::COMPLETION,
+        &utility::VERSION,
+        &utility::COMPLETION,
         &migrate::MIGRATE,
         &convert::CONVERT,
         &recover::RECOVER,
         &archive::ARCHIVE,
         &migrate_v2::MIGRATE_V2,
         &export::EXPORT,
-        &help::HELP,
+        &utility::HELP,
     ],
     ..Command::new("etcdutl", "A command-line tool for etcd's data directories and snapshots.")
 };

@@ -6,11 +6,10 @@
 mod pending;
 pub(crate) mod queue;
 pub(crate) mod renewal;
-mod update;
 pub(crate) mod watch;
 
 pub(crate) use pending::PendingWatches;
-pub use update::WatchUpdate;
+pub use queue::WatchUpdate;
 
 use crate::options::StreamKind;
 use std::{

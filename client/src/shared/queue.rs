@@ -1,11 +1,12 @@
-//! The queue of a watch's unread updates.
+//! The updates that a watch yields, and the queue of those that are unread.
 //!
 //! The producer never blocks, so a stalled reader does not block the shared stream. A full queue pauses the watch on
 //! the server until the reader catches up. No event is lost, because the watch resumes from history.
 
-use super::update::WatchUpdate;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::mpsc;
+use crate::Error;
+use oxetcd_api::etcdserverpb::WatchResponse;
 
 /// The queue size at which a watch is paused.
 const FULL_BYTES: usize = 8 << 20;
@@ -102,6 +103,30 @@ fn size(update: &WatchUpdate) -> usize {
         ENVELOPE_BYTES + kvs.map(|kv| kv.key.len() + kv.value.len()).sum::<usize>()
     });
     ENVELOPE_BYTES + events.sum::<usize>()
+}
+
+/// What a watch received.
+#[derive(Clone, Debug, PartialEq)]
+pub struct WatchUpdate {
+    /// The server's response, with fragments reassembled.
+    pub response: WatchResponse,
+    /// Why the watch has ended, if it has; nothing comes after this update then.
+    pub error: Option<Error>,
+}
+
+impl WatchUpdate {
+    /// Whether this is a progress notification: all events up to its header's revision have been delivered.
+    ///
+    /// Old servers, such as etcd 3.5.1, may answer a progress *request* before some of those events, which then follow.
+    pub fn is_progress(&self) -> bool {
+        let response = &self.response;
+        let revision = response.header.map_or(0, |header| header.revision);
+        response.events.is_empty()
+            && !response.canceled
+            && !response.created
+            && response.compact_revision == 0
+            && revision != 0
+    }
 }
 
 #[cfg(test)]

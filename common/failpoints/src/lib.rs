@@ -2,7 +2,6 @@
 
 mod http;
 mod registry;
-mod term;
 
 pub use registry::{NAMES, hit, is_set, returned, set};
 

@@ -1,8 +1,8 @@
 //! The failure points of this process, and what each is set to.
 
-use crate::{report, term::Term};
+use crate::report;
 use parking_lot::{Condvar, Mutex};
-use std::{collections::BTreeMap, io};
+use std::{collections::BTreeMap, io, time::Duration};
 
 /// All points. `docs/suites.md` says where they are.
 pub const NAMES: &[&str] = &[
@@ -126,4 +126,33 @@ pub fn returned(name: &str) -> Option<String> {
         }
     }
     None
+}
+
+#[derive(Clone)]
+enum Term {
+    Panic,
+    /// Blocks until the point is removed or set to something else.
+    Pause,
+    Sleep(Duration),
+    Return(String),
+}
+
+impl Term {
+    /// Reads `panic`, `pause`, `off`, `return("text")`, `sleep("1s")`, or `sleep(100)` in milliseconds.
+    fn parse(text: &str) -> Option<Term> {
+        if let Some(quoted) = text.strip_prefix("return(\"") {
+            return Some(Term::Return(quoted.strip_suffix("\")")?.to_owned()));
+        }
+        match text {
+            "panic" | "panic()" => Some(Term::Panic),
+            "pause" => Some(Term::Pause),
+            "off" => Some(Term::Sleep(Duration::ZERO)),
+            _ => duration(text.strip_prefix("sleep(")?.strip_suffix(')')?).map(Term::Sleep),
+        }
+    }
+}
+
+fn duration(text: &str) -> Option<Duration> {
+    let Some(quoted) = text.strip_prefix('"') else { return text.parse().ok().map(Duration::from_millis) };
+    Some(oxetcd_gotext::duration::GoDuration::from_bytes(quoted.strip_suffix('"')?.as_bytes()).ok()?.wait())
 }

@@ -3,7 +3,6 @@
 // To add a release of Kubernetes, list it in `generate/main.go` and run `cargo xtask kube --write`.
 
 mod cbor;
-mod crd;
 mod defaults;
 mod error;
 mod json;

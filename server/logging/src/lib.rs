@@ -13,7 +13,6 @@ mod notice;
 mod options;
 mod output;
 mod rotate;
-mod routine;
 mod sampler;
 mod sink;
 mod target;

@@ -2,10 +2,9 @@
 //!
 //! It is converted from the JSON lines, so that other outputs still get JSON.
 
-use crate::routine::is_routine;
 use oxetcd_gotext::hint;
 use serde_json::{Map, Value};
-use std::{env, io};
+use std::{env, io, net::SocketAddr};
 
 /// Fields that are printed separately, or are not useful on a terminal.
 const HIDDEN: [&str; 5] = ["ts", "level", "msg", "caller", "local-member-id"];
@@ -125,4 +124,36 @@ fn plain(value: &Value) -> String {
         Value::String(text) => text.replace(char::is_control, " "),
         other => other.to_string(),
     }
+}
+
+/// The beginnings of the messages of every startup, which a person at a terminal does not need.
+/// Any line that is not listed is shown, so a slow or failing start explains itself.
+const ROUTINE: [&str; 17] = [
+    "Running:",
+    "Running http and grpc server on single port",
+    "it isn't recommended to use default name",
+    "'data-dir' was empty",
+    "switched to configuration",
+    "starting a new election",
+    "became follower",
+    "became pre-candidate",
+    "became candidate",
+    "became leader",
+    "members changed",
+    "leader changed",
+    "raft.node:",
+    "serving peers",
+    "published local member",
+    "serving the console",
+    "grpc service status changed",
+];
+
+/// Whether a line with this message and `address` field is routine. After the start, elections and changes of members are not.
+fn is_routine(message: &str, address: &str, has_started: bool) -> bool {
+    if message.starts_with("serving client traffic ") {
+        return address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
+    }
+    // A new cluster sets its version just before or just after it begins to serve.
+    message == "setting the cluster version"
+        || !has_started && ROUTINE.iter().any(|start| message.starts_with(start))
 }

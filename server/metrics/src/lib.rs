@@ -12,7 +12,6 @@ mod lease;
 mod mvcc;
 mod network;
 mod op;
-mod outcome;
 mod overload;
 mod prefix;
 mod process;
@@ -20,14 +19,13 @@ mod queues;
 mod registrar;
 mod rpcs;
 mod server;
-mod span_value;
 mod store;
 #[cfg(test)]
 mod tests;
 mod text;
+mod trace_types;
 #[cfg_attr(not(feature = "otlp"), path = "no_traces.rs")]
 mod traces;
-mod traces_error;
 
 pub use absent::ABSENT;
 pub use appends::{AppendStats, Rate};
@@ -52,14 +50,13 @@ use parking_lot::RwLock;
 use process::ProcessMetrics;
 use prometheus::{IntCounter, IntCounterVec, Registry};
 use registrar::Registrar;
-pub use span_value::SpanValue;
 use std::{
     fmt,
     sync::{Arc, OnceLock},
     time::Duration,
 };
 pub use traces::{ChildSpan, ParentSpan, Span, Traces};
-pub use traces_error::TracesError;
+pub use trace_types::{SpanValue, TracesError};
 
 type Sampler = Box<dyn Fn(&Metrics) + Send + Sync>;
 

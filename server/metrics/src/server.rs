@@ -1,10 +1,6 @@
 //! Requests, proposals and leadership.
 
-use crate::{
-    op::Op,
-    outcome::Outcomes,
-    registrar::{Buckets, Registrar},
-};
+use crate::{op::{Op, Outcomes}, registrar::{Buckets, Registrar}};
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use std::{sync::OnceLock, time::Duration};
 

@@ -1,9 +1,11 @@
-//! Bodies of requests, up to a limit.
+//! Bodies of requests and responses, and the memory that is charged for them.
 
 use hyper::body::Incoming;
-pub(super) use oxetcd_transport::server::BodyError;
-use oxetcd_transport::server::{Account, Charge, read_body};
+use oxetcd_transport::server::{Account, Charge, read_body, Exhausted};
 use tonic::body::Body;
+use futures::TryFutureExt;
+use oxetcd_node::Error;
+pub(super) use oxetcd_transport::server::BodyError;
 
 /// Body size limit, the same as for Go's forms.
 const LIMIT_BYTES: usize = 10 << 20;
@@ -19,4 +21,21 @@ pub(super) async fn read(body: Incoming, account: Option<&Account>) -> (Received
         Ok((body, charge)) => (Ok(body), charge),
         Err(error) => (Err(error), None),
     }
+}
+
+struct Failure(Error);
+
+impl From<Exhausted> for Failure {
+    fn from(_: Exhausted) -> Self {
+        Failure(Error::TooManyRequests)
+    }
+}
+
+/// Builds a response whose size is known only afterwards: [`Account::build`] with the member's errors.
+pub(super) async fn build_charged<T, F: Future<Output = Result<T, Error>>>(
+    account: Option<&Account>,
+    build: impl Fn() -> F,
+    size: fn(&T) -> usize,
+) -> Result<(T, Option<Charge>), Error> {
+    Account::build(account, 0, || build().map_err(Failure), size).await.map_err(|Failure(error)| error)
 }

@@ -1,9 +1,6 @@
 //! `/v2/keys`: reads, writes and waits.
 
-use crate::{
-    DENIED, PREFIX, auth::Caller, body, budget::build_charged, errors::to_v2, form::Form,
-    key_request::KeyRequest, reply::V2Response, watch,
-};
+use crate::{DENIED, PREFIX, auth::Caller, body::{self, build_charged}, reply::{to_v2, V2Response}, form::Form, key_request::KeyRequest, watch};
 use http::{Method, header};
 use hyper::{Request, Response};
 use oxetcd_node::{Node, RequestNames, unix_nanos};

@@ -3,10 +3,8 @@
 mod audit;
 mod auth;
 mod body;
-mod budget;
 #[allow(deprecated)]
 mod deprecated;
-mod errors;
 mod form;
 mod key_request;
 mod keys;
@@ -52,7 +50,7 @@ impl V2Api {
         let (head, incoming) = request.into_parts();
         let (mut received, mut charge) = body::read(incoming, head.extensions.get()).await;
         if let Err(body::BodyError::Exhausted(_)) = received {
-            return V2Response::refusal(&errors::to_v2(Error::TooManyRequests)).into_response();
+            return V2Response::refusal(&reply::to_v2(Error::TooManyRequests)).into_response();
         }
         // A read may wait for memory, so it must hold none. Its body is ignored.
         let reads = [Method::GET, Method::HEAD].contains(&head.method);
@@ -72,7 +70,7 @@ impl V2Api {
             && member.users().is_enabled()
             && let Err(error) = member.v2().sync().await
         {
-            return V2Response::refusal(&errors::to_v2(error)).into_response();
+            return V2Response::refusal(&reply::to_v2(error)).into_response();
         }
         if route.area == Area::Machines && reads && !auth::Caller::of(&request).may_use_members(member).await
         {

@@ -1,13 +1,14 @@
-//! A short response of the v2 API.
+//! Short responses of the v2 API, and the member's errors as v2 errors.
 
 use crate::JSON;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::Full;
 use hyper::Response;
-use oxetcd_v2::V2Error;
+use oxetcd_v2::{V2Error, Code};
 use serde::Serialize;
 use tonic::body::Body;
+use oxetcd_node::Error;
 
 /// A buffered response.
 pub(super) struct V2Response {
@@ -87,5 +88,13 @@ pub(super) fn put_headers(response: &mut Response<Body>, headers: &[(&'static st
         if let Ok(value) = HeaderValue::from_str(value) {
             into.insert(HeaderName::from_static(name), value);
         }
+    }
+}
+
+/// Errors of the v2 store pass unchanged; all others are "Raft Internal Error", as in etcd.
+pub(crate) fn to_v2(error: Error) -> V2Error {
+    match error {
+        Error::V2(error) => error,
+        error => V2Error::request(Code::RaftInternal, error.to_string()),
     }
 }

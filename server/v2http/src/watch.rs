@@ -1,6 +1,6 @@
 //! The response to a `wait`: headers at once, then events.
 
-use crate::{JSON, PREFIX, budget::build_charged, reply::put_headers};
+use crate::{JSON, PREFIX, body::build_charged, reply::put_headers};
 use bytes::Bytes;
 use futures::stream;
 use http_body_util::StreamBody;

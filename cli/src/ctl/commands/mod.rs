@@ -5,7 +5,6 @@ mod auth;
 mod check;
 mod cluster_health;
 mod compaction;
-mod completion;
 mod defrag;
 mod del;
 mod doctor;
@@ -16,7 +15,6 @@ mod exec;
 mod export;
 mod get;
 mod held_key;
-mod help;
 mod import;
 mod lease;
 mod lock;
@@ -25,7 +23,6 @@ mod ls;
 mod make_mirror;
 mod member;
 mod move_leader;
-mod options;
 mod paging;
 mod put;
 mod role;
@@ -33,12 +30,12 @@ mod snapshot;
 mod top;
 mod txn;
 mod user;
-mod version;
+mod utility;
 mod watch;
 mod watch_args;
 
 pub(crate) use exec::describe_spawn_error;
-pub(crate) use version::{API_VERSION, VERSION_NUMBER};
+pub(crate) use utility::{API_VERSION, VERSION_NUMBER};
 
 use crate::{
     args::{Command, Failure, Invocation},
@@ -64,7 +61,7 @@ pub(super) static ALL: &[&Command] = &[
     &endpoint::ENDPOINT,
     &move_leader::MOVE_LEADER,
     &watch::WATCH,
-    &version::VERSION,
+    &utility::VERSION,
     &lease::LEASE,
     &member::MEMBER,
     &snapshot::SNAPSHOT,
@@ -81,10 +78,10 @@ pub(super) static ALL: &[&Command] = &[
     &user::USER,
     &role::ROLE,
     &cluster_health::CLUSTER_HEALTH,
-    &completion::COMPLETION,
+    &utility::COMPLETION,
     &downgrade::DOWNGRADE,
-    &options::OPTIONS,
-    &help::HELP,
+    &utility::OPTIONS,
+    &utility::HELP,
 ];
 
 /// Prints the deprecation notice of a command that moved to etcdutl in etcd 3.6.

@@ -1,10 +1,8 @@
 //! Subject alternative names.
 
-use super::{
-    der::{Reader, ascii, primitive},
-    uri::Uri,
-};
-use std::net::IpAddr;
+use super::der::{Reader, ascii, primitive};
+use std::net::{IpAddr, Ipv4Addr};
+use oxetcd_gotext::url::Url;
 
 /// The kinds of `GeneralName` that are understood.
 pub(super) const EMAIL: u8 = primitive(1);
@@ -52,4 +50,30 @@ pub(super) fn address(octets: &[u8]) -> Option<IpAddr> {
 pub(super) fn is_domain(name: &str) -> bool {
     let is_label = |label: &str| !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_graphic());
     name.is_empty() || name.split('.').all(is_label)
+}
+
+/// A URI, such as a SPIFFE id, that is well-formed for Go's `net/url`.
+#[derive(Debug)]
+pub(super) struct Uri {
+    pub(super) text: String,
+    /// With the port, unescaped; empty if there is none.
+    host: String,
+}
+
+impl Uri {
+    pub(super) fn parse(text: &str) -> Option<Uri> {
+        let host = Url::parse(text).ok()?.decoded_host().into_owned();
+        is_domain(&host).then(|| Uri { text: text.to_owned(), host })
+    }
+
+    /// The domain that name constraints apply to; `None` if the host is missing, ambiguous or an IP address.
+    pub(super) fn domain(&self) -> Option<&str> {
+        let domain = match self.host.split_once(':') {
+            None if self.host.is_empty() => return None,
+            None => &self.host,
+            Some((domain, port)) if port.contains(':') || domain.contains(['[', ']']) => return None,
+            Some((domain, _)) => domain,
+        };
+        domain.parse::<Ipv4Addr>().is_err().then_some(domain)
+    }
 }

@@ -20,7 +20,6 @@ mod name_constraints;
 mod policy;
 mod signatures;
 mod time;
-mod uri;
 
 pub(crate) use certificate::Certificate;
 pub(crate) use chain::Verifier;

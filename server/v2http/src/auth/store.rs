@@ -4,7 +4,7 @@ use super::{
     model::{List, ROOT, Refusal, Role, User},
     path::{Name, Path},
 };
-use crate::errors::to_v2;
+use crate::reply::to_v2;
 use oxetcd_api::etcdserverpb::Request;
 use oxetcd_node::{Node, unix_nanos};
 use oxetcd_v2::{Code, Event, V2Error};

@@ -1,11 +1,8 @@
 //! `check datascale`: measures a member's memory use for a number of keys.
 
-use super::{AUTO_COMPACT, AUTO_DEFRAG, Check, LOAD, Load, memory::resident_bytes, report_errors};
-use crate::{
-    args::{Command, Failure, Flag, Invocation},
-    ctl::{Session, commands::failed},
-    exit, progress,
-};
+use super::{AUTO_COMPACT, AUTO_DEFRAG, Check, LOAD, Load, report_errors};
+use crate::{args::{Command, Failure, Flag, Invocation}, ctl::{Session, commands::failed, FetchError}, exit, progress};
+use std::num::ParseFloatError;
 
 static PREFIX: Flag =
     Flag::text("prefix", "/etcdctl-check-datascale/", "prefix of the keys that the check writes");
@@ -81,5 +78,44 @@ async fn memory(session: &Session, when: &str) -> Result<f64, Failure> {
             ));
             Err(Failure::silent(exit::ERROR))
         }
+    }
+}
+
+const METRIC: &str = "process_resident_memory_bytes";
+
+#[derive(Debug, thiserror::Error)]
+enum MetricError {
+    #[error("fetch error: {0}")]
+    Fetch(#[from] FetchError),
+    #[error("could not find: {METRIC}")]
+    Missing,
+    #[error("parse error: {0}")]
+    Parse(#[from] ParseFloatError),
+    #[error("{METRIC} is 0")]
+    Zero,
+}
+
+/// The resident memory of the member at `endpoint`, in bytes.
+async fn resident_bytes(session: &Session, endpoint: &str) -> Result<f64, MetricError> {
+    let body = session.fetch(endpoint, "/metrics").await?;
+    value_of(&String::from_utf8_lossy(&body))
+}
+
+fn value_of(metrics: &str) -> Result<f64, MetricError> {
+    let value = metrics.lines().find_map(|line| line.strip_prefix(METRIC)).map(str::trim);
+    let value = value.filter(|value| !value.is_empty()).ok_or(MetricError::Missing)?;
+    let bytes: f64 = value.parse()?;
+    if bytes == 0.0 { Err(MetricError::Zero) } else { Ok(bytes) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::value_of;
+
+    #[test]
+    fn reads_one_of_many_metrics() {
+        let metrics = "# HELP process_resident_memory_bytes x\nprocess_open_fds 12\nprocess_resident_memory_bytes 4.5e+07\n";
+        assert_eq!(value_of(metrics).ok(), Some(4.5e7));
+        assert!(value_of("").is_err() && value_of("process_resident_memory_bytes x").is_err());
     }
 }

@@ -5,7 +5,6 @@
 
 mod datascale;
 mod load;
-mod memory;
 mod perf;
 mod stats;
 

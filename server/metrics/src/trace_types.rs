@@ -1,4 +1,5 @@
-//! Errors of enabling distributed tracing.
+//! The types of distributed tracing that exist with and without the feature `otlp`.
+
 
 /// Why distributed tracing cannot be enabled.
 #[derive(Debug, thiserror::Error)]
@@ -15,4 +16,16 @@ pub enum TracesError {
         /// Wraps the exporter's error, whose type exists only with the feature `otlp`.
         source: std::io::Error,
     },
+}
+
+/// The value of a span's attribute.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum SpanValue<'a> {
+    /// Text, or a key; invalid UTF-8 is replaced.
+    Text(&'a [u8]),
+    /// A number.
+    Int(i64),
+    /// A flag.
+    Bool(bool),
 }
