@@ -1,13 +1,17 @@
 #![doc = include_str!("../README.md")]
 
 mod archive;
+mod archive_flags;
 mod arguments;
 mod auto_defrag;
+mod auto_defrag_flags;
 mod autopilot;
+mod autopilot_flags;
 mod checks;
 mod cluster;
 mod cluster_error;
 mod datastore;
+mod datastore_flags;
 mod defaults;
 #[doc(hidden)]
 mod deprecated;

@@ -5,10 +5,11 @@
 
 use super::versions::Versions;
 use crate::{cluster_view::ClusterView, database::Database};
+use oxetcd_gotext::version::{major_minor, patch};
 use std::{collections::HashSet, time::Duration};
 
 /// For each minor version, the first patch release that gives every entry our verdict.
-const STRICT_SINCE: [(&str, u64); 2] = [("3.5.", 30), ("3.6.", 11)];
+const STRICT_SINCE: [((u64, u64), u64); 2] = [((3, 5), 30), ((3, 6), 11)];
 /// Interval between looks at whether authentication is on.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between questions to the peers, any of which may restart with another release.
@@ -45,8 +46,7 @@ async fn report(cluster: &ClusterView, reported: &mut HashSet<(u64, String)>) {
 
 fn is_lenient(version: &str) -> bool {
     STRICT_SINCE.iter().any(|(minor, since)| {
-        let patch = version.strip_prefix(minor).and_then(|rest| rest.split(['-', '+']).next()?.parse().ok());
-        patch.is_some_and(|patch: u64| patch < *since)
+        major_minor(version) == Some(*minor) && patch(version).is_some_and(|patch| patch < *since)
     })
 }
 

@@ -1,10 +1,9 @@
 //! A file without a name that holds the rest of a response, so that a slow client delays no compaction.
 
 use bytes::Bytes;
+use oxetcd_storage::spool;
 use std::{
-    fs::File,
-    io::{self, Write},
-    os::unix::fs::FileExt,
+    io::{self, Read, Write},
     path::Path,
     sync::{
         Arc,
@@ -12,14 +11,10 @@ use std::{
     },
 };
 
-/// The disk space that spools always leave free: a few WAL segments.
-const RESERVE_BYTES: u64 = 256 << 20;
-
 /// A spool file, written completely before it is read.
 pub(super) struct Spool {
-    file: File,
+    file: spool::Spool,
     len: usize,
-    read_len: usize,
     all_bytes: Arc<AtomicU64>,
 }
 
@@ -29,14 +24,10 @@ impl Spool {
     /// # Errors
     /// When there is no room for it, or it cannot be created.
     pub(super) fn create(dir: &Path, len: usize, all_bytes: &Arc<AtomicU64>) -> io::Result<Self> {
-        let file = tempfile::tempfile_in(dir)?;
-        let free_bytes = oxetcd_space::free_bytes_of(&file);
+        let file = spool::Spool::create_in(dir)?;
         let others_bytes = all_bytes.fetch_add(len as u64, Ordering::Relaxed);
-        let spool = Spool { file, len, read_len: 0, all_bytes: all_bytes.clone() };
-        let needed_bytes = others_bytes + 2 * len as u64 + RESERVE_BYTES;
-        if free_bytes.is_some_and(|free| free < needed_bytes) {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
+        let spool = Spool { file, len, all_bytes: all_bytes.clone() };
+        spool.file.check_room(others_bytes + 2 * len as u64)?;
         Ok(spool)
     }
 
@@ -45,13 +36,12 @@ impl Spool {
     }
 
     pub(super) fn remaining_len(&self) -> usize {
-        self.len - self.read_len
+        self.file.unread_bytes() as usize
     }
 
     pub(super) fn read(&mut self, max_len: usize) -> io::Result<Bytes> {
         let mut part = vec![0; self.remaining_len().min(max_len)];
-        self.file.read_exact_at(&mut part, self.read_len as u64)?;
-        self.read_len += part.len();
+        self.file.read_exact(&mut part)?;
         Ok(part.into())
     }
 }
