@@ -2,10 +2,20 @@
 
 #[cfg(doc)]
 use crate::Error;
-use crate::{Config, options::{CallOptions, Limit}, order::Order, shared::{PendingWatches, renewal::Renewals, watch::SharedStreams}, transport::Balancer};
-use std::{fmt, sync::{Arc, PoisonError, RwLock}, time::Duration};
-use tokio::{time::Instant, sync::Mutex};
-use tonic::metadata::{AsciiMetadataValue, Ascii, MetadataValue};
+use crate::{
+    Config,
+    options::{CallOptions, Limit},
+    order::Order,
+    shared::{PendingWatches, renewal::Renewals, watch::SharedStreams},
+    transport::Balancer,
+};
+use std::{
+    fmt,
+    sync::{Arc, PoisonError, RwLock},
+    time::Duration,
+};
+use tokio::{sync::Mutex, time::Instant};
+use tonic::metadata::AsciiMetadataValue;
 
 /// A handle to a cluster. Cheap to clone; clones share connections and token.
 #[derive(Clone)]
@@ -113,16 +123,16 @@ impl fmt::Debug for Client {
     }
 }
 
-/// The token in use, if any.
+/// The auth token that the clones of a client share, if any.
 #[derive(Default)]
 pub(crate) struct TokenStore {
-    current: RwLock<Option<MetadataValue<Ascii>>>,
+    current: RwLock<Option<AsciiMetadataValue>>,
     /// When it was fetched. Locked during a login, so that calls rejected together log in only once.
     pub(crate) fetched: Mutex<Option<Instant>>,
 }
 
 impl TokenStore {
-    pub(crate) fn current(&self) -> Option<MetadataValue<Ascii>> {
+    pub(crate) fn current(&self) -> Option<AsciiMetadataValue> {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

@@ -1,6 +1,13 @@
 //! Creates a client: builds its shared state, logs in, and starts the endpoint sync.
 
-use crate::{Client, Config, Error, client::{Inner, TokenStore}, options::CallOptions, shared::{renewal::Renewals, watch::SharedStreams}, sync, transport::Balancer};
+use crate::{
+    Client, Config, Error,
+    client::{Inner, TokenStore},
+    options::CallOptions,
+    shared::{renewal::Renewals, watch::SharedStreams},
+    sync,
+    transport::Balancer,
+};
 use std::sync::Arc;
 
 impl Client {

@@ -1,6 +1,11 @@
 //! The commands about etcdutl itself: `version`, `help` and `completion`.
 
-use crate::{args::{Command, Failure, Invocation, show_help}, build_info, ctl::{API_VERSION, VERSION_NUMBER}, completion::completion_of};
+use crate::{
+    args::{Command, Failure, Invocation, show_help},
+    build_info,
+    completion::completion_of,
+    ctl::{API_VERSION, VERSION_NUMBER},
+};
 
 pub(super) static VERSION: Command = Command {
     run: Some(|invocation| Box::pin(show_version(invocation))),

@@ -6,7 +6,7 @@ use super::{
 };
 use bytes::Bytes;
 use http::{Method, Response};
-use oxetcd_gotext::url::{clean_path, Url, escape_path};
+use oxetcd_gotext::url::{Url, clean_path, escape_path};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 

@@ -3,10 +3,10 @@
 //! The producer never blocks, so a stalled reader does not block the shared stream. A full queue pauses the watch on
 //! the server until the reader catches up. No event is lost, because the watch resumes from history.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::mpsc;
 use crate::Error;
 use oxetcd_api::etcdserverpb::WatchResponse;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::mpsc;
 
 /// The queue size at which a watch is paused.
 const FULL_BYTES: usize = 8 << 20;

@@ -128,6 +128,7 @@ pub fn returned(name: &str) -> Option<String> {
     None
 }
 
+/// What a failure point does.
 #[derive(Clone)]
 enum Term {
     Panic,

@@ -1,9 +1,6 @@
 //! The settings of features that etcd lacks.
 
-use crate::{
-    archive::ArchiveConfig, auto_defrag::AutoDefragConfig, autopilot::AutopilotConfig,
-    datastore::DatastoreConfig, duration::GoDuration,
-};
+use crate::{datastore::DatastoreConfig, duration::GoDuration};
 use std::{
     path::{Path, PathBuf},
     time::Duration,
@@ -89,4 +86,45 @@ impl ExtensionConfig {
     pub fn root_password_file(&self) -> Option<&Path> {
         self.root_password_file.as_deref()
     }
+}
+
+/// Settings of the archive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ArchiveConfig {
+    /// The folder or object store.
+    pub url: String,
+    /// How long a change may wait for its upload.
+    pub interval: Duration,
+    /// The time between base snapshots.
+    pub base_interval: Duration,
+    /// How far back restores must reach; zero keeps everything.
+    pub retention: Duration,
+    /// Public keys of age.
+    pub recipients: Vec<String>,
+    /// A file with more of them.
+    pub recipients_file: Option<PathBuf>,
+}
+
+/// When a member defragments by itself. Both thresholds must be reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct AutoDefragConfig {
+    /// The share of the database that must be unused, from 1 to 99.
+    pub free_percent: u64,
+    /// The number of bytes that must be unused.
+    pub free_bytes: u64,
+}
+
+/// Settings of autopilot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AutopilotConfig {
+    /// The names of the founders, sorted; none for those of `--initial-cluster`.
+    pub founders: Vec<String>,
+    /// The silence after which a voter is removed for a new member.
+    pub remove_after: Option<Duration>,
+    /// `--leader-priority`.
+    pub leader_priority: i64,
 }

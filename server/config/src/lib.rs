@@ -1,12 +1,6 @@
 #![doc = include_str!("../README.md")]
 
-mod archive;
-mod archive_flags;
 mod arguments;
-mod auto_defrag;
-mod auto_defrag_flags;
-mod autopilot;
-mod autopilot_flags;
 mod checks;
 mod cluster;
 mod cluster_error;
@@ -19,6 +13,7 @@ mod duration;
 mod environment;
 mod error;
 mod exit;
+mod extension_flags;
 mod extensions;
 mod file;
 mod file_error;
@@ -52,10 +47,6 @@ mod url;
 mod value;
 mod yaml;
 
-pub use archive::ArchiveConfig;
-#[doc(hidden)]
-pub use auto_defrag::AutoDefragConfig;
-pub use autopilot::AutopilotConfig;
 pub use cluster::{ClusterConfig, ClusterState, Discovery, founding_members};
 pub use cluster_error::{ClusterError, UrlMismatch};
 pub use datastore::{DatastoreConfig, DatastoreEndpoint};
@@ -65,7 +56,9 @@ pub use deprecated::Refused;
 pub use duration::GoDuration;
 pub use error::ConfigError;
 pub use exit::Exit;
-pub use extensions::ExtensionConfig;
+#[doc(hidden)]
+pub use extensions::AutoDefragConfig;
+pub use extensions::{ArchiveConfig, AutopilotConfig, ExtensionConfig};
 pub use file::UNKNOWN_KEY;
 pub use file_error::FileError;
 pub use flag::{Effect, Flag, Key, Kind};

@@ -55,8 +55,8 @@ use std::{
     sync::{Arc, OnceLock},
     time::Duration,
 };
-pub use traces::{ChildSpan, ParentSpan, Span, Traces};
 pub use trace_types::{SpanValue, TracesError};
+pub use traces::{ChildSpan, ParentSpan, Span, Traces};
 
 type Sampler = Box<dyn Fn(&Metrics) + Send + Sync>;
 

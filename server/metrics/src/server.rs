@@ -1,6 +1,9 @@
 //! Requests, proposals and leadership.
 
-use crate::{op::{Op, Outcomes}, registrar::{Buckets, Registrar}};
+use crate::{
+    op::{Op, Outcomes},
+    registrar::{Buckets, Registrar},
+};
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use std::{sync::OnceLock, time::Duration};
 

@@ -1,6 +1,5 @@
 //! The types of distributed tracing that exist with and without the feature `otlp`.
 
-
 /// Why distributed tracing cannot be enabled.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

@@ -1,11 +1,11 @@
 //! Bodies of requests and responses, and the memory that is charged for them.
 
-use hyper::body::Incoming;
-use oxetcd_transport::server::{Account, Charge, read_body, Exhausted};
-use tonic::body::Body;
 use futures::TryFutureExt;
+use hyper::body::Incoming;
 use oxetcd_node::Error;
 pub(super) use oxetcd_transport::server::BodyError;
+use oxetcd_transport::server::{Account, Charge, Exhausted, read_body};
+use tonic::body::Body;
 
 /// Body size limit, the same as for Go's forms.
 const LIMIT_BYTES: usize = 10 << 20;

@@ -1,6 +1,14 @@
 //! `/v2/keys`: reads, writes and waits.
 
-use crate::{DENIED, PREFIX, auth::Caller, body::{self, build_charged}, reply::{to_v2, V2Response}, form::Form, key_request::KeyRequest, watch};
+use crate::{
+    DENIED, PREFIX,
+    auth::Caller,
+    body::{self, build_charged},
+    form::Form,
+    key_request::KeyRequest,
+    reply::{V2Response, to_v2},
+    watch,
+};
 use http::{Method, header};
 use hyper::{Request, Response};
 use oxetcd_node::{Node, RequestNames, unix_nanos};

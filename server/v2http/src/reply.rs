@@ -5,10 +5,10 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::Full;
 use hyper::Response;
-use oxetcd_v2::{V2Error, Code};
+use oxetcd_node::Error;
+use oxetcd_v2::{Code, V2Error};
 use serde::Serialize;
 use tonic::body::Body;
-use oxetcd_node::Error;
 
 /// A buffered response.
 pub(super) struct V2Response {

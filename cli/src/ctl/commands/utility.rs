@@ -1,6 +1,11 @@
 //! The commands about etcdctl itself: `version`, `options`, `help` and `completion`.
 
-use crate::{args::{Command, Failure, Invocation, flag_lines, show_help}, build_info, ctl::{UTILITY, global}, completion::completion_of};
+use crate::{
+    args::{Command, Failure, Invocation, flag_lines, show_help},
+    build_info,
+    completion::completion_of,
+    ctl::{UTILITY, global},
+};
 
 /// The etcd version that this program is compatible with.
 pub(crate) const VERSION_NUMBER: &str = "3.7.1";

@@ -3,9 +3,7 @@
 use super::{cluster, expect_none, expect_one, plain};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
-    v2ctl::{
-        roles::{Access, Roles},
-    },
+    v2ctl::roles::{Access, Roles},
 };
 use oxetcd_gotext::url::clean_path;
 

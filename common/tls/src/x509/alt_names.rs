@@ -1,8 +1,8 @@
 //! Subject alternative names.
 
 use super::der::{Reader, ascii, primitive};
-use std::net::{IpAddr, Ipv4Addr};
 use oxetcd_gotext::url::Url;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The kinds of `GeneralName` that are understood.
 pub(super) const EMAIL: u8 = primitive(1);

@@ -1,7 +1,11 @@
 //! `check datascale`: measures a member's memory use for a number of keys.
 
 use super::{AUTO_COMPACT, AUTO_DEFRAG, Check, LOAD, Load, report_errors};
-use crate::{args::{Command, Failure, Flag, Invocation}, ctl::{Session, commands::failed, FetchError}, exit, progress};
+use crate::{
+    args::{Command, Failure, Flag, Invocation},
+    ctl::{FetchError, Session, commands::failed},
+    exit, progress,
+};
 use std::num::ParseFloatError;
 
 static PREFIX: Flag =
