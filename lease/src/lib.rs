@@ -2,6 +2,7 @@
 
 mod attached;
 mod book;
+#[cfg(feature = "storage")]
 mod buffered;
 #[cfg(feature = "contract")]
 pub mod contract;
