@@ -10,8 +10,8 @@ use super::{
 use crate::{Stream, TlsConnector};
 use oxetcd_dns::{Proxies, Traffic};
 use oxetcd_transport::client::keep_alive;
-use std::{fmt, io, sync::Arc, time::Duration};
-use tokio::net::{TcpStream, UnixStream};
+use std::{fmt, io, path::Path, sync::Arc, time::Duration};
+use tokio::net::TcpStream;
 
 /// Connects to an endpoint. A TCP connection fails if the other host accepts none of the waiting bytes for `ack_timeout`.
 pub(crate) async fn connect(
@@ -42,7 +42,7 @@ pub(crate) async fn connect(
         Address::Unix(path) => {
             let failed =
                 |source| DialError::Socket { network: "unix", address: path.display().to_string(), source };
-            Box::new(UnixStream::connect(path).await.map_err(failed)?)
+            connect_unix(path).await.map_err(failed)?
         }
     };
     if !endpoint.is_encrypted(tls.is_some()) {
@@ -56,6 +56,16 @@ pub(crate) async fn connect(
         None => return Err(DialError::TlsNotConfigured { endpoint: endpoint.as_str().to_owned() }),
     };
     tls.connect(stream, &endpoint.server_name).await.map_err(DialError::Tls)
+}
+
+#[cfg(unix)]
+async fn connect_unix(path: &Path) -> io::Result<Box<dyn Stream>> {
+    Ok(Box::new(tokio::net::UnixStream::connect(path).await?))
+}
+
+#[cfg(not(unix))]
+async fn connect_unix(_: &Path) -> io::Result<Box<dyn Stream>> {
+    Err(io::Error::new(io::ErrorKind::Unsupported, "Unix sockets are not supported on this platform"))
 }
 
 /// Makes the kernel end the connection when sent bytes stay unacknowledged for `timeout`. Only Linux can.

@@ -10,6 +10,8 @@ use std::{
 const HOSTS_FILE: &str = "/etc/hosts";
 /// The texts of `EAI_AGAIN` in the C libraries. The standard library hides the code.
 const TEMPORARY: [&str; 2] = ["temporary failure", "try again"];
+/// `WSAHOST_NOT_FOUND` and `WSANO_DATA`, by which Windows says that a name has no address. No Unix error has these codes.
+const NO_SUCH_HOST: [i32; 2] = [11001, 11004];
 
 /// Socket addresses with port 0, because they carry the zone of a link-local address.
 static HOSTS: Cache<String, Vec<SocketAddr>> = Cache::new();
@@ -47,7 +49,8 @@ pub(crate) fn query(host: &str) -> io::Result<Query<Vec<SocketAddr>>> {
 /// An absolute name keeps its dot, so that no search domain is appended; as in Go, and unlike in the C library, the hosts file
 /// still applies to it.
 fn ask_system(host: &str) -> Result<Vec<SocketAddr>, Failure> {
-    if host.ends_with('.') {
+    // On Windows the path is not the hosts file, and any user could create it.
+    if cfg!(unix) && host.ends_with('.') {
         let listed =
             in_hosts_file(&String::from_utf8_lossy(&std::fs::read(HOSTS_FILE).unwrap_or_default()), host);
         if !listed.is_empty() {
@@ -56,7 +59,7 @@ fn ask_system(host: &str) -> Result<Vec<SocketAddr>, Failure> {
     }
     (host, 0).to_socket_addrs().map(Iterator::collect).map_err(|error| {
         let message = error.to_string();
-        let is_temporary = error.raw_os_error().is_some()
+        let is_temporary = error.raw_os_error().is_some_and(|code| !NO_SUCH_HOST.contains(&code))
             || TEMPORARY.iter().any(|text| message.to_lowercase().contains(text));
         Failure { message, is_temporary }
     })

@@ -22,8 +22,10 @@ pub use hosts::resolve;
 #[cfg(feature = "resolver")]
 pub use members::{MembersError, members};
 pub use proxy::{Proxies, Traffic};
+#[cfg(all(feature = "resolver", unix))]
+pub use resolver::system::{NAME_SERVER_VARIABLE, names_of};
 #[cfg(feature = "resolver")]
-pub use resolver::{LookupError, NAME_SERVER_VARIABLE, Resolver, names_of};
+pub use resolver::{LookupError, Resolver};
 #[cfg(feature = "resolver")]
 pub use service::{Place, service};
 

@@ -15,6 +15,7 @@ mod options;
 mod pem;
 mod reload;
 mod rules;
+#[cfg(unix)]
 mod self_signed;
 mod suites;
 mod verify;
@@ -31,6 +32,7 @@ pub use expiry::Expiry;
 pub use load::certificate_name;
 pub use options::{TlsOptions, TlsVersion};
 pub use reload::{Reloads, reloads};
+#[cfg(unix)]
 pub use self_signed::self_signed;
 pub use suites::check_cipher_suites;
 pub use tokio_rustls::server::TlsStream;

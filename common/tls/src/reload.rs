@@ -8,7 +8,7 @@ use crate::TlsError;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use std::{
-    os::unix::fs::MetadataExt,
+    fs::Metadata,
     path::PathBuf,
     sync::{
         Arc,
@@ -33,8 +33,8 @@ pub fn reloads() -> Reloads {
     Reloads { done: DONE.load(Ordering::Relaxed), failed: FAILED.load(Ordering::Relaxed) }
 }
 
-/// A file's size, ctime and inode, to detect changes; `None` if it is missing.
-type Stamp = Option<(u64, i64, i64, u64)>;
+/// The metadata that shows whether a file has changed; `None` if the file is missing.
+type Stamp = Option<[u64; 4]>;
 
 /// Loads the value.
 type Loader<T> = Box<dyn Fn() -> Result<T, TlsError> + Send + Sync>;
@@ -115,11 +115,20 @@ impl<T> Reloading<T> {
 }
 
 fn stamps(files: &[PathBuf]) -> Vec<Stamp> {
-    let stamp = |path: &PathBuf| {
-        let data = std::fs::metadata(path).ok()?;
-        Some((data.len(), data.ctime(), data.ctime_nsec(), data.ino()))
-    };
-    files.iter().map(stamp).collect()
+    files.iter().map(|path| path.metadata().ok().as_ref().map(stamp)).collect()
+}
+
+#[cfg(unix)]
+fn stamp(file: &Metadata) -> [u64; 4] {
+    use std::os::unix::fs::MetadataExt;
+    [file.len(), file.ctime().cast_unsigned(), file.ctime_nsec().cast_unsigned(), file.ino()]
+}
+
+/// The standard library offers no ctime or inode on Windows, so a change that keeps the size and both times is missed.
+#[cfg(windows)]
+fn stamp(file: &Metadata) -> [u64; 4] {
+    use std::os::windows::fs::MetadataExt;
+    [file.len(), file.last_write_time(), file.creation_time(), file.file_attributes().into()]
 }
 
 #[cfg(test)]

@@ -1,7 +1,11 @@
 //! TCP keepalive, without which an idle connection to a machine that lost power never closes.
 
-use rustix::net::sockopt;
-use std::{io, os::fd::AsFd, time::Duration};
+use socket2::{SockRef, TcpKeepalive};
+#[cfg(unix)]
+use std::os::fd::AsFd as AsSocket;
+#[cfg(windows)]
+use std::os::windows::io::AsSocket;
+use std::{io, time::Duration};
 
 /// The idle time before the first probe, the time between probes, and their number.
 pub(crate) const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
@@ -12,9 +16,10 @@ const KEEPALIVE_PROBES: u32 = 9;
 ///
 /// # Errors
 /// When the system rejects a socket option.
-pub fn keep_alive(socket: impl AsFd) -> io::Result<()> {
-    sockopt::set_socket_keepalive(&socket, true)?;
-    sockopt::set_tcp_keepidle(&socket, KEEPALIVE_IDLE)?;
-    sockopt::set_tcp_keepintvl(&socket, KEEPALIVE_INTERVAL)?;
-    Ok(sockopt::set_tcp_keepcnt(&socket, KEEPALIVE_PROBES)?)
+pub fn keep_alive(socket: impl AsSocket) -> io::Result<()> {
+    let probes = TcpKeepalive::new()
+        .with_time(KEEPALIVE_IDLE)
+        .with_interval(KEEPALIVE_INTERVAL)
+        .with_retries(KEEPALIVE_PROBES);
+    SockRef::from(&socket).set_tcp_keepalive(&probes)
 }

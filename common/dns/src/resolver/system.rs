@@ -1,0 +1,117 @@
+//! The name servers of this machine, from `resolv.conf`.
+//!
+//! Windows has no such file, so this module is absent there, and callers name a server with [`Resolver::asking`].
+
+use super::Resolver;
+use crate::cache::{Cache, Failure};
+use hickory_resolver::{
+    config::{NameServerConfig, ResolverConfig, ResolverOpts},
+    proto::rr::Name,
+};
+use std::{
+    io,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    time::Duration,
+};
+
+/// The environment variable that replaces the system's name servers with one `ADDRESS:PORT`.
+pub const NAME_SERVER_VARIABLE: &str = "OXETCD_NAME_SERVER";
+
+/// The name server used when this machine's configuration lists none.
+const LOCAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 53);
+
+/// The system's resolver configuration.
+const RESOLV_CONF: &str = "/etc/resolv.conf";
+
+impl Resolver {
+    /// The name servers of this machine, or the one that [`NAME_SERVER_VARIABLE`] names.
+    ///
+    /// # Errors
+    /// When that variable is not a socket address.
+    pub fn of_system() -> io::Result<Self> {
+        if let Some(text) = std::env::var_os(NAME_SERVER_VARIABLE).filter(|text| !text.is_empty()) {
+            let address = text.to_str().and_then(|text| text.parse().ok());
+            let wrong = || {
+                io::Error::other(format!(
+                    "{NAME_SERVER_VARIABLE} must be ADDRESS:PORT, got {}",
+                    text.display()
+                ))
+            };
+            return address.map(Resolver::asking).ok_or_else(wrong);
+        }
+        // Without a configuration, use the name server on localhost.
+        Ok(std::fs::read_to_string(RESOLV_CONF)
+            .ok()
+            .and_then(|text| from_resolv_conf(&text))
+            .unwrap_or_else(|| Resolver::asking(LOCAL)))
+    }
+}
+
+/// [`Resolver::names`] with the system's resolver, or the last good names while that is slow or silent. If it cannot be set up, the
+/// error is logged and there are none.
+pub async fn names_of(address: IpAddr) -> Vec<String> {
+    static NAMES: Cache<IpAddr, Vec<String>> = Cache::new();
+    let query = Resolver::of_system().and_then(|resolver| {
+        NAMES.query(address, move |address| {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            runtime.map_err(Failure::temporary)?.block_on(resolver.reverse(*address))
+        })
+    });
+    match query {
+        Ok(mut query) => query.answer().await.unwrap_or_default(),
+        Err(error) => {
+            tracing::warn!(%error, %address, "reverse DNS lookup failed");
+            Vec::new()
+        }
+    }
+}
+
+/// Parses `resolv.conf`. Unknown options are skipped: they affect how servers are queried, not which.
+fn from_resolv_conf(text: &str) -> Option<Resolver> {
+    let (settings, _skipped) = resolv_conf::Config::parse_with_errors(text.as_bytes());
+    let addresses: Vec<IpAddr> = settings.nameservers.iter().map(IpAddr::from).collect();
+    let server = SocketAddr::new(*addresses.first()?, LOCAL.port());
+    let name = |text: &String| Name::from_str_relaxed(text).ok();
+    let config = ResolverConfig::from_parts(
+        settings.get_system_domain().as_ref().and_then(name),
+        settings.get_last_search_or_domain().filter_map(name).collect(),
+        addresses.into_iter().map(NameServerConfig::udp_and_tcp).collect(),
+    );
+    let mut options = ResolverOpts::default();
+    options.ndots = settings.ndots as usize;
+    options.timeout = Duration::from_secs(settings.timeout.into());
+    options.attempts = settings.attempts as usize;
+    options.edns0 = settings.edns0;
+    Some(Resolver { config, options, server })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::from_resolv_conf;
+
+    #[tokio::test]
+    async fn search_domains_apply_to_relative_names_only() {
+        let tried = |ndots: u8, name: &str| {
+            let settings = format!("nameserver 192.0.2.1\nsearch x.test y.test\noptions ndots:{ndots}\n");
+            let names = from_resolv_conf(&settings).expect("valid").candidates(name.parse().expect("a name"));
+            names.iter().map(|name| name.to_ascii()).collect::<Vec<_>>()
+        };
+        assert_eq!(tried(2, "_a._tcp.b"), ["_a._tcp.b.", "_a._tcp.b.x.test.", "_a._tcp.b.y.test."]);
+        assert_eq!(tried(3, "_a._tcp.b"), ["_a._tcp.b.x.test.", "_a._tcp.b.y.test.", "_a._tcp.b."]);
+        assert_eq!(tried(5, "_a._tcp.b."), ["_a._tcp.b."]);
+    }
+
+    #[tokio::test]
+    async fn unknown_options_are_ignored() {
+        for options in
+            ["", "options edns0 trust-ad\n", "options no-aaaa use-vc frobnicate:7\nsortlist 1.2.3.4\n"]
+        {
+            let text = format!(
+                "# a comment\nsearch example.org\n{options}nameserver 192.0.2.1\nnameserver 192.0.2.2\n"
+            );
+            let server = from_resolv_conf(&text).map(|resolver| resolver.server.to_string());
+            assert_eq!(server.as_deref(), Some("192.0.2.1:53"), "{text}");
+        }
+        assert!(from_resolv_conf("options x\n").is_none());
+    }
+}
