@@ -10,7 +10,9 @@ pub mod replica;
 pub mod snap;
 pub mod wal;
 
-pub use disk::{Disk, OsDisk};
+pub use disk::Disk;
+#[cfg(unix)]
+pub use disk::OsDisk;
 pub use driver::{Driver, LogStore, StateMachine, Transport, decode_message, encode_message};
 pub use member::{ChangeError, Member, MemberConfig, MemberError, Membership, Replicated, Reply, RequestId};
 pub use node::{Node, NodeConfig, NodeError, Ready, RestoredLog};

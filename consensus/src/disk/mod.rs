@@ -13,11 +13,14 @@
 //!   may stay readable until a power cut, and a later sync may succeed without them: see
 //!   [`DiskFile::settle`].
 
+#[cfg(unix)]
 mod lock;
 mod mem;
+#[cfg(unix)]
 mod os;
 
 pub use mem::{Fault, MemDisk};
+#[cfg(unix)]
 pub use os::OsDisk;
 
 use std::io;

@@ -68,7 +68,9 @@ pub use replicated::Replicated;
 use snapshot::Position;
 use transfers::Transfers;
 
-use crate::disk::{Disk, OsDisk};
+use crate::disk::Disk;
+#[cfg(unix)]
+use crate::disk::OsDisk;
 use crate::driver::Transport;
 use crate::node::{Node, NodeConfig, Status};
 use crate::pb::raftpb::Message;
@@ -114,6 +116,7 @@ impl<S: Replicated> Member<S> {
     ///
     /// # Errors
     /// If the settings are invalid, or the directory is in use, damaged or another member's.
+    #[cfg(unix)]
     pub fn open(dir: impl AsRef<Path>, config: MemberConfig, state: S) -> Result<Self, MemberError> {
         Member::open_on(Arc::new(OsDisk), absolute(dir.as_ref()), config, state)
     }
@@ -142,6 +145,7 @@ impl<S: Replicated> Member<S> {
     ///
     /// # Errors
     /// As [`Member::open`].
+    #[cfg(unix)]
     pub fn join(dir: impl AsRef<Path>, config: MemberConfig, state: S) -> Result<Self, MemberError> {
         Member::join_on(Arc::new(OsDisk), absolute(dir.as_ref()), config, state)
     }
@@ -170,6 +174,7 @@ impl<S: Replicated> Member<S> {
     ///
     /// # Errors
     /// [`MemberError::NotFound`], or as [`Member::open`].
+    #[cfg(unix)]
     pub fn reopen(dir: impl AsRef<Path>, config: MemberConfig, state: S) -> Result<Self, MemberError> {
         Member::reopen_on(Arc::new(OsDisk), absolute(dir.as_ref()), config, state)
     }
@@ -363,6 +368,7 @@ impl<S: Replicated> Member<S> {
 
 /// Resolves `dir` now, because later snapshots and segments are created by path, and the working directory
 /// may change.
+#[cfg(unix)]
 fn absolute(dir: &Path) -> PathBuf {
     std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned())
 }
