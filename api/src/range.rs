@@ -6,6 +6,16 @@
 use bytes::Bytes;
 
 /// A set of keys: one, an interval, or everything from a key on.
+///
+/// # Examples
+/// ```
+/// use oxetcd_api::KeyRange;
+///
+/// let jobs = KeyRange::prefix("jobs/".into());
+/// assert!(jobs.contains(b"jobs/1"));
+/// assert!(!jobs.contains(b"jobs0"));
+/// assert_eq!(jobs, KeyRange::new("jobs/".into(), "jobs0".into()));
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KeyRange {
     /// Exactly this key.

@@ -21,6 +21,27 @@ pub enum AuthChange<'a> {
 }
 
 /// Receives the changes of an [`AuthStore`](crate::AuthStore).
+///
+/// # Examples
+/// ```
+/// use oxetcd_auth::{AuthChange, AuthStorage, AuthStore, StoredAuth};
+///
+/// struct RoleNames(Vec<Vec<u8>>);
+///
+/// impl AuthStorage for RoleNames {
+///     fn save(&mut self, change: AuthChange<'_>) {
+///         // A real storage saves every kind of change.
+///         if let AuthChange::PutRole(role) = change {
+///             self.0.push(role.name.to_vec());
+///         }
+///     }
+/// }
+///
+/// let mut names = RoleNames(Vec::new());
+/// AuthStore::restore(StoredAuth::default()).edit(&mut names).role_add("readers")?;
+/// assert_eq!(names.0, [b"readers"]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub trait AuthStorage {
     /// Records a change. It is called with the store's lock held, and cannot fail: collect the changes of one call in a
     /// batch or transaction, and discard the store if its commit fails.

@@ -47,6 +47,23 @@ impl Caller {
 }
 
 /// Users, roles, and whether auth is enabled.
+///
+/// # Examples
+/// ```
+/// use oxetcd_api::etcdserverpb::AuthUserAddRequest;
+/// use oxetcd_auth::{AuthStore, StoredAuth};
+///
+/// let mut storage = StoredAuth::default();
+/// let auth = AuthStore::restore(storage.clone());
+/// let mut edit = auth.edit(&mut storage);
+/// edit.role_add("readers")?;
+/// edit.user_add(&AuthUserAddRequest { name: "ada".into(), ..Default::default() })?;
+/// edit.grant_role("ada", "readers")?;
+///
+/// let restarted = AuthStore::restore(storage);
+/// assert!(restarted.has_role("ada", "readers"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Default)]
 pub struct AuthStore {
     pub(crate) enabled: AtomicBool,

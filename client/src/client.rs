@@ -18,6 +18,21 @@ use tokio::{sync::Mutex, time::Instant};
 use tonic::metadata::AsciiMetadataValue;
 
 /// A handle to a cluster. Cheap to clone; clones share connections and token.
+///
+/// # Examples
+/// ```no_run
+/// use oxetcd_client::api::etcdserverpb::{Compare, PutRequest, TxnRequest};
+/// use oxetcd_client::{Client, Config};
+///
+/// # async fn example() -> Result<(), oxetcd_client::Error> {
+/// let client = Client::connect(Config::new(["127.0.0.1:2379"])).await?;
+/// let create = TxnRequest::when([Compare::absent("owner")]).and_then(PutRequest::new("owner", "ada"));
+/// if client.txn(create).await?.succeeded {
+///     println!("the key did not exist, and is now ours");
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,

@@ -21,6 +21,19 @@ use std::time::Duration;
 /// # Errors
 /// Every call can fail with an [`Error`]; [`Error::kind`] tells etcd's errors apart. A write that has timed out, lost
 /// its connection or been dropped may still be applied.
+///
+/// # Examples
+/// ```no_run
+/// use oxetcd_client::{Etcd, api::etcdserverpb::WatchCreateRequest};
+///
+/// # async fn example() -> Result<(), oxetcd_client::Error> {
+/// let etcd = Etcd::connect(["127.0.0.1:2379"]).await?;
+/// let mut changes = etcd.watch(WatchCreateRequest::prefix("jobs/")).await?;
+/// etcd.put("jobs/1", "queued").await?;
+/// assert_eq!(changes.recv().await?.value(), b"queued");
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Etcd(Client);
 

@@ -20,6 +20,20 @@ use std::{fmt, path::Path, sync::Arc};
 ///
 /// [`Db::close`], or dropping the last clone, closes the engine, and ends its watches and sessions. Any call can fail with [`Error::Storage`], and a read
 /// or write with an empty key fails with [`Error::Invalid`].
+///
+/// # Examples
+/// ```
+/// use oxetcd_db::{Db, Memory};
+///
+/// let db = Db::open(Memory::new())?;
+/// db.put("jobs/1", "queued")?;
+/// let revision = db.put("jobs/2", "queued")?;
+/// db.delete("jobs/2")?;
+///
+/// assert_eq!(db.list("jobs/")?.len(), 1);
+/// assert!(db.get_at("jobs/2", revision)?.is_some()); // History stays until it is compacted.
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 pub struct Db(Arc<Running>);
 

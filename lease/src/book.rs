@@ -15,6 +15,20 @@ use crate::{
 use oxetcd_api::LeaseId;
 
 /// All leases of a member, with their attached keys and, on the primary, their deadlines.
+///
+/// # Examples
+/// ```
+/// use oxetcd_lease::{LeaseBook, LeaseConfig, NoStore};
+///
+/// let mut book = LeaseBook::new(LeaseConfig::default());
+/// book.promote(0, 0); // Only the primary tracks deadlines.
+/// let id = 7;
+/// book.grant_in(&mut NoStore, 0, id, 10)?; // At 0 ms, for 10 s.
+///
+/// assert!(book.expired(9_999, 100).is_empty());
+/// assert_eq!(book.expired(10_000, 100), [id]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 pub struct LeaseBook {
     pub(crate) config: LeaseConfig,

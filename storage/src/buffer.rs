@@ -112,6 +112,21 @@ pub struct Pending {
 
 /// The open write batch over an engine. Writes are readable at once, and reach the engine only when the caller
 /// runs [`Buffer::commit`]. There is no background thread: dropping the buffer discards what is pending.
+///
+/// # Examples
+/// ```
+/// use oxetcd_storage::{Buffer, Durability, Memory, Table};
+/// use std::sync::Arc;
+///
+/// let buffer = Buffer::new(Arc::new(Memory::new()));
+/// buffer.begin().put(Table::Key, "job", "queued");
+/// assert!(buffer.get(Table::Key, b"job")?.is_some());
+/// assert!(buffer.engine().get(Table::Key, b"job")?.is_none());
+///
+/// buffer.commit(Durability::Synced)?;
+/// assert!(buffer.engine().get(Table::Key, b"job")?.is_some());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Buffer {
     engine: Arc<dyn Engine>,
     layers: RwLock<Layers>,

@@ -42,6 +42,17 @@ pub struct Size {
 ///
 /// All methods may be called from several threads at once. Writers are serialised. Readers wait for a writer at most
 /// while it publishes a commit, and see all of a batch or none of it.
+///
+/// # Examples
+/// ```
+/// use oxetcd_storage::{Batch, Durability, Engine, Memory, Table};
+///
+/// let engine = Memory::new();
+/// engine.commit(Batch::new().put(Table::Key, "job", "queued"), Durability::Synced)?;
+/// assert_eq!(engine.get(Table::Key, b"job")?, Some("queued".into()));
+/// assert_eq!(engine.get(Table::Meta, b"job")?, None); // Each table has its own keys.
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub trait Engine: Send + Sync + 'static {
     /// Name by which the server's `--backend` picks it: `memory`, `lmdb` ...
     fn name(&self) -> &'static str;

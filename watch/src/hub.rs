@@ -30,6 +30,25 @@ pub struct Stats {
 }
 
 /// Fan-out of committed events to watchers. Share it in an [`Arc`]; all methods may be called from any thread.
+///
+/// # Examples
+/// ```
+/// use oxetcd_api::etcdserverpb::WatchCreateRequest;
+/// use oxetcd_watch::{Hub, MemoryHistory, ReplyQueue};
+/// use std::sync::Arc;
+///
+/// let history = Arc::new(MemoryHistory::new());
+/// let hub = Hub::new(history.clone(), || {});
+/// let queue = Arc::new(ReplyQueue::new(Default::default()));
+/// let stream = hub.open(queue.clone());
+/// stream.create_watcher(&WatchCreateRequest::prefix("jobs/"));
+/// hub.publish([history.put("jobs/1", "queued"), history.put("other", "ignored")]);
+///
+/// let mut replies = Vec::new();
+/// queue.take(usize::MAX, &mut replies);
+/// let events = replies.iter().filter_map(|reply| reply.events()).flat_map(|events| events.iter());
+/// assert_eq!(events.count(), 1);
+/// ```
 pub struct Hub {
     state: Mutex<State>,
     history: Arc<dyn History>,

@@ -13,6 +13,18 @@ use std::{
 /// A [`History`] in memory. It begins at revision 1, and keeps every event until it is [compacted](MemoryHistory::compact).
 ///
 /// Each write returns its events. Pass them to [`Hub::publish`](crate::Hub::publish) in the same order.
+///
+/// # Examples
+/// ```
+/// use oxetcd_watch::{History, MemoryHistory};
+///
+/// let history = MemoryHistory::new();
+/// let _events = [history.put("job", "queued"), history.put("job", "done")];
+/// assert_eq!(history.current_revision(), 3);
+///
+/// history.compact(3);
+/// assert_eq!(history.compacted_revision(), 3);
+/// ```
 #[derive(Debug)]
 pub struct MemoryHistory {
     events: RwLock<Events>,

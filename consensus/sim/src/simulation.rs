@@ -13,6 +13,28 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
 /// A cluster that is ready to run.
+///
+/// # Examples
+/// One run of the `Counter` from the example of [`Replicated`](crate::Replicated). The same seed gives the same run.
+/// ```
+/// # use std::io;
+/// # struct Counter(u64);
+/// # impl oxetcd_sim::Replicated for Counter {
+/// #     type Output = u64;
+/// #     fn apply(&mut self, _: &[u8]) -> io::Result<u64> { self.0 += 1; Ok(self.0) }
+/// #     fn snapshot(&self) -> io::Result<Vec<u8>> { Ok(self.0.to_be_bytes().to_vec()) }
+/// #     fn restore(&mut self, bytes: &[u8]) -> io::Result<()> {
+/// #         self.0 = u64::from_be_bytes(bytes.try_into().map_err(io::Error::other)?);
+/// #         Ok(())
+/// #     }
+/// # }
+/// use oxetcd_sim::Simulation;
+///
+/// let seed = 1;
+/// let simulation = Simulation::replicated_with_outputs(|| Counter(0), |_state, _random| b"increment".to_vec());
+/// println!("{}", simulation.run(seed)?.counts);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Simulation {
     pub(crate) factories: Factories,
     pub(crate) steps: u64,

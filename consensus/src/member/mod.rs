@@ -79,6 +79,34 @@ use crate::replica::{Input, Replica, ReplicaConfig, ReplicaError, Start};
 const MAX_COMMAND_BYTES: usize = 8 << 20;
 
 /// One member of a cluster: see [the module](self). Dropping it releases its directory, and loses no acknowledged command.
+///
+/// # Examples
+/// A cluster of one member on a simulated disk, with the `Counter` from the example of [`Replicated`]:
+/// ```
+/// # use std::io;
+/// # struct Counter(u64);
+/// # impl oxetcd_consensus::Replicated for Counter {
+/// #     type Output = u64;
+/// #     fn apply(&mut self, _: &[u8]) -> io::Result<u64> { self.0 += 1; Ok(self.0) }
+/// #     fn snapshot(&self) -> io::Result<Vec<u8>> { Ok(self.0.to_be_bytes().to_vec()) }
+/// #     fn restore(&mut self, bytes: &[u8]) -> io::Result<()> {
+/// #         self.0 = u64::from_be_bytes(bytes.try_into().map_err(io::Error::other)?);
+/// #         Ok(())
+/// #     }
+/// # }
+/// use oxetcd_consensus::{Member, MemberConfig, Reply, disk::MemDisk};
+/// use std::{sync::Arc, time::Duration};
+///
+/// let disk = Arc::new(MemDisk::new());
+/// let config = MemberConfig::new(1, [1]);
+/// let mut member = Member::open_on(disk.clone(), "/data", config.clone(), Counter(0))?;
+/// let request = member.propose("increment")?;
+/// assert_eq!(member.turn(Duration::ZERO, &mut ())?, [(request, Reply::Applied(1))]);
+///
+/// drop(member);
+/// assert_eq!(Member::reopen_on(disk, "/data", config, Counter(0))?.state().0, 1);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Member<S: Replicated> {
     config: MemberConfig,
     replica: Replica<u64>,

@@ -14,6 +14,23 @@ use std::sync::{Arc, atomic::Ordering};
 ///
 /// Any thread may read. Writes come from one thread at a time: the holder of the buffer's [`Step`](oxetcd_storage::Step).
 /// They are lost with the store unless the caller runs [`Buffer::commit`].
+///
+/// # Examples
+/// ```
+/// use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
+/// use oxetcd_mvcc::{NoLeases, Store};
+/// use oxetcd_storage::{Buffer, Memory};
+/// use std::sync::Arc;
+///
+/// let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
+/// let (store, _interrupted_compaction) = Store::open(buffer.clone(), &mut |_key, _lease| {})?;
+/// store.apply_put(&buffer.begin(), &PutRequest::new("jobs/1", "queued"), &mut NoLeases)?;
+///
+/// assert_eq!(store.revision(), 2); // An empty store is at revision 1.
+/// let jobs = store.range(&RangeRequest::prefix("jobs/"))?.to_message()?;
+/// assert_eq!(jobs.kvs[0].value, "queued");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 pub struct Store {
     pub(crate) shared: Arc<Shared>,

@@ -15,6 +15,18 @@ const WORKERS: usize = 2;
 ///
 /// It has its own ports on 127.0.0.1, a temporary folder and the memory engine, and never syncs. Dropping it stops it and
 /// removes the folder. It runs on its own threads, so a blocking client can use it too.
+///
+/// # Examples
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let member = oxetcd_server::TestMember::start().await?;
+/// let etcd = oxetcd_client::Etcd::connect([member.client_url()]).await?;
+/// etcd.put("greeting", "hello").await?;
+/// assert_eq!(etcd.value("greeting").await?, Some("hello".into()));
+/// # Ok(())
+/// # }
+/// ```
 pub struct TestMember {
     /// `None` while it is killed.
     pub(super) running: Option<Member>,

@@ -33,6 +33,18 @@ use std::{path::Path, sync::Arc};
 const SEEK_BYTES: usize = 64 << 10;
 
 /// The LMDB engine over one directory.
+///
+/// # Examples
+/// ```
+/// use oxetcd_storage::{Batch, Durability, Engine, Table};
+/// use oxetcd_storage_lmdb::Lmdb;
+///
+/// let dir = tempfile::tempdir()?;
+/// let open = || Lmdb::open(dir.path(), Default::default());
+/// open()?.commit(Batch::new().put(Table::Key, "job", "queued"), Durability::Synced)?;
+/// assert_eq!(open()?.get(Table::Key, b"job")?, Some("queued".into()));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Lmdb {
     dir: Arc<Dir>,
     options: Options,

@@ -21,6 +21,18 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use std::{path::Path, sync::Arc};
 
 /// The sled engine over one directory.
+///
+/// # Examples
+/// ```
+/// use oxetcd_storage::{Batch, Durability, Engine, Table};
+/// use oxetcd_storage_sled::Sled;
+///
+/// let dir = tempfile::tempdir()?;
+/// let open = || Sled::open(dir.path(), Default::default());
+/// open()?.commit(Batch::new().put(Table::Key, "job", "queued"), Durability::Synced)?;
+/// assert_eq!(open()?.get(Table::Key, b"job")?, Some("queued".into()));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Sled {
     dir: Arc<Dir>,
     options: Options,

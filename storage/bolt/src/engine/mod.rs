@@ -76,6 +76,18 @@ const CATCH_UP_DELETIONS: usize = 500;
 const CATCH_UP_BYTES: usize = 8 << 20;
 
 /// The engine over one database file.
+///
+/// # Examples
+/// ```
+/// use oxetcd_storage::{Batch, Durability, Engine, Table};
+/// use oxetcd_storage_bolt::Bolt;
+///
+/// let dir = tempfile::tempdir()?;
+/// let open = || Bolt::open(dir.path().join("db"));
+/// open()?.commit(Batch::new().put(Table::Key, "job", "queued"), Durability::Synced)?;
+/// assert_eq!(open()?.get(Table::Key, b"job")?, Some("queued".into()));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Bolt {
     /// The file's path, and the logic that replaces the file there.
     name: Arc<Name>,
