@@ -55,11 +55,22 @@ pub(crate) fn check(root: &Path, crates: &[Crate]) -> Result<Vec<String>> {
     let mut violations = [check_dist_profile(&workspace), check_pins(&workspace)].concat();
     for one in crates {
         let path = format!("{}/Cargo.toml", one.folder);
-        if !read(&path)?.contains("[lints") {
+        let manifest = read(&path)?;
+        if lacks_protoc(&manifest) {
+            violations.push(format!("{path}: uses etcd-client, whose build needs protoc-bin-vendored too"));
+        }
+        if !manifest.contains("[lints") {
             violations.push(format!("{path}: has no [lints]: inherit the workspace's, or say why not"));
         }
     }
     Ok(violations)
+}
+
+/// Whether a crate uses `etcd-client` without the crate in which `.cargo/protoc` finds a compiler for it. Such a crate
+/// builds only after another crate's build has downloaded that compiler.
+fn lacks_protoc(manifest: &str) -> bool {
+    let uses = |name: &str| manifest.lines().any(|line| line.split(['.', ' ']).next() == Some(name));
+    uses("etcd-client") && !uses("protoc-bin-vendored")
 }
 
 /// Packages optimise every crate fully, so `dist` must undo each exception that it inherits from `release`.
@@ -96,6 +107,13 @@ mod tests {
             check_dist_profile(manifest),
             ["Cargo.toml: [profile.dist.package] lacks `b.opt-level = 3`"]
         );
+    }
+
+    #[test]
+    fn etcd_client_needs_the_vendored_protoc() {
+        assert!(lacks_protoc("etcd-client.workspace = true\n"));
+        assert!(!lacks_protoc("etcd-client = '1'\nprotoc-bin-vendored = '3'\n"));
+        assert!(!lacks_protoc("oxetcd-client.workspace = true\n"));
     }
 
     #[test]
