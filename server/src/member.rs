@@ -34,6 +34,8 @@ use tokio_util::sync::CancellationToken;
 /// After [`Member::shutdown`] its files and sockets are closed. Dropping it closes them too, and blocks until then; that cuts
 /// requests off, but loses no acknowledged write. Both wait up to ten seconds for work that cannot be cancelled, such as
 /// a defragmentation, and log a warning if it goes on. A deleted file may stay open while its space is being freed.
+///
+/// The [crate's front page](crate#embed-a-member) has an example.
 pub struct Member {
     pub(crate) node: Node,
     running: RunningNode,

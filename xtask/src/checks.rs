@@ -68,12 +68,13 @@ pub(crate) fn fix() -> Result<()> {
     command::run(&mut command::cargo(&["fmt", "--all"]))
 }
 
-/// The server without its APIs, and the client without its features.
+/// The server without its APIs, and the client and the lease crate without their features.
 pub(crate) fn reduced_builds() -> Result<()> {
     // Selecting a test enables the dev-dependencies' features, so what `clippy` has checked is reused.
     let mut server = command::cargo(&["clippy", "--workspace", "--lib", "--test", "data_dir", "--"]);
     command::run(server.args(["--cfg=without_grpc", "--cfg=without_v2", "--deny=warnings"]))?;
-    command::run(&mut command::cargo(&["check", "--quiet", "-p", "oxetcd-client", "--no-default-features"]))
+    let mut libraries = command::cargo(&["check", "--quiet", "--no-default-features"]);
+    command::run(libraries.args(["-p", "oxetcd-client", "-p", "oxetcd-lease"]))
 }
 
 /// Runs the simulations on more seeds than the test suite does. Whole members are slow, and get 10,000 only in the weekly job.
