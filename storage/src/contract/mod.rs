@@ -30,6 +30,8 @@
 //! * `churn` (only with `durable, strict, robust, bounded`): disk use under steady overwrites and compactions. This
 //!   level also checks that a sync reaches the disk.
 //!
+//! The level `durable` and those above it use a shell and Unix system calls, so they are absent on Windows.
+//!
 //! Each check is a function of this module, and its documentation is the rule that it checks. A failure prints that
 //! rule. Random histories also print the shrunk history and its seed, and save the seed in proptest's regression
 //! file. [`Subject::waivers`] turns a single check off.
@@ -42,21 +44,31 @@
 //! syncs the wrong file, or in the wrong order, passes. Below the level `bounded`, so does one that never syncs.
 
 pub mod bench;
+#[cfg(unix)]
 mod child;
+#[cfg(unix)]
 mod churn;
+#[cfg(unix)]
 mod crashes;
+#[cfg(unix)]
 mod files;
+#[cfg(unix)]
 mod full;
 mod model;
+#[cfg(unix)]
 mod neighbours;
 mod reads;
+#[cfg(unix)]
 mod recovery;
+#[cfg(unix)]
 mod resources;
 mod rules;
 mod sizes;
+#[cfg(unix)]
 mod syncs;
 mod views;
 
+#[cfg(unix)]
 pub use child::{Child, run_child as child};
 pub use model::Model;
 pub use oxetcd_api::testing::proptest;
@@ -144,6 +156,7 @@ fn open_new<S: Subject>(subject: &S) -> (tempfile::TempDir, S::Engine) {
 
 /// Reports that this machine cannot run a check. It does the same as `oxetcd_testkit::skip`, on which a published
 /// crate cannot depend.
+#[cfg(unix)]
 fn skip(reason: &str) {
     print_uncaptured(&format!("SKIPPED {}: {reason}", std::thread::current().name().unwrap_or("a test")));
     let is_required = std::env::var_os("OXETCD_REQUIRE_ALL").is_some_and(|value| value == "1");

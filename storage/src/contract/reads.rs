@@ -147,3 +147,16 @@ pub(super) fn visitors_may_read<S: Subject>(subject: &S) {
     engine.scan(Table::Key, b"", None, visit).expect("scan");
     assert_eq!(visited, 100);
 }
+
+pub(super) fn a_sync_changes_no_records<S: Subject>(subject: &S) {
+    let (_dir, engine) = open_new(subject);
+    let mut model = Model::new();
+    engine.sync().expect("sync without a record");
+    Model::read(&engine).assert_is(&model, "after a sync without a record");
+    let mut batch = Batch::new();
+    batch.put(Table::Meta, "index", "1").put(Table::Key, "key", "value");
+    engine.commit(&batch, Durability::Buffered).expect("commit");
+    model.apply(&batch);
+    engine.sync().expect("sync");
+    Model::read(&engine).assert_is(&model, "after a sync");
+}

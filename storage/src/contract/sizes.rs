@@ -45,6 +45,7 @@ pub(super) fn sizes_are_plausible<S: Subject>(subject: &S) {
     assert!(in_use_bytes >= 3 * MIB, "{in_use_bytes} bytes used for 4 MiB");
 }
 
+#[cfg(unix)]
 pub(super) fn checkpoints_do_not_count_as_in_use<S: Subject>(subject: &S) {
     let (_dir, engine) = open_new(subject);
     fill(&engine);
@@ -122,6 +123,7 @@ pub(super) fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
     }
 }
 
+#[cfg(unix)]
 pub(super) fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S) {
     /// Commits that must begin and end within one defragmentation. One or two may slip in at its edges.
     const INSIDE: usize = 5;
@@ -175,6 +177,7 @@ pub(super) fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S)
 
 /// Whether a defragmentation returns at once, as the default [`Engine::defragment`] does. Copying the megabytes
 /// in `engine` would take far longer. It takes several measurements, because the thread may be preempted.
+#[cfg(unix)]
 fn defragments_instantly(engine: &dyn Engine) -> bool {
     (0..3).any(|_| {
         let began = Instant::now();

@@ -1,25 +1,12 @@
-//! Checks of [`Engine::sync`].
+//! The check that [`Engine::sync`] reaches the disk.
 
 use super::{
-    Child, Model, Subject,
+    Child, Subject,
     child::{NO_SETUP, PASSED, STARTED, report},
-    open_new, skip,
+    skip,
 };
 use crate::{Batch, Durability, Engine, Table};
 use std::path::Path;
-
-pub(super) fn a_sync_changes_no_records<S: Subject>(subject: &S) {
-    let (_dir, engine) = open_new(subject);
-    let mut model = Model::new();
-    engine.sync().expect("sync without a record");
-    Model::read(&engine).assert_is(&model, "after a sync without a record");
-    let mut batch = Batch::new();
-    batch.put(Table::Meta, "index", "1").put(Table::Key, "key", "value");
-    engine.commit(&batch, Durability::Buffered).expect("commit");
-    model.apply(&batch);
-    engine.sync().expect("sync");
-    Model::read(&engine).assert_is(&model, "after a sync");
-}
 
 pub(super) fn a_sync_reaches_the_disk<S: Subject>(_: &S, child: &Child) {
     let dir = tempfile::tempdir().expect("a temporary directory");
