@@ -46,7 +46,7 @@ mod transfers;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -397,7 +397,7 @@ impl<S: Replicated> Member<S> {
 /// Resolves `dir` now, because later snapshots and segments are created by path, and the working directory
 /// may change.
 #[cfg(unix)]
-fn absolute(dir: &Path) -> PathBuf {
+fn absolute(dir: &Path) -> std::path::PathBuf {
     std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned())
 }
 

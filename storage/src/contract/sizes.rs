@@ -2,8 +2,10 @@
 
 use super::{Model, Subject, open_new};
 use crate::{Batch, Durability, Engine, Size, Table};
+use std::sync::atomic::{AtomicBool, Ordering};
+#[cfg(unix)]
 use std::{
-    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
+    sync::atomic::AtomicUsize,
     time::{Duration, Instant},
 };
 
