@@ -98,7 +98,8 @@ const MAX_COMMAND_BYTES: usize = 8 << 20;
 /// use std::{sync::Arc, time::Duration};
 ///
 /// let disk = Arc::new(MemDisk::new());
-/// let config = MemberConfig::new(1, [1]);
+/// let mut config = MemberConfig::new(1, [1]);
+/// config.wal.segment_bytes = 4096; // The default is slow to allocate in memory.
 /// let mut member = Member::open_on(disk.clone(), "/data", config.clone(), Counter(0))?;
 /// let request = member.propose("increment")?;
 /// assert_eq!(member.turn(Duration::ZERO, &mut ())?, [(request, Reply::Applied(1))]);
