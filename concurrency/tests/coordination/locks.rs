@@ -130,6 +130,61 @@ fn a_lock_is_not_reported_as_held_after_its_lease_has_expired() {
 }
 
 #[test]
+fn a_waiter_outlasts_a_compaction_under_its_watch() {
+    let trace = run(async |cluster, kv| {
+        put(&cluster, "lock/0", "");
+        let mut mutex = Mutex::new(&Session::detached(kv.clone(), lease(&cluster)), "lock");
+        let holder = async {
+            cluster.sleep(ms(100)).await;
+            kv.inject(Fault::Compaction);
+            delete(&cluster, 0);
+            put(&cluster, "other", "");
+        };
+        assert_eq!(future::join(mutex.lock(), holder).await.0, Ok(()));
+    });
+    assert!(trace.to_string().contains("that it is canceled"), "{trace}");
+}
+
+#[test]
+fn a_waiter_gives_up_when_its_session_ends() {
+    run(async |cluster, kv| {
+        put(&cluster, "lock/0", "");
+        let session = Session::new(kv.clone(), 10).await.unwrap();
+        kv.inject(Fault::LostRenewals);
+        assert_eq!(Mutex::new(&session, "lock").lock().await, Err(Error::SessionExpired));
+    });
+}
+
+#[test]
+fn an_observer_ends_up_with_the_last_leaders_value() {
+    Simulation::new().without(Fault::Crash).cases(500).check(async |cluster| {
+        let observer = cluster.spawn("observer", async |kv| {
+            let mut values = Election::new(&Session::detached(kv, 0), "e").observe();
+            while !values.next().await.is_ok_and(|proclamation| proclamation.kv.value == "last") {}
+        });
+        for (key, value) in [("e/1", "first"), ("e/2", "waiting"), ("e/2", "last")] {
+            cluster.sleep(ms(3)).await;
+            put(&cluster, key, value);
+        }
+        delete(&cluster, 0);
+        put(&cluster, "other", "");
+        // An observer that has missed a change would be reported as a deadlock.
+        observer.await;
+    });
+}
+
+#[test]
+fn an_observer_sees_a_leader_that_is_elected_before_its_watch_starts() {
+    run(async |cluster, kv| {
+        let mut values = Election::new(&Session::detached(kv, 0), "e").observe();
+        assert!(values.next().now_or_never().is_none());
+        cluster.settle().await;
+        put(&cluster, "e/1", "first");
+        assert_eq!(values.next().await.unwrap().kv.value, "first");
+    });
+}
+
+#[test]
 fn failed_try_lock_leaves_no_key() {
     run(async |cluster, kv| {
         let mut first = Mutex::new(&Session::detached(kv.clone(), lease(&cluster)), "l");
