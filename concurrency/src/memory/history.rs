@@ -82,14 +82,19 @@ impl History {
     }
 
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
-        self.lagging_range(request, 0)
+        check::range(request)?;
+        self.read(request, self.keys(), header(self.revision()))
     }
 
-    /// Reads as a member does that has yet to apply the last `lag` revisions.
-    pub(crate) fn lagging_range(&self, request: &RangeRequest, lag: i64) -> Result<RangeResponse> {
-        check::range(request)?;
+    /// Serves `request` as a member does that has yet to apply the last `lag` revisions. The request may write
+    /// only if `lag` is zero.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn with_lag<T>(&mut self, lag: i64, request: impl FnOnce(&mut History) -> T) -> T {
         let applied = (self.revision() - lag).max(self.compacted).max(1);
-        self.read(request, &self.revisions[applied as usize - 1].keys, header(applied))
+        let unapplied = self.revisions.split_off(applied as usize);
+        let response = request(self);
+        self.revisions.extend(unapplied);
+        response
     }
 
     fn read(

@@ -88,7 +88,8 @@ impl SimKv {
         Call { client: self.client, text, faults: [&ANY_REQUEST, faults].concat(), apply }
     }
 
-    /// Returns a future that sends a request when it is first polled, as a real client's does.
+    /// Returns a future that sends a request when it is first polled, as a real client's does. The arguments become
+    /// the fields of a [`Call`].
     fn call<T: Send + 'static>(
         &self,
         text: String,
@@ -110,6 +111,14 @@ impl SimKv {
     }
 }
 
+/// Returns whether a member may serve `txn` from its own state, without asking the leader. Official etcd also does
+/// that for a transaction without operations. oxetcd does not, but the code under test may run against either.
+fn is_serializable(txn: &TxnRequest) -> bool {
+    let mut requests = txn.success.iter().chain(&txn.failure).map(|operation| &operation.request);
+    requests.all(|request| matches!(request, Some(Request::RequestRange(range)) if range.serializable))
+}
+
+/// Returns whether `txn` has a range at a given revision, which a compaction can make fail.
 fn reads_the_past(txn: &TxnRequest) -> bool {
     txn.success.iter().chain(&txn.failure).any(|operation: &RequestOp| match &operation.request {
         Some(Request::RequestRange(range)) => range.revision > 0,
@@ -123,13 +132,11 @@ impl Kv for SimKv {
 
     fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, SimError>> {
         // For a read, a lost response or a late request looks the same as a lost request.
-        let faults: &[Fault] = match (request.revision > 0, request.serializable) {
-            (true, _) => &[Fault::LostRequest, Fault::Compaction],
-            (false, true) => &[Fault::LostRequest, Fault::StaleRead],
-            (false, false) => &[Fault::LostRequest],
-        };
-        self.call(describe::range(&request), faults, move |world, lag| {
-            let response = world.history.lagging_range(&request, lag)?;
+        let mut faults = vec![Fault::LostRequest];
+        faults.extend((request.revision > 0).then_some(Fault::Compaction));
+        faults.extend(request.serializable.then_some(Fault::StaleRead));
+        self.call(describe::range(&request), &faults, move |world, lag| {
+            let response = world.history.with_lag(lag, |history| history.range(&request))?;
             let text =
                 format!("{} (revision {})", describe::range_result(&request, &response), response.revision());
             Ok((response, text))
@@ -139,8 +146,9 @@ impl Kv for SimKv {
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, SimError>> {
         let mut faults = WRITE.to_vec();
         faults.extend(reads_the_past(&request).then_some(Fault::Compaction));
-        self.call(describe::txn(&request, None), &faults, move |world, _| {
-            let response = world.history.txn(&request)?;
+        faults.extend(is_serializable(&request).then_some(Fault::StaleRead));
+        self.call(describe::txn(&request, None), &faults, move |world, lag| {
+            let response = world.history.with_lag(lag, |history| history.txn(&request))?;
             let text =
                 format!("{} (revision {})", describe::txn(&request, Some(&response)), response.revision());
             Ok((response, text))

@@ -160,7 +160,9 @@ impl Simulation {
     /// When the test or a client panics, or the test cannot finish.
     pub fn run(&self, schedule: &Schedule, test: impl AsyncFnOnce(Cluster)) -> Result<Trace, Failure> {
         let cluster = Cluster::new(Decider::new(schedule, &self.faults));
-        let outcome = executor::run(&cluster, test(cluster.clone()), self.max_steps);
+        // The closure is called inside the future, so that the executor also catches a panic of that call.
+        let main_task = async { test(cluster.clone()).await };
+        let outcome = executor::run(&cluster, main_task, self.max_steps);
         let mut world = cluster.world();
         schedule.record(world.decider.take_log(), outcome.is_err());
         let trace = std::mem::take(&mut world.trace);

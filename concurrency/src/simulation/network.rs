@@ -1,4 +1,4 @@
-//! The way of requests, responses and watch events between the clients and the store.
+//! Carries requests, responses and watch events between the clients and the store, and applies their faults.
 //!
 //! The store is linearizable: it applies each request at most once, at a single instant after it was sent.
 //! Requests are independent of each other, since a real client spreads them over several members. A request
@@ -102,10 +102,11 @@ impl World {
                     world.notify_watches();
                 });
             }
-            // The lag grows with the duration, so that shrinking reduces it too.
+            // The member lags by one revision for each digit of the duration, so that shrinking reduces the lag too.
             Some(Fault::StaleRead) => {
                 self.serve(call, reply, 1 + i64::from(disturbance.duration_ms.ilog10()))
             }
+            // What remains is a delay of the request, with or without a compaction before it arrives.
             fault => {
                 self.log(client, format!("sends a request that takes {duration:?} to arrive: {text}"));
                 self.deliver_at(self.resume_time(client) + duration, move |world| {

@@ -27,7 +27,9 @@ pub enum Fault {
     /// A request, a response or a watch's events take up to five seconds, but arrive. A lease may also expire
     /// that much later than its TTL, as after a leader election.
     SlowMessage,
-    /// A range with `serializable` set is served by a member that is a few revisions behind.
+    /// A serializable read is served by a member that is a few revisions behind. That is a range with
+    /// `serializable` set, or a transaction without any other operation. In official etcd, this includes a
+    /// transaction that only compares.
     StaleRead,
     /// A client's renewals of a lease do not get through, often for longer than the TTL. The client keeps running.
     LostRenewals,

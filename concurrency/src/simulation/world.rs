@@ -50,6 +50,13 @@ pub(super) enum Event {
     Expire(LeaseId),
 }
 
+impl Event {
+    /// Returns whether this is the timer of a sleep that has been dropped.
+    fn is_canceled(&self) -> bool {
+        matches!(self, Event::Timer(timer) if timer.is_canceled())
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Client {
     pub(super) name: String,
@@ -152,7 +159,7 @@ impl World {
             if time > END_OF_TIME {
                 return None;
             }
-            if !matches!(&event, Event::Timer(timer) if timer.is_canceled()) {
+            if !event.is_canceled() {
                 self.now = time;
                 return Some(event);
             }
@@ -319,10 +326,20 @@ impl World {
 
     /// Completes the calls of `settle` that are due, and returns whether there were any.
     pub(super) fn finish_settling(&mut self) -> bool {
-        let count = self.settling.len();
-        let is_idle = count > 0 && self.is_idle();
-        self.settling.retain(|(limit, _)| !is_idle && *limit > self.now);
-        self.settling.len() < count
+        let Some(limit) = self.settling.iter().map(|(limit, _)| *limit).min() else { return false };
+        if self.is_idle() {
+            self.settling.clear();
+            return true;
+        }
+        // The limit is for clients that stay busy. It must not keep an abandoned lease from expiring, which may
+        // have been granted after the limit was set.
+        let next = self.queue.iter().find(|(_, event)| !event.is_canceled());
+        if next.is_some_and(|((time, _), event)| *time <= limit || matches!(event, Event::Expire(_))) {
+            return false;
+        }
+        self.now = self.now.max(limit);
+        self.settling.retain(|(limit, _)| *limit > self.now);
+        true
     }
 
     /// Says who waits for what, with one line for each client that has not finished.

@@ -2,9 +2,9 @@
 
 use crate::support::{ms, put, run, txn};
 use futures::{FutureExt, StreamExt, executor::LocalPool, future};
-use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
+use oxetcd_api::etcdserverpb::{Compare, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest};
 use oxetcd_concurrency::{
-    Error, Kv, Leases, MemoryKv, Mutex, Session, contract,
+    Error, Kv, Leases, MemoryError, MemoryKv, Mutex, Session, contract,
     simulation::{Cluster, Fault, Schedule, SimError, SimKv, Simulation},
 };
 use std::{cell::Cell, collections::BTreeSet, process::Command, time::Duration};
@@ -116,6 +116,32 @@ fn a_delayed_write_can_overwrite_a_later_write_of_its_client() {
     });
 }
 
+/// Official etcd serves a transaction without asking the leader if all its operations are serializable ranges,
+/// and so also if it has no operation.
+#[test]
+fn a_transaction_that_only_compares_can_be_stale() {
+    run(async |cluster, kv| {
+        put(&cluster, "a", "1");
+        let is_absent = TxnRequest::when([Compare::absent("a")]);
+        kv.inject(Fault::StaleRead);
+        assert!(!kv.txn(is_absent.clone().and_then(RangeRequest::key("a"))).await.unwrap().succeeded);
+        assert!(!kv.txn(is_absent.clone().or_else(PutRequest::new("b", ""))).await.unwrap().succeeded);
+        let stale = kv.txn(is_absent).await.unwrap();
+        assert_eq!((stale.succeeded, stale.revision()), (true, 1));
+        assert_eq!(cluster.get("b").unwrap().mod_revision, 3);
+    });
+}
+
+#[test]
+fn a_lagging_member_refuses_a_revision_that_it_has_not_applied() {
+    run(async |cluster, kv| {
+        put(&cluster, "a", "1");
+        kv.inject(Fault::StaleRead);
+        let request = RangeRequest { revision: 2, serializable: true, ..RangeRequest::key("a") };
+        assert_eq!(kv.range(request).await, Err(SimError::Refused(MemoryError::FutureRevision)));
+    });
+}
+
 #[test]
 fn a_dropped_call_is_applied_only_if_it_was_polled() {
     run(async |cluster, kv| {
@@ -214,6 +240,39 @@ fn a_failure_names_the_client_and_replays_from_its_schedule() {
     assert!(failure.reason.starts_with(&format!("alice panicked at {}", file!())), "{failure}");
     assert_eq!(failure.trace.len(), 1, "{failure}");
     assert_eq!(Simulation::new().run(&failure.schedule, test).unwrap_err().to_string(), failure.to_string());
+}
+
+#[test]
+fn a_panic_before_the_test_returns_its_future_is_a_failure() {
+    let test = |_: Cluster| -> future::Ready<()> { panic!("in the setup") };
+    let failure = Simulation::new().find_failure(test).unwrap();
+    assert!(failure.reason.contains("in the setup"), "{failure}");
+}
+
+#[test]
+fn settle_does_not_wait_for_a_distant_timer() {
+    let test = async |cluster: Cluster| {
+        let _hourly_job = cluster.spawn("hourly job", async |kv| kv.sleep(Duration::from_secs(3600)).await);
+        let start = cluster.kv().now();
+        cluster.settle().await;
+        assert_eq!(cluster.kv().now() - start, Duration::from_secs(60));
+    };
+    Simulation::new().run(&Schedule::default(), test).unwrap();
+}
+
+#[test]
+fn settle_waits_for_long_leases_that_are_granted_meanwhile() {
+    let register = async |kv: SimKv| {
+        let lease = kv.grant(300).await.unwrap();
+        kv.txn(txn(PutRequest::new(lease.to_string(), "").with_lease(lease))).await.unwrap();
+    };
+    let test = async |cluster: Cluster| {
+        let _clients = ["alice", "bob"].map(|name| cluster.spawn(name, register));
+        cluster.settle().await;
+        assert_eq!(cluster.get_prefix(""), []);
+    };
+    let trace = Simulation::new().run(&Schedule::default(), test).unwrap();
+    assert!(trace.to_string().contains(r#"of bob, which deletes "2""#), "{trace}");
 }
 
 #[test]

@@ -70,10 +70,14 @@ fn holds(record: &Record, revisions: &[Keys]) -> bool {
                     || moments().any(|at| record.writes.iter().all(|key| same(at, key))))
         }
         Isolation::Serializable | Isolation::RepeatableReads => unchanged,
-        Isolation::ReadCommitted => record
-            .reads
-            .iter()
-            .all(|read| revisions[..=before].iter().any(|keys| all_as_at(std::slice::from_ref(read), keys))),
+        Isolation::ReadCommitted => {
+            // A commit without writes is an empty transaction, to which a lagging member may respond with a
+            // revision from before the reads.
+            let committed = if wrote == 0 { revisions } else { &revisions[..=before] };
+            let was_committed =
+                |read| committed.iter().any(|keys| all_as_at(std::slice::from_ref(read), keys));
+            record.reads.iter().all(was_committed)
+        }
     }
 }
 
