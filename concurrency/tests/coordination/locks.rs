@@ -160,7 +160,13 @@ fn an_observer_ends_up_with_the_last_leaders_value() {
     Simulation::new().without(Fault::Crash).cases(500).check(async |cluster| {
         let observer = cluster.spawn("observer", async |kv| {
             let mut values = Election::new(&Session::detached(kv, 0), "e").observe();
-            while !values.next().await.is_ok_and(|proclamation| proclamation.kv.value == "last") {}
+            loop {
+                match values.next().await {
+                    Ok(proclamation) if proclamation.kv.value == "last" => return,
+                    Ok(_) => {}
+                    Err(error) => assert_eq!(error, Error::Store(SimError::Unavailable)),
+                }
+            }
         });
         for (key, value) in [("e/1", "first"), ("e/2", "waiting"), ("e/2", "last")] {
             cluster.sleep(ms(3)).await;
