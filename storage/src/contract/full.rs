@@ -70,6 +70,11 @@ fn batch(n: u64, records: u64) -> Batch {
     batch
 }
 
+/// Alternates between synced and buffered commits.
+fn alternating(batch_number: u64) -> Durability {
+    if batch_number.is_multiple_of(2) { Durability::Synced } else { Durability::Buffered }
+}
+
 /// Commits batches from number `first` on until one is refused, and returns the number of that batch. Returns
 /// `None` if the engine has accepted far more than fits on a small disk.
 fn commit_until_full<S: Subject>(
@@ -77,11 +82,11 @@ fn commit_until_full<S: Subject>(
     engine: &S::Engine,
     model: &mut Model,
     first: u64,
+    durability_of: fn(u64) -> Durability,
 ) -> Option<u64> {
     for n in first..(8 * DISK_BYTES).max(2 * subject.preallocated_bytes()) / BATCH_BYTES {
         let next = batch(n, 500);
-        let durability = if n % 2 == 0 { Durability::Synced } else { Durability::Buffered };
-        match engine.commit(&next, durability) {
+        match engine.commit(&next, durability_of(n)) {
             Ok(()) => model.apply(&next),
             Err(Error::Full(_)) => return Some(n),
             Err(error) => panic!("a full disk must be reported as Error::Full: {error}"),
@@ -105,7 +110,7 @@ pub(super) fn fill_up_during_backup<S: Subject>(subject: &S, dir: &Path) {
     let checkpoint = engine.checkpoint().expect("checkpoint");
     let backed_up = model.table(Table::Key).clone();
 
-    let refused = commit_until_full(subject, &engine, &mut model, 1).expect(NEVER_FULL);
+    let refused = commit_until_full(subject, &engine, &mut model, 1, alternating).expect(NEVER_FULL);
     Model::read(&engine).assert_is(&model, "after a refused batch beside a checkpoint");
     // An engine that has refused the batch before the disk was full may have a size limit of its own.
     let may_have_limit = oxetcd_space::free_bytes(dir).is_some_and(|free_bytes| free_bytes > 1 << 20);
@@ -141,12 +146,13 @@ pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path, limit: Limit) {
     report(STARTED);
     let engine = open_on_small_disk(subject, dir);
     let mut model = Model::new();
-    if let Some(refused) = commit_until_full(subject, &engine, &mut model, 0) {
+    if let Some(refused) = commit_until_full(subject, &engine, &mut model, 0, alternating) {
         assert!(refused > 4, "the engine is full after {refused} batches of 256 KiB; {SIZE_ADVICE}");
         Model::read(&engine).assert_is(&model, "after a refused batch");
         // The engine has to refuse a second batch just as cleanly. Its background work may have freed some space
-        // since the first refusal, so it may take a few more batches first.
-        commit_until_full(subject, &engine, &mut model, refused).expect(NEVER_FULL);
+        // since the first refusal, so it may take a few more batches first. These commits are synced, because
+        // the first refusal may have been that of a buffered commit.
+        commit_until_full(subject, &engine, &mut model, refused, |_| Durability::Synced).expect(NEVER_FULL);
         let found = engine.get(Table::Key, &[0; 16]).expect("get");
         assert!(
             found.as_ref() == model.table(Table::Key).get(&[0; 16][..]),

@@ -61,6 +61,8 @@ pub(super) fn checkpoints_do_not_count_as_in_use<S: Subject>(subject: &S) {
 pub(super) fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     let (_dir, engine) = open_new(subject);
     engine.defragment().expect("defragment without a record");
+    // Preallocated files cannot shrink, but they matter only as far as the engine counts them in its size.
+    let fixed_bytes = subject.preallocated_bytes().min(engine.size().expect("size").total_bytes);
     fill(&engine);
     let full = engine.size().expect("size");
     let mut batch = Batch::new();
@@ -74,7 +76,7 @@ pub(super) fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     let after = engine.size().expect("size");
     if subject.shrinks() {
         assert!(
-            after.total_bytes < full.total_bytes / 2 + subject.preallocated_bytes(),
+            after.total_bytes < (full.total_bytes + fixed_bytes) / 2,
             "with an eighth of the records left, a defragmentation has only gone from {full:?} to {after:?}; if \
              the engine keeps the default Engine::defragment, return false from Subject::shrinks"
         );

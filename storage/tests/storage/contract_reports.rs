@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use oxetcd_storage::{
     Batch, Checkpoint, Durability, Engine, Error, Memory, Result, Size, Table, Visit,
-    contract::{self, Subject, Waiver},
+    contract::{self, Child, Subject, Waiver},
 };
 use std::{
     fs::File,
@@ -11,6 +11,8 @@ use std::{
     panic::{UnwindSafe, catch_unwind},
     path::Path,
 };
+
+const JOURNAL_BYTES: u64 = 64 << 20;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Quirk {
@@ -20,6 +22,10 @@ enum Quirk {
     LeaksSmallRecords,
     /// Reports a journal of 64 MiB, whatever it stores.
     HasLargeJournal,
+    /// Reports the same journal, and never reports less than 4 MiB of records once it has any.
+    NeverShrinks,
+    /// Is full after five batches, but reports that correctly only for a buffered commit.
+    MisreportsFullSync,
 }
 
 /// An engine in memory with a quirk. It keeps the default `defragment`.
@@ -56,14 +62,26 @@ impl Engine for Quirky {
                     ops.iter().filter_map(|op| op.value.as_deref()).filter(|value| value.len() <= 100);
                 Ok((&self.leaked).write_all(&small.collect::<Vec<_>>().concat())?)
             }
+            (Quirk::MisreportsFullSync, _) if self.tables.size()?.in_use_bytes > 1_200_000 => {
+                match durability {
+                    Durability::Synced => {
+                        Err(Error::Engine { engine: "quirky", message: "planted".to_owned() })
+                    }
+                    _ => Err(Error::Full("planted".into())),
+                }
+            }
             _ => self.tables.commit(batch, durability),
         }
     }
 
     fn size(&self) -> Result<Size> {
         let size = self.tables.size()?;
-        let journal_bytes = if self.quirk == Quirk::HasLargeJournal { 64 << 20 } else { 0 };
-        Ok(Size { total_bytes: size.total_bytes + journal_bytes, ..size })
+        let total_bytes = match self.quirk {
+            Quirk::NeverShrinks if size.in_use_bytes > 0 => JOURNAL_BYTES + size.total_bytes.max(4 << 20),
+            Quirk::NeverShrinks | Quirk::HasLargeJournal => JOURNAL_BYTES + size.total_bytes,
+            _ => size.total_bytes,
+        };
+        Ok(Size { total_bytes, ..size })
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {
@@ -148,7 +166,35 @@ fn the_default_defragment_blocks_no_commit_and_is_told_to_declare_that_it_does_n
 fn a_subject_can_state_its_preallocated_size() {
     let subject = subject(Quirk::HasLargeJournal);
     assert_fails(|| contract::sizes_are_plausible(&subject), &["Subject::preallocated_bytes"]);
-    contract::sizes_are_plausible(&OnQuirky { preallocated_bytes: 64 << 20, ..subject });
+    contract::sizes_are_plausible(&OnQuirky { preallocated_bytes: JOURNAL_BYTES, ..subject });
+}
+
+#[test]
+fn preallocated_files_do_not_excuse_an_engine_from_shrinking() {
+    let with_journal = |quirk| OnQuirky { preallocated_bytes: JOURNAL_BYTES, ..subject(quirk) };
+    contract::defragmenting_keeps_and_shrinks(&with_journal(Quirk::HasLargeJournal));
+    assert_fails(
+        || contract::defragmenting_keeps_and_shrinks(&with_journal(Quirk::NeverShrinks)),
+        &["Subject::shrinks"],
+    );
+}
+
+#[test]
+fn a_synced_commit_is_always_tried_on_a_full_disk() {
+    let subject = subject(Quirk::MisreportsFullSync);
+    let child = Child::new(concat!(module_path!(), "::contract_external"));
+    assert_fails(
+        || contract::full_devices_refuse_whole_batches(&subject, &child),
+        &["a full disk must be reported as Error::Full"],
+    );
+}
+
+mod contract_external {
+    #[test]
+    #[ignore = "other tests run it in a process of its own"]
+    fn child() {
+        super::contract::child(&super::subject(super::Quirk::MisreportsFullSync));
+    }
 }
 
 #[test]
