@@ -49,6 +49,10 @@ pub(super) fn endpoints(matches: &Matches, targets: Targets<'_>) -> Result<Vec<S
                 && found.iter().any(|endpoint| Endpoint::parse(endpoint).needs_tls());
             return Ok(without_insecure(found, !keeps_to_tls));
         }
+        // The default endpoint may belong to another cluster, which must not get a context's credentials.
+        if matches.is_set(&global::CONTEXT) && !matches.is_set(&global::ENDPOINTS) {
+            return Err(Failure::new(exit::BAD_ARGS, "--discovery-srv found no usable endpoints"));
+        }
     }
     Ok(matches.list(&global::ENDPOINTS).iter().map(|endpoint| endpoint.trim().to_owned()).collect())
 }

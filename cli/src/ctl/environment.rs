@@ -27,6 +27,10 @@ pub(super) fn apply(
         flags.iter().filter(|flag| matches.is_set(flag)).map(|flag| flag.name).collect();
     for (name, value) in environment {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
+        // `--context` may override its variable, and the two have different effects, so they are not merged.
+        if name == super::context::VARIABLE {
+            continue;
+        }
         let value = value.into_vec();
         let flag = flags.iter().find(|flag| variable(flag.name) == name);
         match flag {

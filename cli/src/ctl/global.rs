@@ -4,6 +4,8 @@ use crate::args::{Flag, Kind};
 
 pub(super) static ENDPOINTS: Flag =
     Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "comma-separated endpoints");
+pub(super) static CONTEXT: Flag =
+    Flag::text("context", "", "name of the connection settings to use from ~/.config/etcdctl/contexts.yaml");
 pub(super) static DEBUG: Flag =
     Flag::switch("debug", "enable client debug logging, and print the effective settings");
 pub(super) static WRITE_OUT: Flag =
@@ -58,6 +60,7 @@ pub(super) static ALL: &[&Flag] = &[
     &CACERT,
     &CERT,
     &COMMAND_TIMEOUT,
+    &CONTEXT,
     &DEBUG,
     &DIAL_TIMEOUT,
     &DISCOVERY_SRV,

@@ -1,6 +1,7 @@
 //! etcdctl: its command tree.
 
 mod commands;
+mod context;
 mod discovery;
 mod environment;
 mod global;
@@ -8,6 +9,7 @@ mod password;
 mod session;
 
 pub(crate) use commands::{API_VERSION, VERSION_NUMBER, describe_spawn_error};
+pub(crate) use context::name_in_environment as context_in_environment;
 pub(crate) use discovery::discover;
 pub(crate) use password::{Prompt, ask as ask_password, resolve as resolve_password};
 pub(crate) use session::tls_connector;

@@ -1,6 +1,7 @@
 //! Builds clients from the global flags.
 
 use super::{
+    context,
     discovery::{self, Targets},
     environment, global,
     password::{self, Prompt},
@@ -44,7 +45,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Reads the settings: flags, environment, and perhaps a password.
+    /// Reads the settings: flags, environment, the selected context, and perhaps a password.
     ///
     /// # Errors
     /// When they conflict or are invalid.
@@ -88,8 +89,13 @@ impl Session {
         };
         let Invocation { path, matches, out, .. } = invocation;
         environment::apply(path, matches, std::env::vars_os(), known)?;
+        context::apply(matches)?;
         if matches.bool(&global::DEBUG) {
             for flag in global::ALL {
+                // Without a context, the list is the same as etcd's.
+                if flag.name == global::CONTEXT.name && !matches.is_set(flag) {
+                    continue;
+                }
                 let value = hide::shown_value(flag.name, &matches.value(flag).to_string());
                 errln!("{}={value}", environment::variable(flag.name));
             }

@@ -115,6 +115,11 @@ async fn begin(args: Vec<Vec<u8>>, out: &Output) -> Result<(), Failure> {
         out.write(help::text(&path).as_bytes());
         return Ok(());
     }
+    // Ignoring the variable would send the command to the default endpoints instead of the context's cluster.
+    if crate::ctl::context_in_environment().is_some() {
+        let message = "Error: ETCDCTL_API=2 does not support contexts; unset ETCDCTL_CONTEXT";
+        return Err(Failure::new(exit::BAD_ARGS, message));
+    }
     for flag in command.flags.iter().filter(|flag| own.is_set(flag)) {
         matches.set(flag, own.value(flag));
     }

@@ -6,6 +6,7 @@
 mod backlogs;
 mod browsing;
 mod container;
+mod contexts;
 mod convert;
 mod coordination;
 #[cfg(feature = "postgres")]

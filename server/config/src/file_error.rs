@@ -27,6 +27,8 @@ pub(super) enum Problem {
     Yaml(#[from] YamlError),
     #[error("expected a mapping of keys to values, found {kind}")]
     Root { kind: &'static str },
+    #[error("{0}")]
+    Shape(String),
     #[error("{key}: {source}")]
     Value { key: String, source: ConvertError },
     #[error("{key} is not supported: {why}")]

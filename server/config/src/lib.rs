@@ -36,6 +36,7 @@ mod peer_urls;
 mod raft;
 mod reference;
 mod secrets;
+mod sections;
 mod security;
 mod settings;
 mod storage;
@@ -74,6 +75,8 @@ pub use peer_urls::{DnsRetry, compare_peer_urls};
 pub use raft::RaftConfig;
 pub use reference::{reference, sample};
 pub use secrets::shown_arguments;
+#[doc(hidden)]
+pub use sections::{Section, decode_text, parse_sections};
 pub use security::{AuthConfig, SecurityConfig, TlsConfig, TlsOptions, TlsVersion};
 pub use storage::{AutoCompaction, StorageConfig};
 pub use subcommand::{Program, Run, SUBCOMMANDS, Subcommand};

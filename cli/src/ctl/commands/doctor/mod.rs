@@ -80,8 +80,12 @@ async fn examine(invocation: &mut Invocation) -> Result<Severity, Failure> {
         return Err(bad_args("doctor takes no arguments"));
     }
     // Before the environment is merged in: a remedy that repeated a variable as a flag would be refused.
-    let etcdctl = command_prefix(&invocation.matches);
+    let mut etcdctl = command_prefix(&invocation.matches);
     let session = Session::begin_extension(invocation)?;
+    // A remedy names its endpoints, so it gets the context's credentials only through the flag.
+    if invocation.matches.is_set(&global::CONTEXT) {
+        etcdctl += &format!(" --context={}", shell_word(&invocation.matches.text(&global::CONTEXT)));
+    }
     if !matches!(session.style.format, Format::Simple | Format::Json) {
         return Err(bad_args("doctor supports the output formats simple and json"));
     }

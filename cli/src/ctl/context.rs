@@ -1,0 +1,177 @@
+//! Contexts: named connection settings from a file, which supply the global flags that were not given.
+//!
+//! A context's credentials must not reach another cluster by accident. So every context names its endpoints,
+//! and a command that names its own endpoints uses a context only if `--context` selects it. A script that
+//! inherits `ETCDCTL_CONTEXT`, and names its endpoints, therefore runs as it would without the variable.
+
+use super::{environment, global};
+use crate::{
+    args::{Failure, Flag, Matches, Value},
+    exit,
+    go::{os_error, quote::quote},
+    remedy,
+};
+use oxetcd_config::{Section, decode_text, parse_sections};
+use std::{
+    env, fs,
+    os::unix::ffi::OsStringExt as _,
+    path::{Path, PathBuf},
+};
+
+/// The variable that selects a context if `--context` is not given.
+pub(super) const VARIABLE: &str = "ETCDCTL_CONTEXT";
+
+const KEYS: [&str; 6] = ["endpoints", "cacert", "cert", "key", "user", "password-file"];
+
+/// The name in [`VARIABLE`], unless the variable is unset or empty.
+pub(crate) fn name_in_environment() -> Option<String> {
+    env::var_os(VARIABLE).filter(|name| !name.is_empty()).map(|name| name.to_string_lossy().into_owned())
+}
+
+/// Adds the settings of the selected context to `matches`, which already holds the flags and the variables.
+/// Afterwards `--context` is set in `matches` if, and only if, a context is in use.
+pub(super) fn apply(matches: &mut Matches) -> Result<(), Failure> {
+    let has_endpoints =
+        matches.is_set(&global::ENDPOINTS) || !matches.bytes(&global::DISCOVERY_SRV).is_empty();
+    let name = match name_in_environment() {
+        _ if matches.is_set(&global::CONTEXT) => matches.text(&global::CONTEXT),
+        None => return Ok(()),
+        // Not even the CA applies: it would turn on TLS, and replace the system's trusted CAs.
+        Some(_) if has_endpoints => {
+            remedy::show(&format!("{VARIABLE} is ignored because endpoints are given; --context is not"));
+            return Ok(());
+        }
+        Some(name) => name,
+    };
+    let context = Context::load(&name)?;
+    matches.set(&global::CONTEXT, Value::Text(name.into_bytes()));
+
+    let endpoints = context.endpoints()?;
+    if has_endpoints {
+        warn_of_redirection(matches, &endpoints);
+    } else {
+        matches.set(&global::ENDPOINTS, Value::List(endpoints.into_iter().map(Vec::from).collect()));
+    }
+    for flag in [&global::CACERT, &global::CERT, &global::KEY] {
+        if let Some(path) = context.path(flag.name)?.filter(|_| !matches.is_set(flag)) {
+            matches.set(flag, Value::Text(path.into_os_string().into_vec()));
+        }
+    }
+    let Some(user) = context.value("user")? else { return Ok(()) };
+    if !matches.is_set(&global::USER) {
+        matches.set(&global::USER, Value::Text(user.into()));
+    }
+    // The password belongs to the context's user, and is never sent in the name of another user.
+    let needs_password = matches.bytes(&global::USER) == user.as_bytes()
+        && !matches.is_set(&global::PASSWORD)
+        && matches.bytes(&global::AUTH_JWT_TOKEN).is_empty();
+    if let Some(path) = context.path("password-file")?.filter(|_| needs_password) {
+        matches.set(&global::PASSWORD, Value::Text(read_password(&path)?.into_bytes()));
+    }
+    Ok(())
+}
+
+/// Warns if a variable sends the command to other endpoints than those of the context. Unlike a flag, the
+/// variable may have been exported long ago, for another cluster.
+fn warn_of_redirection(matches: &Matches, endpoints: &[&str]) {
+    let warn_if_exported = |flag: &Flag| {
+        let variable = environment::variable(flag.name);
+        if env::var_os(&variable).is_some_and(|value| !value.is_empty()) {
+            let name = quote(matches.bytes(&global::CONTEXT));
+            errln!("Warning: {variable} overrides the endpoints of context {name}");
+        }
+    };
+    warn_if_exported(&global::DISCOVERY_SRV);
+    if !matches.list(&global::ENDPOINTS).iter().all(|given| endpoints.contains(&given.trim())) {
+        warn_if_exported(&global::ENDPOINTS);
+    }
+}
+
+/// One context of the file.
+struct Context {
+    file: PathBuf,
+    name: String,
+    settings: Section,
+}
+
+impl Context {
+    fn load(name: &str) -> Result<Self, Failure> {
+        // The XDG specification says to ignore a relative path.
+        let directory = env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+        let directory = match directory {
+            Some(directory) => directory,
+            None => home()?.join(".config"),
+        };
+        let file = directory.join("etcdctl/contexts.yaml");
+        let content = read(&file, "the contexts")?;
+        let mut contexts = parse_sections(&content, &file.to_string_lossy()).map_err(bad_args)?;
+        let Some(settings) = contexts.remove(name) else {
+            let names: Vec<_> = contexts.into_keys().collect();
+            let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+            return Err(bad_args(format!("unknown context {}; {} has {known}", quote(name), file.display())));
+        };
+        let context = Context { file, name: name.to_owned(), settings };
+        if let Some(key) = context.settings.keys().find(|key| !KEYS.contains(&key.as_str())) {
+            let problem = format!("unknown key {}; the keys are {}", quote(key), KEYS.join(", "));
+            return Err(context.invalid(&problem));
+        }
+        if context.settings.contains_key("password-file") && !context.settings.contains_key("user") {
+            return Err(context.invalid("password-file needs a user"));
+        }
+        Ok(context)
+    }
+
+    /// The endpoints, which the file gives as a list or separated by commas.
+    fn endpoints(&self) -> Result<Vec<&str>, Failure> {
+        let items = self.settings.get("endpoints").into_iter().flatten().flat_map(|item| item.split(','));
+        let endpoints: Vec<_> = items.map(str::trim).filter(|endpoint| !endpoint.is_empty()).collect();
+        if endpoints.is_empty() { Err(self.invalid("endpoints are required")) } else { Ok(endpoints) }
+    }
+
+    fn value(&self, key: &str) -> Result<Option<&str>, Failure> {
+        match self.settings.get(key).map(Vec::as_slice) {
+            None => Ok(None),
+            Some([value]) => Ok(Some(value)),
+            Some(_) => Err(self.invalid(&format!("{key} takes one value, not a list"))),
+        }
+    }
+
+    /// The path under `key`. A relative path starts at the file's directory, so that a context means the same
+    /// in every working directory.
+    fn path(&self, key: &str) -> Result<Option<PathBuf>, Failure> {
+        let Some(path) = self.value(key)? else { return Ok(None) };
+        Ok(Some(match path.strip_prefix("~/") {
+            Some(below_home) => home()?.join(below_home),
+            None => self.file.with_file_name("").join(path),
+        }))
+    }
+
+    fn invalid(&self, problem: &str) -> Failure {
+        bad_args(format!("{}: context {}: {problem}", self.file.display(), quote(&self.name)))
+    }
+}
+
+fn home() -> Result<PathBuf, Failure> {
+    let home = env::home_dir().filter(|path| path.is_absolute());
+    home.ok_or_else(|| bad_args("a context needs the home directory; set HOME to its absolute path"))
+}
+
+/// Reads a password file, without its byte order mark and its line ending.
+fn read_password(path: &Path) -> Result<String, Failure> {
+    let text = decode_text(&read(path, "the password")?, &path.to_string_lossy()).map_err(bad_args)?;
+    let password = text.trim_end_matches(['\r', '\n']);
+    if password.is_empty() || password.contains('\n') {
+        return Err(bad_args(format!("{}: expected one line with the password", path.display())));
+    }
+    Ok(password.to_owned())
+}
+
+fn read(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
+    fs::read(path).map_err(|error| {
+        bad_args(format!("cannot read {what} from {}: {}", path.display(), os_error(&error)))
+    })
+}
+
+fn bad_args(message: impl ToString) -> Failure {
+    Failure::new(exit::BAD_ARGS, message)
+}
