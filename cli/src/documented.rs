@@ -1,8 +1,8 @@
-//! Generates the flag tables of docs/commands.md from the help texts, and checks that it names every command.
+//! Generates docs/commands.md from the commands' definitions, and checks that it names every command.
 //!
-//! In that file a heading names a command, and the table below it lists its flags. Prose and the column of differences are
-//! written by hand; `OXETCD_BLESS=1` rewrites the rest. The test in `xtask/src/compat/coverage.rs` takes its
-//! list of commands and flags from there, so that it need not know this crate.
+//! In that file a heading names a command. Its description, synopsis, example and flags are generated with
+//! `OXETCD_BLESS=1`; the prose and the column of differences are written by hand. xtask reads the file to
+//! check that every command and flag is tested, and that those which etcd lacks are marked.
 
 use crate::{
     args::{Command, Flag},
@@ -12,7 +12,7 @@ use crate::{
 };
 use std::{collections::BTreeMap, env, fs};
 
-/// `name` is the command's own, with those above it.
+/// Adds `command`, whose full name is `name`, and all its subcommands to `found`.
 fn walk(name: &str, command: &'static Command, found: &mut BTreeMap<String, &'static Command>) {
     found.insert(name.to_owned(), command);
     for child in command.commands {
@@ -57,12 +57,30 @@ fn table(command: &Command, old: &str) -> String {
     table
 }
 
-/// Regenerates the section of `command`: its heading, what it does, the prose, and its flags.
-fn section(command: &Command, old: &str) -> String {
+/// The synopsis and the example of a command that has a handler.
+fn usage(name: &str, command: &Command) -> String {
+    let typed = name.replace("etcdctl2", "ETCDCTL_API=2 etcdctl");
+    let synopsis = format!("{typed} {}", command.usage);
+    let mut example = command.example.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    // A command that needs no input is its own example.
+    if example.is_empty() {
+        let needs_flag = command.flags.iter().any(|flag| flag.help.contains("(required"));
+        assert!(!command.usage.contains('<') && !needs_flag, "{name} needs an example");
+        example = format!("{typed} {}", command.choices.first().unwrap_or(&""));
+    }
+    assert!(example.contains(&typed), "the example of {name} does not call it");
+    format!("Usage: `{}`\n\n```sh\n{}\n```", synopsis.trim_end(), example.trim_end())
+}
+
+/// Regenerates the section of `command`, and keeps the heading and the prose of the `old` one.
+fn section(name: &str, command: &Command, old: &str) -> String {
     let (tables, mut blocks): (Vec<_>, Vec<_>) =
         old.trim().split("\n\n").map(str::to_owned).partition(|block| block.starts_with("| flag |"));
-    blocks.retain(|block| !block.starts_with("> "));
+    blocks.retain(|block| !["> ", "Usage: ", "```sh"].iter().any(|generated| block.starts_with(generated)));
     blocks.insert(1, format!("> {}", escape(command.about)));
+    if command.run.is_some() && command.commands.is_empty() {
+        blocks.insert(2, usage(name, command));
+    }
     if command.flags.len() + command.shared_flags.len() > 0 {
         blocks.push(table(command, tables.first().map_or("", String::as_str)));
     }
@@ -74,14 +92,14 @@ fn the_documentation_describes_every_command_and_flag_and_no_other() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/commands.md");
     let text = fs::read_to_string(path).expect("docs/commands.md can be read");
     let mut commands = BTreeMap::new();
-    // Two programs are called etcdctl: with ETCDCTL_API=2 it is another one.
+    // `etcdctl2` stands for etcdctl with ETCDCTL_API=2, which has different commands.
     for (name, root) in [("etcdctl", &ETCDCTL), ("etcdutl", &ETCDUTL), ("etcdctl2", &ETCDCTL2)] {
         walk(name, root, &mut commands);
     }
     let sections = text.split("\n#").map(|old| {
         let name = old.lines().next().unwrap_or_default().trim_start_matches(['#', ' ']);
         match commands.remove(name) {
-            Some(command) => section(command, old),
+            Some(command) => section(name, command, old),
             None if name.starts_with("etcd") => panic!("docs/commands.md names the unknown command {name}"),
             None => old.to_owned(),
         }

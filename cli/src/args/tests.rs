@@ -54,6 +54,9 @@ fn help_has_cobras_layout() {
 Usage:
   etcdctl lease timetolive <leaseID> [options] [flags]
 
+Examples:
+  etcdctl lease timetolive 694d77aa9e38260f --keys
+
 Flags:
   -h, --help   help for timetolive
       --keys   show the keys attached to the lease

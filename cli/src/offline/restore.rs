@@ -59,6 +59,7 @@ static PASSWORD_FILE: Flag = Flag::text("datastore-password-file", "", "file wit
 
 pub(crate) static RESTORE: Command = Command {
     usage: "<filename> --data-dir {output dir} [options]",
+    example: "  etcdutl snapshot restore backup.db --data-dir restored",
     flags: &[
         &BACKEND,
         &BUMP_REVISION,

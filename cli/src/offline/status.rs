@@ -12,6 +12,7 @@ use std::{ops::ControlFlow, path::Path};
 
 pub(crate) static STATUS: Command = Command {
     usage: "<filename>",
+    example: "  etcdutl snapshot status backup.db -w table",
     long: "Verifies a snapshot, and prints its hash, latest revision, number of keys, size, and storage version \
            (which etcd writes since 3.6).",
     run: Some(|invocation| Box::pin(async { run(invocation, Release::Current) })),

@@ -13,6 +13,7 @@ static BACKEND: Flag =
 static DATA_DIR: Flag = Flag::text("data-dir", "", "data directory of a stopped member (required)");
 
 pub(super) static CONVERT: Command = Command {
+    example: "  etcdutl convert --data-dir /var/lib/etcd --backend lmdb",
     flags: &[&BACKEND, &DATA_DIR],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("convert", "Converts a stopped member's data to another storage engine")

@@ -9,6 +9,7 @@ use crate::{
 static DATA_DIR: Flag = Flag::text("data-dir", "", "data directory of a stopped member (required)");
 
 pub(super) static DEFRAG: Command = Command {
+    example: "  etcdutl defrag --data-dir /var/lib/etcd",
     flags: &[&DATA_DIR],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("defrag", "Defragments a stopped member's database")

@@ -13,6 +13,7 @@ static REV: Flag = Flag::int("rev", "last revision to hash (default: the latest)
 
 pub(super) static HASHKV: Command = Command {
     usage: "<filename>",
+    example: "  etcdutl hashkv backup.db",
     long: "Prints the hash of the key-value history in a database file, or in the data directory of a stopped member.",
     flags: &[&REV],
     run: Some(|invocation| Box::pin(run(invocation))),

@@ -21,6 +21,7 @@ static FORCE: Flag =
 const OLDEST: (u64, u64) = (3, 5);
 
 pub(super) static MIGRATE: Command = Command {
+    example: "  etcdutl migrate --data-dir /var/lib/etcd --target-version 3.6",
     flags: &[&DATA_DIR, &FORCE, &TARGET_VERSION],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("migrate", "Migrates a stopped member's data to another storage version")

@@ -33,6 +33,7 @@ static DRY_RUN: Flag =
     Flag::switch("dry-run", "only report what would be lost (required; there is no other mode)");
 
 pub(super) static RECOVER: Command = Command {
+    example: "  etcdutl recover --dry-run --data-dir m1.etcd --data-dir m2.etcd",
     long: "Reads the logs of the surviving members of a cluster that has lost its quorum, and prints for each which \
            entries would be lost by restarting it with `etcd --force-new-cluster`. Modifies nothing. The official \
            etcdutl has no such command.",

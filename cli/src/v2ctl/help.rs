@@ -19,6 +19,9 @@ pub(super) fn text(path: &[&'static Command]) -> String {
     if !command.long.is_empty() {
         let _ = writeln!(text, "\nDESCRIPTION:\n   {}", command.long);
     }
+    if !command.example.is_empty() {
+        let _ = writeln!(text, "\nEXAMPLE:\n {}", command.example);
+    }
     let width = command.commands.iter().map(|child| child.name.len()).max().unwrap_or(0);
     if width > 0 {
         text.push_str("\nCOMMANDS:\n");

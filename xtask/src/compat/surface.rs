@@ -48,6 +48,7 @@ const UNSTEADY: &str = "^process_|^os_|_bucket|seconds_sum|slow|pending|inflight
 
 /// Compares the servers in two directories.
 pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
+    check_marks(official)?;
     let (official, ours, dir) = (official.join("etcd"), ours.join("etcd"), tempfile::tempdir()?);
     // Our metrics must change because of the workload, not of a timer that fires during it on a slow machine.
     let no_timer = ["--backend-batch-interval=1h"];
@@ -82,6 +83,25 @@ fn flags(official: &Path, ours: &Path) -> Result<Vec<String>> {
         }
     }
     Ok(differences)
+}
+
+/// Checks that docs/commands.md marks exactly the commands and flags that the binaries in `official` lack.
+fn check_marks(official: &Path) -> Result<()> {
+    let page = fs::read_to_string(paths::root().join("docs/commands.md"))?;
+    for section in page.split("\n#") {
+        let name = section.lines().next().unwrap_or_default().trim_start_matches(['#', ' ']);
+        let words: Vec<_> = name.split(' ').collect();
+        let [binary @ ("etcdctl" | "etcdutl"), command @ ..] = &words[..] else { continue };
+        let help = |flag| printed(&official.join(binary), &[command, &["--help", flag]].concat());
+        let has_command = help("--help")?.contains(&format!("Usage:\n  {name} "));
+        ensure!(has_command != section.contains("**Not in etcd"), "docs/commands.md mismarks {name}");
+        for row in section.lines().filter(|row| has_command && row.starts_with("| `--")) {
+            let flag = row.split('`').nth(1).unwrap_or_default();
+            let lacks_flag = help(flag)?.contains("unknown flag");
+            ensure!(lacks_flag == row.contains("| not in etcd"), "docs/commands.md mismarks {name} {flag}");
+        }
+    }
+    Ok(())
 }
 
 fn send(to: SocketAddr, method: &str, path: &str, body: &str) -> Result<Streamed> {

@@ -13,6 +13,7 @@ static PHYSICAL: Flag = Flag::switch("physical", "wait until the old revisions a
 
 pub(super) static COMPACTION: Command = Command {
     usage: "[options] <revision>",
+    example: "  etcdctl compaction 1234",
     group: Some(KEY_VALUE),
     flags: &[&PHYSICAL],
     run: Some(|invocation| Box::pin(run(invocation))),

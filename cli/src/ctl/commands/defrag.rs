@@ -18,6 +18,7 @@ static DATA_DIR: Flag =
     Flag::text("data-dir", "", "deprecated: data directory of a stopped member, as in `etcdutl defrag`");
 
 pub(super) static DEFRAG: Command = Command {
+    example: "  etcdctl defrag --cluster --command-timeout 10m",
     group: Some(MAINTENANCE),
     flags: &[&DATA_DIR],
     shared_flags: &[&CLUSTER],

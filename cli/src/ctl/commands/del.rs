@@ -20,6 +20,7 @@ static RANGE: Flag = Flag::switch("range", "delete a range without the confirmat
 
 pub(super) static DEL: Command = Command {
     usage: "[options] <key> [range_end]",
+    example: "  etcdctl del /app/name\n  etcdctl del /app/cache/ --prefix",
     group: Some(KEY_VALUE),
     flags: &[&FROM_KEY, &PREFIX, &PREV_KV, &RANGE],
     run: Some(|invocation| Box::pin(run(invocation))),

@@ -21,12 +21,14 @@ pub(super) static DOWNGRADE: Command = Command {
 
 static VALIDATE: Command = Command {
     usage: "<TARGET_VERSION>",
+    example: "  etcdctl downgrade validate 3.6",
     run: Some(|invocation| Box::pin(validate(invocation))),
     ..Command::new("validate", "Checks whether the cluster can be downgraded to a version")
 };
 
 static ENABLE: Command = Command {
     usage: "<TARGET_VERSION>",
+    example: "  etcdctl downgrade enable 3.6",
     run: Some(|invocation| Box::pin(enable(invocation))),
     ..Command::new("enable", "Starts a downgrade to a version")
 };

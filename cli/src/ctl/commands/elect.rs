@@ -18,6 +18,7 @@ const TTL_S: i64 = 60;
 
 pub(super) static ELECT: Command = Command {
     usage: "<election-name> [proposal]",
+    example: "  etcdctl elect scheduler node1\n  etcdctl elect scheduler --listen",
     group: Some(CONCURRENCY),
     long: "Campaigns with a proposal, prints it once elected, and leads until interrupted.
 With --listen, prints the proposal of each leader.",

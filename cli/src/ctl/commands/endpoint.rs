@@ -25,11 +25,13 @@ pub(super) static ENDPOINT: Command = Command {
 };
 
 static HEALTH: Command = Command {
+    example: "  etcdctl endpoint health --cluster",
     run: Some(|invocation| Box::pin(health(invocation))),
     ..Command::new("health", "Checks the health of each member in `--endpoints`")
 };
 
 static STATUS: Command = Command {
+    example: "  etcdctl endpoint status --cluster -w table",
     long: "Shows the status of members. The format \"simple\" prints a line of comma-separated values for each:
 endpoint, ID, version, storage version, db size, size in use, percentage not in use, quota, is leader, is learner,
 raft term, raft index, raft applied index, errors, downgrade target version, downgrade enabled.
@@ -39,6 +41,7 @@ raft term, raft index, raft applied index, errors, downgrade target version, dow
 };
 
 static HASH_KV: Command = Command {
+    example: "  etcdctl endpoint hashkv --cluster",
     shared_flags: &[&REV],
     run: Some(|invocation| Box::pin(hash_kv(invocation))),
     ..Command::new("hashkv", "Shows the hash of the key-value history of each member in `--endpoints`")

@@ -42,6 +42,7 @@ static STREAM: Flag = Flag::switch("stream", "stream the result in chunks (Range
 
 pub(super) static GET: Command = Command {
     usage: "[options] <key> [range_end]",
+    example: "  etcdctl get /app/name\n  etcdctl get /app/ --prefix --keys-only",
     group: Some(KEY_VALUE),
     flags: &[
         &CONSISTENCY,

@@ -26,18 +26,21 @@ pub(super) static LEASE: Command = Command {
 
 static GRANT: Command = Command {
     usage: "<ttl>",
+    example: "  etcdctl lease grant 60",
     run: Some(|invocation| Box::pin(grant(invocation))),
     ..Command::new("grant", "Grants a lease with a TTL of <ttl> seconds")
 };
 
 static REVOKE: Command = Command {
     usage: "<leaseID>",
+    example: "  etcdctl lease revoke 694d77aa9e38260f",
     run: Some(|invocation| Box::pin(revoke(invocation))),
     ..Command::new("revoke", "Revokes a lease and deletes its attached keys")
 };
 
 static TIME_TO_LIVE: Command = Command {
     usage: "<leaseID> [options]",
+    example: "  etcdctl lease timetolive 694d77aa9e38260f --keys",
     flags: &[&KEYS],
     run: Some(|invocation| Box::pin(time_to_live(invocation))),
     ..Command::new("timetolive", "Shows the remaining TTL of a lease")
@@ -50,6 +53,7 @@ static LIST: Command = Command {
 
 static KEEP_ALIVE: Command = Command {
     usage: "[options] <leaseID>",
+    example: "  etcdctl lease keep-alive 694d77aa9e38260f",
     flags: &[&ONCE],
     run: Some(|invocation| Box::pin(keep_alive(invocation))),
     ..Command::new("keep-alive", "Renews a lease until interrupted")

@@ -35,6 +35,7 @@ static TTL: Flag =
 
 pub(super) static LOCK: Command = Command {
     usage: "<lockname> [exec-command arg1 arg2 ...]",
+    example: "  etcdctl lock nightly-job -- sleep 5",
     group: Some(CONCURRENCY),
     long: "Acquires a named lock and holds it until interrupted.
 Given a command, runs it while holding the lock, and releases the lock when it exits. The command gets the lock's

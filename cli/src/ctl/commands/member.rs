@@ -29,6 +29,7 @@ pub(super) static MEMBER: Command = Command {
 
 static ADD: Command = Command {
     usage: "<memberName> [options]",
+    example: "  etcdctl member add m4 --learner --peer-urls http://10.0.0.4:2380",
     flags: &[&LEARNER, &NEW_PEER_URLS],
     run: Some(|invocation| Box::pin(add(invocation))),
     ..Command::new("add", "Adds a member to the cluster")
@@ -36,18 +37,21 @@ static ADD: Command = Command {
 
 static REMOVE: Command = Command {
     usage: "<memberID>",
+    example: "  etcdctl member remove 8e9e05c52164694d",
     run: Some(|invocation| Box::pin(remove(invocation))),
     ..Command::new("remove", "Removes a member from the cluster")
 };
 
 static UPDATE: Command = Command {
     usage: "<memberID> [options]",
+    example: "  etcdctl member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380",
     flags: &[&PEER_URLS],
     run: Some(|invocation| Box::pin(update(invocation))),
     ..Command::new("update", "Changes the peer URLs of a member")
 };
 
 static LIST: Command = Command {
+    example: "  etcdctl member list -w table",
     long: "Lists the members of the cluster. The format \"simple\" prints a line of comma-separated values for each:
 ID, status, name, peer addresses, client addresses, whether it is a learner.
 ",
@@ -58,6 +62,7 @@ ID, status, name, peer addresses, client addresses, whether it is a learner.
 
 static PROMOTE: Command = Command {
     usage: "<memberID>",
+    example: "  etcdctl member promote 8e9e05c52164694d",
     long: "Promotes a learner to a voting member. The learner must have caught up with the leader.\n",
     run: Some(|invocation| Box::pin(promote(invocation))),
     ..Command::new("promote", "Promotes a learner to a voting member")

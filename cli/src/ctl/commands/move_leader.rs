@@ -14,6 +14,7 @@ use oxetcd_client::Client;
 
 pub(super) static MOVE_LEADER: Command = Command {
     usage: "<transferee-member-id>",
+    example: "  etcdctl move-leader 8e9e05c52164694d",
     group: Some(MAINTENANCE),
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("move-leader", "Transfers leadership to another member")

@@ -15,6 +15,7 @@ static PREV_KV: Flag = Flag::switch("prev-kv", "print the previous key-value pai
 
 pub(super) static PUT: Command = Command {
     usage: "[options] <key> <value> (<value> can also be given from stdin)",
+    example: "  etcdctl put /app/name shop\n  etcdctl put /app/config < config.json",
     long: "
 Writes a key.
 

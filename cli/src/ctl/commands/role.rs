@@ -33,18 +33,21 @@ pub(super) static ROLE: Command = Command {
 
 static ADD: Command = Command {
     usage: "<role name>",
+    example: "  etcdctl role add app",
     run: Some(|invocation| Box::pin(add(invocation))),
     ..Command::new("add", "Adds a role")
 };
 
 static DELETE: Command = Command {
     usage: "<role name>",
+    example: "  etcdctl role delete app",
     run: Some(|invocation| Box::pin(delete(invocation))),
     ..Command::new("delete", "Deletes a role")
 };
 
 static GET: Command = Command {
     usage: "<role name>",
+    example: "  etcdctl role get app",
     run: Some(|invocation| Box::pin(get(invocation))),
     ..Command::new("get", "Shows a role's permissions")
 };
@@ -54,6 +57,7 @@ static LIST: Command =
 
 static GRANT_PERMISSION: Command = Command {
     usage: "[options] <role name> <permission type> <key> [endkey]",
+    example: "  etcdctl role grant-permission app readwrite /app/ --prefix",
     flags: &[&GRANT_FROM_KEY, &GRANT_PREFIX],
     run: Some(|invocation| Box::pin(grant_permission(invocation))),
     ..Command::new("grant-permission", "Grants a key permission to a role")
@@ -61,6 +65,7 @@ static GRANT_PERMISSION: Command = Command {
 
 static REVOKE_PERMISSION: Command = Command {
     usage: "<role name> <key> [endkey]",
+    example: "  etcdctl role revoke-permission app /app/ --prefix",
     flags: &[&REVOKE_FROM_KEY, &REVOKE_PREFIX],
     run: Some(|invocation| Box::pin(revoke_permission(invocation))),
     ..Command::new("revoke-permission", "Revokes a key permission from a role")

@@ -30,17 +30,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 /// How long a finished download waits to learn whether the member has a leader.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
-const EXAMPLES: &str = "  # A snapshot of the member on this machine
-  etcdctl snapshot save /backup/etcd-snapshot.db
-
-  # A snapshot of another member
-  etcdctl snapshot save --endpoints=127.0.0.1:3000 /backup/etcd-snapshot.db
-
-  # With a user and a password
-  etcdctl --user=root --password=password123 snapshot save /backup/etcd-snapshot.db
-
-  # With the time in its name
-  etcdctl snapshot save /backup/etcd_$(date +%Y%m%d_%H%M%S).db";
+const EXAMPLES: &str = "  etcdctl snapshot save backup.db
+  etcdctl snapshot save --endpoints http://10.0.0.2:2379 etcd-$(date +%Y%m%d-%H%M%S).db";
 
 pub(super) static SNAPSHOT: Command = Command {
     group: Some(MAINTENANCE),
@@ -58,6 +49,7 @@ static SAVE: Command = Command {
 
 // As in etcd 3.5, these two accept the global flags and read no `ETCDCTL_` variables.
 static RESTORE: Command = Command {
+    example: "  etcdctl snapshot restore backup.db --data-dir restored",
     about: "Deprecated: use `etcdutl snapshot restore`. Restores a snapshot to a data directory",
     run: Some(|invocation| {
         deprecated("snapshot restore");
@@ -68,6 +60,7 @@ static RESTORE: Command = Command {
 
 static STATUS: Command = Command {
     usage: "<filename>",
+    example: "  etcdctl snapshot status backup.db",
     long: "Verifies a snapshot, and prints its hash, latest revision, number of records and size as etcd 3.5 does.",
     run: Some(|invocation| {
         deprecated("snapshot status");

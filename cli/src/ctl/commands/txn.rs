@@ -28,6 +28,7 @@ static INTERACTIVE: Flag = Flag::switch("interactive", "prompt for each part").s
 
 pub(super) static TXN: Command = Command {
     usage: "[options]",
+    example: r#"  printf '%s\n' 'value("/app/name") = "shop"' '' 'put /app/name store' '' 'get /app/name' '' | etcdctl txn"#,
     long: "Reads a transaction from standard input and applies it atomically.
 
 A transaction has three parts, each ended by a blank line:

@@ -34,6 +34,7 @@ pub(super) static USER: Command = Command {
 
 static ADD: Command = Command {
     usage: "<user name or user:password> [options]",
+    example: "  etcdctl user add alice",
     flags: &[&INTERACTIVE, &NEW_USER_PASSWORD, &NO_PASSWORD],
     run: Some(|invocation| Box::pin(add(invocation))),
     ..Command::new("add", "Adds a user")
@@ -41,12 +42,14 @@ static ADD: Command = Command {
 
 static DELETE: Command = Command {
     usage: "<user name>",
+    example: "  etcdctl user delete alice",
     run: Some(|invocation| Box::pin(delete(invocation))),
     ..Command::new("delete", "Deletes a user")
 };
 
 static GET: Command = Command {
     usage: "<user name> [options]",
+    example: "  etcdctl user get alice --detail",
     flags: &[&DETAIL],
     run: Some(|invocation| Box::pin(get(invocation))),
     ..Command::new("get", "Shows the roles of a user")
@@ -57,6 +60,7 @@ static LIST: Command =
 
 static PASSWD: Command = Command {
     usage: "<user name> [options]",
+    example: "  etcdctl user passwd alice",
     flags: &[&INTERACTIVE],
     run: Some(|invocation| Box::pin(passwd(invocation))),
     ..Command::new("passwd", "Changes the password of a user")
@@ -64,12 +68,14 @@ static PASSWD: Command = Command {
 
 static GRANT_ROLE: Command = Command {
     usage: "<user name> <role name>",
+    example: "  etcdctl user grant-role alice app",
     run: Some(|invocation| Box::pin(grant_role(invocation))),
     ..Command::new("grant-role", "Grants a role to a user")
 };
 
 static REVOKE_ROLE: Command = Command {
     usage: "<user name> <role name>",
+    example: "  etcdctl user revoke-role alice app",
     run: Some(|invocation| Box::pin(revoke_role(invocation))),
     ..Command::new("revoke-role", "Revokes a role from a user")
 };

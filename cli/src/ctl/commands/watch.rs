@@ -26,6 +26,7 @@ use tokio::sync::mpsc;
 
 pub(super) static WATCH: Command = Command {
     usage: "[options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
+    example: "  etcdctl watch /app/ --prefix\n  etcdctl watch /app/name -- sh -c 'echo $ETCD_WATCH_VALUE'",
     group: Some(KEY_VALUE),
     flags: FLAGS,
     run: Some(|invocation| Box::pin(run(invocation))),

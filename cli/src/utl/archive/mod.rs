@@ -39,6 +39,7 @@ pub(super) static ARCHIVE: Command = Command {
 
 static LIST: Command = Command {
     usage: "<url>",
+    example: "  etcdutl archive list file:///backup/etcd",
     flags: &[&HISTORY],
     run: Some(|invocation| Box::pin(list(invocation))),
     ..Command::new("list", "Shows the revisions and times that can be restored")
@@ -46,6 +47,7 @@ static LIST: Command = Command {
 
 static VERIFY: Command = Command {
     usage: "<url>",
+    example: "  etcdutl archive verify file:///backup/etcd",
     flags: &[&HISTORY, &IDENTITY],
     run: Some(|invocation| Box::pin(verify(invocation))),
     ..Command::new("verify", "Downloads all objects, and names those that are missing or damaged")

@@ -42,6 +42,7 @@ static COMMAND_TIMEOUT: Flag = Flag::new("command-timeout", Kind::Duration, "60s
 
 pub(super) static MIGRATE_V2: Command = Command {
     usage: "{--data-dir {dir} | --from {addresses}} [options]",
+    example: "  etcdutl migrate-v2 --from http://127.0.0.1:2379 --dry-run",
     long: "Copies the keys of the v2 API, which later etcd releases lack, into the v3 key space.
 
 Keys keep their names, including the leading slash, unless --dest-prefix is given. A key with a TTL gets a lease for

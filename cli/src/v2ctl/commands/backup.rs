@@ -17,6 +17,7 @@ static WITH_V3: Flag = Flag::switch("with-v3", "also copy the v3 data");
 
 pub(super) static BACKUP: Command = Command {
     usage: "--data-dir=... --backup-dir=...",
+    example: "  ETCDCTL_API=2 etcdctl backup --data-dir /var/lib/etcd --backup-dir backup.etcd --with-v3",
     long: "Copies the v2 keys, and optionally the v3 data, without the membership; ids are regenerated. Start a \
            cluster from the copy with `etcd --force-new-cluster`. To back up the v3 data of a running member, use \
            `etcdctl snapshot save`.",

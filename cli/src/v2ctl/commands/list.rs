@@ -19,6 +19,7 @@ static SLASHES: Flag = Flag::switch("p", "append a slash to directories");
 
 pub(super) static LS: Command = Command {
     usage: "[key]",
+    example: "  ETCDCTL_API=2 etcdctl ls /app --recursive",
     flags: &[&SORT, &RECURSIVE, &SLASHES, &QUORUM],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("ls", "lists a directory")

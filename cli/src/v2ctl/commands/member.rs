@@ -17,16 +17,19 @@ static LIST: Command = Command {
 };
 static ADD: Command = Command {
     usage: "<name> <peerURL>",
+    example: "  ETCDCTL_API=2 etcdctl member add m4 http://10.0.0.4:2380",
     run: Some(|invocation| Box::pin(add(invocation))),
     ..Command::new("add", "adds a member")
 };
 static REMOVE: Command = Command {
     usage: "<memberID>",
+    example: "  ETCDCTL_API=2 etcdctl member remove 8e9e05c52164694d",
     run: Some(|invocation| Box::pin(remove(invocation))),
     ..Command::new("remove", "removes a member")
 };
 static UPDATE: Command = Command {
     usage: "<memberID> <peerURLs>",
+    example: "  ETCDCTL_API=2 etcdctl member update 8e9e05c52164694d http://10.0.0.5:2380",
     run: Some(|invocation| Box::pin(update(invocation))),
     ..Command::new("update", "changes the peer URLs of a member")
 };

@@ -15,6 +15,7 @@ pub(super) static QUORUM: Flag = Flag::switch("quorum", "do a linearizable read 
 
 pub(super) static GET: Command = Command {
     usage: "<key>",
+    example: "  ETCDCTL_API=2 etcdctl get /app/name",
     flags: &[&SORT, &QUORUM],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("get", "shows the value of a key")

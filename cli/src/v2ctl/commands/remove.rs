@@ -16,12 +16,14 @@ static WITH_INDEX: Flag = Flag::int("with-index", "only if the key was modified 
 
 pub(super) static RM: Command = Command {
     usage: "<key>",
+    example: "  ETCDCTL_API=2 etcdctl rm /app/name",
     flags: &[&DIR, &RECURSIVE, &WITH_VALUE, &WITH_INDEX],
     run: Some(|invocation| Box::pin(remove(invocation, false))),
     ..Command::new("rm", "removes a key or a directory")
 };
 pub(super) static RMDIR: Command = Command {
     usage: "<key>",
+    example: "  ETCDCTL_API=2 etcdctl rmdir /app/jobs",
     run: Some(|invocation| Box::pin(remove(invocation, true))),
     ..Command::new("rmdir", "removes a key or an empty directory")
 };

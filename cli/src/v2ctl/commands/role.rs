@@ -20,11 +20,13 @@ pub(super) static ROLE: Command = Command {
 };
 static ADD: Command = Command {
     usage: "<role>",
+    example: "  ETCDCTL_API=2 etcdctl role add app",
     run: Some(|invocation| Box::pin(add(invocation))),
     ..Command::new("add", "adds a role")
 };
 static GET: Command = Command {
     usage: "<role>",
+    example: "  ETCDCTL_API=2 etcdctl role get app",
     run: Some(|invocation| Box::pin(get(invocation))),
     ..Command::new("get", "shows a role")
 };
@@ -32,17 +34,20 @@ static LIST: Command =
     Command { run: Some(|invocation| Box::pin(list(invocation))), ..Command::new("list", "lists the roles") };
 static REMOVE: Command = Command {
     usage: "<role>",
+    example: "  ETCDCTL_API=2 etcdctl role remove app",
     run: Some(|invocation| Box::pin(remove(invocation))),
     ..Command::new("remove", "removes a role")
 };
 static GRANT: Command = Command {
     usage: "<role>",
+    example: "  ETCDCTL_API=2 etcdctl role grant app --path '/app/*' --readwrite",
     flags: &[&PATH, &READ, &WRITE, &READ_WRITE, &RW],
     run: Some(|invocation| Box::pin(change(invocation, true))),
     ..Command::new("grant", "grants a role access to paths")
 };
 static REVOKE: Command = Command {
     usage: "<role>",
+    example: "  ETCDCTL_API=2 etcdctl role revoke app --path '/app/*' --write",
     flags: &[&PATH, &READ, &WRITE, &READ_WRITE, &RW],
     run: Some(|invocation| Box::pin(change(invocation, false))),
     ..Command::new("revoke", "revokes access to paths")

@@ -15,11 +15,13 @@ pub(super) static USER: Command = Command {
 };
 static ADD: Command = Command {
     usage: "<user>",
+    example: "  ETCDCTL_API=2 etcdctl user add alice",
     run: Some(|invocation| Box::pin(add(invocation))),
     ..Command::new("add", "adds a user")
 };
 static GET: Command = Command {
     usage: "<user>",
+    example: "  ETCDCTL_API=2 etcdctl user get alice",
     run: Some(|invocation| Box::pin(get(invocation))),
     ..Command::new("get", "shows a user")
 };
@@ -27,23 +29,27 @@ static LIST: Command =
     Command { run: Some(|invocation| Box::pin(list(invocation))), ..Command::new("list", "lists the users") };
 static REMOVE: Command = Command {
     usage: "<user>",
+    example: "  ETCDCTL_API=2 etcdctl user remove alice",
     run: Some(|invocation| Box::pin(remove(invocation))),
     ..Command::new("remove", "removes a user")
 };
 static GRANT: Command = Command {
     usage: "<user>",
+    example: "  ETCDCTL_API=2 etcdctl user grant alice --roles app",
     flags: &[&ROLES],
     run: Some(|invocation| Box::pin(change_roles(invocation, true))),
     ..Command::new("grant", "grants roles to a user")
 };
 static REVOKE: Command = Command {
     usage: "<user>",
+    example: "  ETCDCTL_API=2 etcdctl user revoke alice --roles app",
     flags: &[&ROLES],
     run: Some(|invocation| Box::pin(change_roles(invocation, false))),
     ..Command::new("revoke", "revokes roles from a user")
 };
 static PASSWD: Command = Command {
     usage: "<user>",
+    example: "  ETCDCTL_API=2 etcdctl user passwd alice",
     run: Some(|invocation| Box::pin(change_password(invocation))),
     ..Command::new("passwd", "changes the password of a user")
 };

@@ -20,12 +20,14 @@ static RECURSIVE: Flag = Flag::switch("recursive", "include the whole subtree").
 
 pub(super) static WATCH: Command = Command {
     usage: "<key>",
+    example: "  ETCDCTL_API=2 etcdctl watch /app --recursive --forever",
     flags: &[&FOREVER, &AFTER_INDEX, &RECURSIVE],
     run: Some(|invocation| Box::pin(watch(invocation))),
     ..Command::new("watch", "waits for a change of a key")
 };
 pub(super) static EXEC_WATCH: Command = Command {
     usage: "<key> <command> [args...]",
+    example: "  ETCDCTL_API=2 etcdctl exec-watch /app/name -- sh -c 'echo $ETCD_WATCH_VALUE'",
     flags: &[&AFTER_INDEX, &RECURSIVE],
     run: Some(|invocation| Box::pin(exec_watch(invocation))),
     ..Command::new("exec-watch", "runs a command for each change of a key")

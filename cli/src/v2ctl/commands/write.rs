@@ -18,6 +18,7 @@ static SWAP_WITH_INDEX: Flag = Flag::int("swap-with-index", "only if the key was
 
 pub(super) static SET: Command = Command {
     usage: "<key> <value>",
+    example: "  ETCDCTL_API=2 etcdctl set /app/name shop --ttl 60",
     long: "A value that begins with '-' is parsed as a flag, unless '--' precedes the key.",
     flags: &[&TTL, &SWAP_WITH_VALUE, &SWAP_WITH_INDEX],
     run: Some(|invocation| Box::pin(write(invocation, Exists::Any))),
@@ -25,30 +26,35 @@ pub(super) static SET: Command = Command {
 };
 pub(super) static MK: Command = Command {
     usage: "<key> <value>",
+    example: "  ETCDCTL_API=2 etcdctl mk /app/owner alice",
     flags: &[&IN_ORDER, &TTL],
     run: Some(|invocation| Box::pin(write(invocation, Exists::No))),
     ..Command::new("mk", "creates a key that must not exist")
 };
 pub(super) static UPDATE: Command = Command {
     usage: "<key> <value>",
+    example: "  ETCDCTL_API=2 etcdctl update /app/name store",
     flags: &[&TTL],
     run: Some(|invocation| Box::pin(write(invocation, Exists::Yes))),
     ..Command::new("update", "updates an existing key")
 };
 pub(super) static SETDIR: Command = Command {
     usage: "<key>",
+    example: "  ETCDCTL_API=2 etcdctl setdir /app/cache",
     flags: &[&TTL],
     run: Some(|invocation| Box::pin(write_directory(invocation, Exists::Any))),
     ..Command::new("setdir", "creates a directory, replacing any key of that name")
 };
 pub(super) static MKDIR: Command = Command {
     usage: "<key>",
+    example: "  ETCDCTL_API=2 etcdctl mkdir /app/jobs",
     flags: &[&TTL],
     run: Some(|invocation| Box::pin(write_directory(invocation, Exists::No))),
     ..Command::new("mkdir", "creates a directory that must not exist")
 };
 pub(super) static UPDATEDIR: Command = Command {
     usage: "<key>",
+    example: "  ETCDCTL_API=2 etcdctl updatedir /app/jobs --ttl 60",
     flags: &[&TTL],
     run: Some(|invocation| Box::pin(write_directory(invocation, Exists::Yes))),
     ..Command::new("updatedir", "changes the TTL of a directory")

@@ -13,6 +13,7 @@ static PREFIX: Flag =
 
 pub(super) static DATASCALE: Command = Command {
     usage: "[options]",
+    example: "  etcdctl check datascale --load s",
     long: "Writes keys, and reports the memory growth of the member at the first endpoint.",
     flags: &[&LOAD, &PREFIX, &AUTO_COMPACT, &AUTO_DEFRAG],
     run: Some(|invocation| Box::pin(run(invocation))),

@@ -17,6 +17,7 @@ static PREFIX: Flag =
 
 pub(super) static PERF: Command = Command {
     usage: "[options]",
+    example: "  etcdctl check perf --load s",
     flags: &[&LOAD, &PREFIX, &AUTO_COMPACT, &AUTO_DEFRAG],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("perf", "Checks the cluster's write throughput and latency")

@@ -57,6 +57,7 @@ static SCAN_LIMIT: Flag = Flag::new(
 );
 
 pub(super) static DOCTOR: Command = Command {
+    example: "  etcdctl doctor\n  etcdctl doctor --sample-time 1m -w json",
     group: Some(MAINTENANCE),
     long: "Examines all members of the cluster, also those of the official etcd from 3.5 on, and changes nothing. Findings \
            come worst first, each with its evidence and remedy. Exits with 0 (ok), 1 (warning), 2 (critical) or 3 \

@@ -63,6 +63,7 @@ static DEST_PASSWORD: Flag = Flag::text("dest-password", "", "password for the d
 
 pub(super) static MAKE_MIRROR: Command = Command {
     usage: "[options] <destination>",
+    example: "  etcdctl make-mirror --prefix /app/ http://10.0.1.1:2379",
     group: Some(UTILITY),
     flags: &[
         &PREFIX,

@@ -35,6 +35,7 @@ static ONCE: Flag = Flag::switch("once", "show one interval and exit (implied if
 
 pub(super) static TOP: Command = Command {
     usage: "[options] [prefix]",
+    example: "  etcdctl top --depth 2 --once",
     group: Some(UTILITY),
     long: "Shows key counts, sizes and write rates by prefix, for the keys under [prefix] or for all keys. It reads \
            all values once, then watches for changes. The official etcdctl has no such command.",
