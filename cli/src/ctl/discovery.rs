@@ -16,9 +16,10 @@ use oxetcd_client::{
 /// The endpoints that a command addresses.
 #[derive(Clone, Copy)]
 pub(crate) enum Targets<'a> {
-    /// Any one serves.
+    /// Any member can serve the command.
     Any,
-    /// It matters which: `--endpoints` overrides the records, and TLS flags hide none.
+    /// The command addresses particular members, so `--endpoints` overrides the SRV records, and TLS flags do
+    /// not hide the `http` records.
     Each,
     /// As `Each`, but if this flag is set the command lists the members, and the records override `--endpoints`.
     EachOrCluster(&'a Flag),

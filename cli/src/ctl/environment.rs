@@ -50,7 +50,8 @@ pub(super) fn apply(
             // Already used to select the API version.
             None if name == "ETCDCTL_API" => {}
             _ => {
-                // The value may be a password under any name. That it is empty explains why a flag's variable is unused.
+                // Any value may be a password, so it is hidden. An empty value is shown, because it explains why
+                // the variable of a known flag is ignored.
                 let variable = format!("{name}={}", if value.is_empty() { "" } else { HIDDEN });
                 tracing::warn!(environment_variable = variable, "unrecognized environment variable");
             }

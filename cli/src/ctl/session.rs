@@ -53,7 +53,7 @@ impl Session {
         Session::begin_for(invocation, Targets::Any)
     }
 
-    /// [`Session::begin`] for commands to which it matters which member serves them.
+    /// [`Session::begin`] for commands that address particular members.
     pub(crate) fn begin_for(invocation: &mut Invocation, targets: Targets<'_>) -> Result<Self, Failure> {
         let out = invocation.out.clone();
         Session::read(invocation, Some(Prompt::Stdio(&out)), targets)

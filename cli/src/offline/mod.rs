@@ -55,7 +55,7 @@ pub(crate) enum ReadError {
         "a majority of the voters had other data: either this member's data were found corrupt, or it has writes that the others \
          lack, because they were wiped, restored or rolled back. To use its data, delete {}", .finding.display()
     )]
-    Outvoted { finding: PathBuf },
+    Diverged { finding: PathBuf },
 }
 
 /// Refuses data that their member has found corrupt. They must not seed a new cluster, and a rewritten database could no longer be
@@ -63,10 +63,11 @@ pub(crate) enum ReadError {
 pub(crate) fn refuse_corrupt(snap_dir: &Path) -> Result<(), ReadError> {
     refuse_cache_mismatch(snap_dir)?;
     let finding = Finding::Outvoted.path(snap_dir);
-    if finding.exists() { Err(ReadError::Outvoted { finding }) } else { Ok(()) }
+    if finding.exists() { Err(ReadError::Diverged { finding }) } else { Ok(()) }
 }
 
-/// Refuses records that differ from their index cache. Unlike being outvoted, that proves damage.
+/// Refuses records that differ from their index cache. Unlike a divergence from the majority, that
+/// proves damage.
 pub(crate) fn refuse_cache_mismatch(snap_dir: &Path) -> Result<(), ReadError> {
     let finding = Finding::CacheMismatch.path(snap_dir);
     if finding.exists() { Err(ReadError::Corrupt { finding }) } else { Ok(()) }

@@ -171,7 +171,7 @@ async fn to_datastore(matches: &Matches) -> Result<(), Failure> {
         return Err(Failure::new(exit::BAD_ARGS, message));
     }
     #[cfg(not(feature = "postgres"))]
-    return Err(Failure::new(exit::BAD_FEATURE, "this program was built without the feature postgres"));
+    return Err(Failure::new(exit::BAD_FEATURE, "this binary was built without the feature postgres"));
     #[cfg(feature = "postgres")]
     super::restore_datastore::run(
         matches.arg(0).as_ref(),
@@ -192,7 +192,7 @@ fn log_step(what: &str, restore: &Restore) {
 /// The ID of the member `name`, and all members of the new cluster.
 fn members(initial: &str, name: &str, advertised: &str, token: &str) -> Result<(u64, Vec<Member>), Failure> {
     let advertised = parse_urls(advertised).map_err(failed)?;
-    let founders = founding_members(initial, name, &advertised).map_err(|error| match error {
+    let initial_members = founding_members(initial, name, &advertised).map_err(|error| match error {
         // etcdutl prints it without the server's prefix.
         ClusterError::Url(error) => failed(error),
         error => failed(error),
@@ -201,8 +201,12 @@ fn members(initial: &str, name: &str, advertised: &str, token: &str) -> Result<(
         let peer_urls: Vec<String> = urls.iter().map(Url::to_string).collect();
         Member { id: member_id(&peer_urls, token), name, peer_urls, ..Member::default() }
     };
-    let members: Vec<Member> = founders.into_iter().map(member).collect();
-    let me = members.iter().find(|member| member.name == name).expect("the founders include this member").id;
+    let members: Vec<Member> = initial_members.into_iter().map(member).collect();
+    let me = members
+        .iter()
+        .find(|member| member.name == name)
+        .expect("the initial members include this member")
+        .id;
     Ok((me, members))
 }
 

@@ -49,8 +49,11 @@ pub(crate) fn read(input: impl Read, options: Options, sink: &mut Sink<'_>) -> R
     // Unless the input has ended, `end` fails without consuming more than whitespace.
     while let Err(error) = parser.end() {
         is_empty = false;
-        let parsed =
-            if error.is_io() { Err(error) } else { Node(&mut reader, Place::Line).deserialize(&mut parser) };
+        let parsed = if error.is_io() {
+            Err(error)
+        } else {
+            ValueSeed(&mut reader, Place::Line).deserialize(&mut parser)
+        };
         parsed.map_err(|error| reader.explain(error))?;
     }
     if is_empty {
@@ -124,7 +127,7 @@ impl Reader<'_, '_> {
         let (allowance, is_data) = (&self.position.allowance, DATA_FIELDS.contains(&name));
         allowance.set(if is_data { self.max_value_bytes } else { MAX_OTHER_BYTES });
         let value = match name {
-            "kvs" => return map.next_value_seed(Node(self, Place::Kvs)).map(|()| Value::Null),
+            "kvs" => return map.next_value_seed(ValueSeed(self, Place::Kvs)).map(|()| Value::Null),
             _ if is_data => map.next_value_seed(Data(name)),
             _ => map.next_value(),
         };
@@ -159,9 +162,9 @@ impl Reader<'_, '_> {
 }
 
 /// An object, or an array of objects.
-struct Node<'r, 'a, 'b>(&'r mut Reader<'a, 'b>, Place);
+struct ValueSeed<'r, 'a, 'b>(&'r mut Reader<'a, 'b>, Place);
 
-impl<'de> DeserializeSeed<'de> for Node<'_, '_, '_> {
+impl<'de> DeserializeSeed<'de> for ValueSeed<'_, '_, '_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
@@ -169,7 +172,7 @@ impl<'de> DeserializeSeed<'de> for Node<'_, '_, '_> {
     }
 }
 
-impl<'de> Visitor<'de> for Node<'_, '_, '_> {
+impl<'de> Visitor<'de> for ValueSeed<'_, '_, '_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -177,13 +180,13 @@ impl<'de> Visitor<'de> for Node<'_, '_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        let Node(reader, place) = self;
+        let ValueSeed(reader, place) = self;
         reader.open_line = None;
         let outer = reader.contents.has_value.take();
         loop {
             let place =
                 if place == Place::Line && reader.contents.headers == 0 { Place::Array } else { place };
-            if list.next_element_seed(Node(reader, place))?.is_none() {
+            if list.next_element_seed(ValueSeed(reader, place))?.is_none() {
                 reader.contents.end_list(outer);
                 return Ok(());
             }
@@ -191,7 +194,7 @@ impl<'de> Visitor<'de> for Node<'_, '_, '_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let Node(reader, place) = self;
+        let ValueSeed(reader, place) = self;
         let (line, mut fields) = (reader.position.line.get(), Fields::default());
         reader.open_line = Some(line);
         while let Some(name) = map.next_key::<String>()? {

@@ -54,8 +54,8 @@ impl MemberState {
         self.survivor.data_dir.join("member/snap")
     }
 
-    /// Whether it has stopped because other voters had other data.
-    fn is_outvoted(&self) -> bool {
+    /// Whether the member stopped because its data differed from that of the majority.
+    fn has_diverged(&self) -> bool {
         let dir = self.snap_dir();
         let markers = [Marker::Disputed, Marker::Diverged, Marker::ConflictingLog];
         Finding::Outvoted.exists(&dir) || markers.iter().any(|marker| marker.exists(&dir))
@@ -96,7 +96,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         recovery.voters,
         members.len()
     ));
-    if members.iter().any(MemberState::is_outvoted) {
+    if members.iter().any(MemberState::has_diverged) {
         return show_histories(out, members);
     }
     out.line(if recovery.is_complete {
@@ -120,15 +120,15 @@ fn assess(members: &[MemberState]) -> Result<Recovery, Failure> {
     Recovery::assess(&survivors, &applied).map_err(failed)
 }
 
-/// Reports on outvoted members apart from the others, since equal indexes of two histories hold different entries.
+/// Reports on diverged members separately, because equal indexes of two histories hold different entries.
 fn show_histories(out: &Output, members: Vec<MemberState>) -> Result<(), Failure> {
     out.line(
-        "WARNING: a member was outvoted. It is either damaged, or has writes that the others lack, because they were wiped, \
+        "WARNING: a member has diverged from the majority. It is either damaged, or has writes that the others lack, because they were wiped, \
          restored or rolled back. Keep all data directories, and see \"A diverged member\" in docs/recovery.md",
     );
-    let (outvoted, others): (Vec<_>, Vec<_>) = members.into_iter().partition(MemberState::is_outvoted);
+    let (diverged, others): (Vec<_>, Vec<_>) = members.into_iter().partition(MemberState::has_diverged);
     for (side, name, opposite) in
-        [(outvoted, "outvoted", "the majority"), (others, "not outvoted", "an outvoted member")]
+        [(diverged, "diverged", "the majority"), (others, "not diverged", "a diverged member")]
     {
         if side.is_empty() {
             continue;

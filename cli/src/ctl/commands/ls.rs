@@ -21,7 +21,7 @@ use oxetcd_client::{Client, ErrorKind};
 static RECURSIVE: Flag =
     Flag::switch("recursive", "list the keys of all folders below the prefix").short('r');
 static REV: Flag = Flag::int("rev", "list the keys as they were at this revision");
-static SEPARATOR: Flag = Flag::text("separator", "/", "what ends the name of a folder");
+static SEPARATOR: Flag = Flag::text("separator", "/", "string that separates the levels of a key");
 
 pub(super) static LS: Command = Command {
     usage: "[options] [prefix]",

@@ -136,8 +136,9 @@ async fn warn_if_leaderless(client: &Client) {
 /// Whether `path` is a pipe or a device, which is written in place instead of being replaced. That includes
 /// `/dev/stdout` redirected to a file.
 fn is_stream(path: &Path) -> bool {
-    let of_system =
-        ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|folder| path.starts_with(folder));
+    let of_system = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
+        .iter()
+        .any(|directory| path.starts_with(directory));
     fs::metadata(path).is_ok_and(|data| !data.is_dir() && (of_system || !data.is_file()))
 }
 

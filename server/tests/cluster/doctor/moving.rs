@@ -24,12 +24,12 @@ async fn different_values_and_a_closed_way_back() {
     let url = cluster.member(0).url();
     // These are true of any new or restarted cluster for a moment.
     let doctor = Doctor::at(&url).with(&["--move"]).after(&["cluster-version", "version", "hashes", "users"]);
-    doctor.awaiting("way back to etcd is open").finds(&[]).await;
+    doctor.awaiting("rollback to etcd is possible").finds(&[]).await;
     answered(&url, "PUT", "/v2/keys/a?value=1").await;
     cluster.member(1).terminate().await;
     damage(&cluster.member(1).data_dir());
     cluster.restart(1).await;
-    let report = doctor.awaiting("way back to etcd is closed").finds(&["hash-mismatch"]).await;
+    let report = doctor.awaiting("rollback to etcd is not possible").finds(&["hash-mismatch"]).await;
     report.assert_shows("hash-mismatch", "critical", "m1 has hash");
 }
 

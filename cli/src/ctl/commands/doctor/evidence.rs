@@ -154,7 +154,7 @@ pub(super) struct Evidence {
 }
 
 /// One member, with the samples from any of its URLs.
-pub(super) struct Node<'a> {
+pub(super) struct MemberState<'a> {
     pub(super) id: u64,
     /// `None` if the member list is unknown.
     pub(super) listed: Option<&'a Member>,
@@ -174,7 +174,7 @@ pub(super) fn is_same_address(one: &str, other: &str) -> bool {
     address(one) == address(other)
 }
 
-/// The id of the cluster that most of `samples` are of; the first such.
+/// The cluster id that most of `samples` report. In a tie, the first wins.
 pub(super) fn main_cluster<'a>(samples: impl Iterator<Item = &'a Sample>) -> Option<u64> {
     let ids: Vec<u64> = samples.filter_map(Sample::cluster_id).collect();
     ids.iter().rev().max_by_key(|id| ids.iter().filter(|other| other == id).count()).copied()
@@ -205,7 +205,7 @@ impl Evidence {
     }
 
     /// The members that were listed both times; without a list, those that answered.
-    pub(super) fn nodes(&self) -> Vec<Node<'_>> {
+    pub(super) fn nodes(&self) -> Vec<MemberState<'_>> {
         let Some([first, last]) = self.lists() else {
             let own = self.probes.iter().filter(|probe| !self.is_foreign(probe));
             let ids: BTreeSet<u64> = own.filter_map(|probe| probe.last.member_id()).collect();
@@ -213,11 +213,11 @@ impl Evidence {
         };
         let stayed = last.iter().filter(|member| first.iter().any(|earlier| earlier.id == member.id));
         let mut nodes: Vec<_> = stayed.map(|member| self.node(member.id, Some(member))).collect();
-        nodes.sort_by_key(Node::name);
+        nodes.sort_by_key(MemberState::name);
         nodes
     }
 
-    fn node<'a>(&'a self, id: u64, listed: Option<&'a Member>) -> Node<'a> {
+    fn node<'a>(&'a self, id: u64, listed: Option<&'a Member>) -> MemberState<'a> {
         let is_advertised = |probe: &Probe| {
             listed.iter().flat_map(|member| &member.client_ur_ls).any(|url| is_same_address(url, &probe.url))
         };
@@ -235,7 +235,7 @@ impl Evidence {
         let metrics =
             scraped.and_then(|at| Some([at.first.metrics.as_ref().ok()?, at.last.metrics.as_ref().ok()?]));
         let is_read_stuck = serving.is_some_and(|at| [at.first.read, at.last.read] == [Some(false); 2]);
-        Node {
+        MemberState {
             id,
             listed,
             url: serving.map(|probe| probe.url.as_str()),
@@ -247,7 +247,7 @@ impl Evidence {
     }
 }
 
-impl Node<'_> {
+impl MemberState<'_> {
     /// Its name, or its id if it has none yet.
     pub(super) fn name(&self) -> String {
         let named = self.listed.filter(|member| !member.name.is_empty());
@@ -269,7 +269,8 @@ impl Node<'_> {
         self.metrics?[1].value(name)
     }
 
-    /// A number that both the status and the metrics have. With users on and no quorum, only the metrics can be read.
+    /// A number that both the status and the metrics have. With authentication enabled and no
+    /// quorum, only the metrics can be read.
     fn either(&self, field: impl Fn(&StatusResponse) -> u64, metric: &str) -> Option<[u64; 2]> {
         let from_metrics = || Some(self.values(metric)?.map(|value| value as u64));
         self.status.map(|status| status.map(field)).or_else(from_metrics)
@@ -283,7 +284,7 @@ impl Node<'_> {
         self.either(|status| status.raft_applied_index, "etcd_server_proposals_applied_total")
     }
 
-    /// Whether it had no leader in both samples; one may fall into an ordinary election.
+    /// Whether the member had no leader in both samples. A single sample may fall into an ordinary election.
     pub(super) fn is_leaderless(&self) -> bool {
         self.either(|status| status.leader, "etcd_server_has_leader") == Some([0, 0])
     }

@@ -4,7 +4,7 @@
 //! below the compacted one. So the last compaction's hash is requested only where the metrics show that it exists.
 
 use super::{
-    evidence::{Node, ReadError, Reading, until},
+    evidence::{MemberState, ReadError, Reading, until},
     metrics::Metrics,
 };
 use oxetcd_api::etcdserverpb::{HashKvRequest, MemberListRequest};
@@ -19,7 +19,7 @@ const COMPACTIONS_ENDED: &str = "etcd_debugging_mvcc_db_compaction_total_duratio
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(120);
 /// A hash reads the whole database, which can take far longer than the command timeout.
 const HASH_TIMEOUT_MIN: Duration = Duration::from_secs(300);
-/// A compaction spoils a round of hashes, so one that does not agree is repeated.
+/// A concurrent compaction makes hashes incomparable, so a round with differing hashes is repeated.
 const HASH_ROUNDS: usize = 3;
 const HASH_PAUSE: Duration = Duration::from_secs(1);
 
@@ -29,7 +29,7 @@ pub(super) struct Hash {
     /// The compacted revision and the hashed one. Only hashes of the same span can be compared.
     pub(super) span: (i64, i64),
     pub(super) value: u32,
-    /// Whether a compaction has left it. It then says nothing of later revisions.
+    /// Whether the hash was cached by a compaction. Such a hash does not cover later revisions.
     pub(super) is_kept: bool,
 }
 
@@ -43,7 +43,7 @@ pub(super) enum Scans {
 
 /// The hashes in the order of `nodes`; none for a sole voter. `limit` is the command timeout.
 pub(super) async fn read(
-    nodes: &[Node<'_>],
+    nodes: &[MemberState<'_>],
     clients: &[Reading<Client>],
     scans: Scans,
     limit: Duration,
@@ -53,11 +53,12 @@ pub(super) async fn read(
     }
     let voters = Voters { nodes, clients, limit };
     let Scans::UpTo(limit_bytes) = scans else { return voters.scan().await };
-    let is_large =
-        |node: &Node| node.status.is_some_and(|[_, last]| last.db_size_in_use.unsigned_abs() > limit_bytes);
+    let is_large = |node: &MemberState| {
+        node.status.is_some_and(|[_, last]| last.db_size_in_use.unsigned_abs() > limit_bytes)
+    };
     let may_scan = !voters.serving().any(|(node, _)| node.engine().is_none() && is_large(node));
     match voters.kept().await {
-        // Records that differed may have been compacted away since, so a scan has the last word.
+        // Records that differed may have been compacted away since, so a scan decides.
         Some(kept) if !may_scan || agree(&kept) => kept,
         _ if may_scan => voters.scan().await,
         _ => clients
@@ -72,14 +73,14 @@ fn agree(hashes: &[Reading<Hash>]) -> bool {
 }
 
 struct Voters<'a> {
-    nodes: &'a [Node<'a>],
+    nodes: &'a [MemberState<'a>],
     /// In the order of the nodes. Learners have none.
     clients: &'a [Reading<Client>],
     limit: Duration,
 }
 
 impl Voters<'_> {
-    fn serving(&self) -> impl Iterator<Item = (&Node<'_>, &Client)> {
+    fn serving(&self) -> impl Iterator<Item = (&MemberState<'_>, &Client)> {
         self.nodes.iter().zip(self.clients).filter_map(|(node, client)| Some((node, client.as_ref().ok()?)))
     }
 
@@ -96,7 +97,7 @@ impl Voters<'_> {
         }
         let (mut revision, id, client) = latest.into_iter().min_by_key(|(revision, ..)| *revision)?;
         if self.serving().any(|(node, _)| node.metrics.is_none()) {
-            // The compaction before can be requested blindly.
+            // Requesting the hash of the previous compaction never causes a scan.
             let (previous, _) = hash(id, client, revision, self.limit).await.ok()?.span;
             revision = (1..revision).contains(&previous).then_some(previous)?;
         }
@@ -114,8 +115,8 @@ impl Voters<'_> {
         Some(hashes)
     }
 
-    /// The revision of the last compaction that `node` has made since its start. Waits for one that runs.
-    async fn last_compaction(&self, node: &Node<'_>, client: &Client) -> Option<i64> {
+    /// The revision of the last compaction that `node` has run since startup. Waits for a running compaction.
+    async fn last_compaction(&self, node: &MemberState<'_>, client: &Client) -> Option<i64> {
         let url = &node.probes.iter().find(|probe| probe.last.metrics_id() == Some(node.id))?.url;
         let [mut before, mut now] = node.metrics?.map(Compactions::of);
         let deadline = Instant::now() + COMPACTION_TIMEOUT;
@@ -159,7 +160,7 @@ impl Voters<'_> {
     }
 }
 
-/// A member's compacted revision, and its numbers of compactions since its start.
+/// A member's compacted revision, and its numbers of compactions since startup.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Compactions {
     revision: i64,

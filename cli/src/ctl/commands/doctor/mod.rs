@@ -43,28 +43,30 @@ static LEARNER_AGE: Flag = Flag::new(
     "5m",
     "report a learner that is caught up and has run for this time",
 );
-static MOVE: Flag =
-    Flag::switch("move", "check for a move from etcd: also compare releases, member lists and hashes");
+static MOVE: Flag = Flag::switch(
+    "move",
+    "check before a migration from etcd: also compare releases, member lists and hashes",
+);
 static SCAN: Flag = Flag::switch(
     "scan",
-    "with --move, hash all data even if hashes of a compaction exist; etcd stalls meanwhile",
+    "with --move, hash all data instead of using the last compaction's hash; etcd serves no writes meanwhile",
 );
 static SCAN_LIMIT: Flag = Flag::new(
     "scan-limit-bytes",
     Kind::Uint,
     "0",
-    "with --move, let etcd hash a larger store only with --scan (0 is no limit)",
+    "with --move, do not make etcd hash a store larger than this, unless --scan is given (0 means no limit)",
 );
 
 pub(super) static DOCTOR: Command = Command {
     example: "  etcdctl doctor\n  etcdctl doctor --sample-time 1m -w json",
     group: Some(MAINTENANCE),
-    long: "Examines all members of the cluster, also those of the official etcd from 3.5 on, and changes nothing. Findings \
+    long: "Examines all members of the cluster, and changes nothing. It also works with the official etcd 3.5 or later. Findings \
            come worst first, each with its evidence and remedy. Exits with 0 (ok), 1 (warning), 2 (critical) or 3 \
            (unknown). The official etcdctl has no such command.",
     flags: &[&SAMPLE_TIME, &ARCHIVE_AGE, &CERT_EXPIRY, &LEARNER_AGE, &MOVE, &SCAN, &SCAN_LIMIT],
     run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("doctor", "Finds problems of the cluster, and suggests remedies")
+    ..Command::new("doctor", "Diagnoses the cluster's problems, and suggests remedies")
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {

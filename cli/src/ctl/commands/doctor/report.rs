@@ -44,7 +44,7 @@ pub(super) struct Finding {
 
 impl Finding {
     /// Adds a line of evidence.
-    pub(super) fn saw(&mut self, evidence: impl AsRef<str>) -> &mut Self {
+    pub(super) fn evidence(&mut self, evidence: impl AsRef<str>) -> &mut Self {
         push_new(&mut self.evidence, one_line(evidence.as_ref().as_bytes()));
         self
     }

@@ -1,7 +1,8 @@
-//! Reads what only `--move` needs, because it costs the members work: their hashes, and which APIs and users they serve.
+//! Reads the members' hashes, which APIs they serve, and whether authentication is enabled. Only `--move`
+//! does this, because it puts load on the members.
 
 use super::{
-    evidence::{Node, ReadError, Reading, until},
+    evidence::{MemberState, ReadError, Reading, until},
     hashes::{self, Hash, Scans},
     release::Release,
 };
@@ -24,31 +25,31 @@ pub(super) struct Survey {
     /// Empty for a sole voter.
     pub(super) hashes: Vec<Reading<Hash>>,
     pub(super) pages: Vec<Option<Pages>>,
-    /// Whether authentication is on.
-    pub(super) has_users: Reading<bool>,
+    /// Whether authentication is enabled.
+    pub(super) is_auth_enabled: Reading<bool>,
 }
 
 /// Surveys `nodes`, with the client settings that `config` gives for a URL. `limit` is the command timeout.
 pub(super) async fn read(
-    nodes: &[Node<'_>],
+    nodes: &[MemberState<'_>],
     config: &impl Fn(&str) -> Config,
     scans: Scans,
     limit: Duration,
 ) -> Survey {
-    let connect = async |node: &Node<'_>| match node.url {
+    let connect = async |node: &MemberState<'_>| match node.url {
         _ if node.is_learner() => Err(ReadError::NotAsked("a learner does not serve this call")),
         Some(url) => until(Instant::now() + limit, Client::connect(config(url))).await,
         None => Err(ReadError::NotAsked("it gives no status")),
     };
     let clients = join_all(nodes.iter().map(connect)).await;
     let pages = join_all(nodes.iter().map(|node| pages(node, config, limit))).await;
-    let has_users = has_users(nodes, &clients, &pages, limit).await;
+    let is_auth_enabled = is_auth_enabled(nodes, &clients, &pages, limit).await;
     let hashes = hashes::read(nodes, &clients, scans, limit).await;
-    Survey { hashes, pages, has_users }
+    Survey { hashes, pages, is_auth_enabled }
 }
 
 /// Tries each of the member's URLs, because some may serve only gRPC or only metrics.
-async fn pages(node: &Node<'_>, config: &impl Fn(&str) -> Config, limit: Duration) -> Option<Pages> {
+async fn pages(node: &MemberState<'_>, config: &impl Fn(&str) -> Config, limit: Duration) -> Option<Pages> {
     for probe in node.probes.iter().filter(|probe| probe.last.member_id() == Some(node.id)) {
         let mut config = config(&probe.url);
         config.credentials = None;
@@ -65,9 +66,10 @@ async fn pages(node: &Node<'_>, config: &impl Fn(&str) -> Config, limit: Duratio
     None
 }
 
-/// Asks only if neither a login nor the metrics tell, because etcd appends the question to its log.
-async fn has_users(
-    nodes: &[Node<'_>],
+/// Whether authentication is enabled. Calls `AuthStatus` only if neither a login nor the metrics tell,
+/// because etcd appends that request to its log.
+async fn is_auth_enabled(
+    nodes: &[MemberState<'_>],
     clients: &[Reading<Client>],
     pages: &[Option<Pages>],
     limit: Duration,

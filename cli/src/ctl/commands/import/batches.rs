@@ -14,7 +14,7 @@ const MAX_BYTES: usize = 512 << 10;
 pub(super) struct Batches<'a> {
     records: Box<dyn Iterator<Item = Result<Record, InputError>> + 'a>,
     pending: VecDeque<Record>,
-    /// Falls with each refusal, and recovers slowly, up to `max_keys`.
+    /// Shrinks when the cluster rejects a batch, and grows back slowly, up to `max_keys`.
     keys: usize,
     max_keys: usize,
     pub(super) total: u64,

@@ -1,4 +1,5 @@
-//! The second pass: compares the keys with the cluster, and has it judge permissions and sizes. It changes nothing.
+//! The second pass: compares the keys with the cluster, and has the cluster check permissions and
+//! sizes. This pass changes nothing.
 
 use super::{
     super::paging::is_too_large,
@@ -38,7 +39,7 @@ pub(super) async fn check(
         if checks_permissions {
             // With their leases: attaching a key needs the permission to write the lease's other keys.
             let written = batch.iter().zip(&steps).filter(|(_, step)| step.writes());
-            rehearse(
+            dry_run_puts(
                 client,
                 written
                     .map(|(record, step)| {
@@ -79,7 +80,7 @@ pub(super) async fn check(
     }
     let Some(record) = largest else { return Ok(summary) };
     let put = PutRequest::new(record.key.clone(), record.value.clone()).with_lease(record.lease);
-    match rehearse(client, vec![put]).await {
+    match dry_run_puts(client, vec![put]).await {
         Err(error) if is_dry_run && !is_too_large(&error) => Ok(summary),
         Err(source) => Err(ImportError::refused(&record, source)),
         Ok(()) => Ok(summary),
@@ -93,7 +94,7 @@ fn txn_bytes(record: &Record) -> usize {
 }
 
 /// Sends `puts` in a transaction whose condition is never true. The cluster still checks its size and permissions.
-async fn rehearse(client: &Client, puts: Vec<PutRequest>) -> Result<(), Error> {
+async fn dry_run_puts(client: &Client, puts: Vec<PutRequest>) -> Result<(), Error> {
     let Some(first) = puts.first() else { return Ok(()) };
     let never = TxnRequest::when([Compare::mod_revision_eq(first.key.clone(), -1)]);
     client.txn(puts.into_iter().fold(never, TxnRequest::and_then)).await.map(drop)

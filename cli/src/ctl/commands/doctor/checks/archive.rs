@@ -18,7 +18,7 @@ fn stale(cluster: &Cluster, report: &mut Report) {
         if let Some(age_s) = age_s.filter(|age_s| *age_s > cluster.limits.archive_age_s) {
             report
                 .finding(Warning, "stale-archive", "Recent changes cannot be restored from the archive.")
-                .saw(format!("{} has changes of {age_s:.0} s ago that it has not seen in the archive", node.name()))
+                .evidence(format!("{} has changes of {age_s:.0} s ago that it has not seen in the archive", node.name()))
                 .note("Repair the store of --archive-url or the access to it. The log of the member names the error.")
                 .note("Until then, keep a snapshot:")
                 .run(cluster.snapshot());
@@ -43,9 +43,9 @@ fn ahead(cluster: &Cluster, report: &mut Report) {
         "archive-ahead",
         "The archive has later revisions than the cluster, which may have lost its data.",
     );
-    finding.saw(format!("the cluster is at revision {revision}, and the archive reaches {archived}"));
+    finding.evidence(format!("the cluster is at revision {revision}, and the archive reaches {archived}"));
     if let Some(keys) = leader.value(KEYS) {
-        finding.saw(format!("{} has {}", leader.name(), counted(keys as u64, "key")));
+        finding.evidence(format!("{} has {}", leader.name(), counted(keys as u64, "key")));
     }
     finding
         .note("The cluster has started empty or from an older backup, or shares its --archive-url with another.")

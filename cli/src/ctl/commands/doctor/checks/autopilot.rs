@@ -1,4 +1,4 @@
-//! Checks that autopilot could replace a member, which would otherwise show only once one is lost.
+//! Checks that autopilot could replace a member, so that an obstacle shows before a member is lost.
 
 use super::{
     super::report::{Report, Severity::Warning},
@@ -17,7 +17,7 @@ const OBSTACLES: [(&str, &str, [&str; 2]); 2] = [
     ),
     (
         "max_learners",
-        "has no place under --max-learners for a member that joins",
+        "has reached --max-learners, so no member can join",
         [
             "Remove the learners that are gone or lack --autopilot, or raise --max-learners on all members.",
             "For that, restart the members one at a time, while all voters are healthy.",
@@ -36,7 +36,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
                         "autopilot-blocked",
                         "Autopilot could not replace a member that is lost.",
                     )
-                    .saw(format!("{} {evidence}", node.name()))
+                    .evidence(format!("{} {evidence}", node.name()))
                     .note(remedy)
                     .note(more);
             }

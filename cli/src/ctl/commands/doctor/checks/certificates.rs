@@ -22,7 +22,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     let evidence = cluster.evidence;
     let probes = || evidence.probes.iter().filter(|probe| !evidence.is_foreign(probe));
     for probe in probes().filter(|probe| probe.error().is_some_and(ReadError::is_expiry)) {
-        advise(cluster, expired(report).saw(probe.problem()));
+        advise(cluster, expired(report).evidence(probe.problem()));
     }
     // A server that completes the handshake and then stays silent is not sampled again.
     let servers = probes().map(|probe| {
@@ -65,7 +65,7 @@ fn judge_date(cluster: &Cluster, name: &str, not_after_s: i64, report: &mut Repo
         _ => report.finding(Warning, "certificate", "Certificates expire soon."),
     };
     let end = Timestamp::from_second(not_after_s).unwrap_or(Timestamp::MAX);
-    advise(cluster, finding.saw(format!("{name} is valid until {end}")));
+    advise(cluster, finding.evidence(format!("{name} is valid until {end}")));
 }
 
 fn advise(cluster: &Cluster, finding: &mut Finding) {
@@ -74,6 +74,6 @@ fn advise(cluster: &Cluster, finding: &mut Finding) {
         .note("Check the peer certificates too, which only oxetcd reports. Restart no member with an expired one: it could not")
         .note("connect again. Keep an old CA in the trusted files until no certificate needs it.");
     if cluster.nodes.iter().any(|node| node.is_official()) {
-        finding.note("etcd reads a new CA file only at its start: restart one member at a time.");
+        finding.note("etcd reads a new CA file only at startup: restart one member at a time.");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        evidence::Node,
+        evidence::MemberState,
         metrics::Histogram,
         report::{
             Report,
@@ -26,7 +26,7 @@ const ROUND_TRIP_LIMITS_S: [f64; 2] = [0.15, 0.15];
 const RECENT_S: f64 = 900.0;
 /// The most elections in [`RECENT_S`].
 const ELECTIONS_MAX: f64 = 3.0;
-/// Fewer observations since the start say nothing about the usual latency.
+/// Fewer observations since startup say nothing about the usual latency.
 const USUAL_COUNT_MIN: f64 = 6.0;
 
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
@@ -38,8 +38,8 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         {
             report
                 .finding(Warning, "slow-watchers", "Watchers do not keep up, and fail at a compaction.")
-                .saw(format!("{} had slow watchers in both samples, last {slow}", node.name()))
-                .note("Restart or repair the clients that do not read their events, or let them watch fewer keys.");
+                .evidence(format!("{} had slow watchers in both samples, last {slow}", node.name()))
+                .note("Restart or repair the clients that do not read their events, or make them watch fewer keys.");
         }
     }
 }
@@ -49,7 +49,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
 /// the problem may be over.
 fn latency(
     cluster: &Cluster,
-    node: &Node,
+    node: &MemberState,
     [first, last]: [Histogram; 2],
     [median_limit_s, tail_limit_s]: [f64; 2],
 ) -> Option<(Severity, String)> {
@@ -66,21 +66,18 @@ fn latency(
     let severity =
         if cluster.uptime_s(node).is_some_and(|uptime_s| uptime_s < RECENT_S) { Warning } else { Unknown };
     is_usual.then(|| {
-        (
-            severity,
-            format!("{:.2} s (median since the start; none since the first sample)", last.quantile(0.5)),
-        )
+        (severity, format!("{:.2} s (median since startup; none since the first sample)", last.quantile(0.5)))
     })
 }
 
-fn sync_latency(cluster: &Cluster, node: &Node) -> Option<(Severity, String)> {
+fn sync_latency(cluster: &Cluster, node: &MemberState) -> Option<(Severity, String)> {
     latency(cluster, node, node.metrics?.map(|metrics| metrics.histogram(SYNCS, "")), SYNC_LIMITS_S)
 }
 
-fn disk(cluster: &Cluster, node: &Node, report: &mut Report) {
+fn disk(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let Some((severity, took)) = sync_latency(cluster, node) else { return };
-    let finding = report.finding(severity, "slow-disk", "Syncs of the log are slow, which delays writes.");
-    finding.saw(format!("syncs of {} take {took}", node.name()));
+    let finding = report.finding(severity, "slow-disk", "WAL syncs (fsync) are slow, which delays writes.");
+    finding.evidence(format!("syncs of {} take {took}", node.name()));
     if severity == Unknown {
         finding.note("Repeat this while clients write.");
     } else if cluster.has_datastore() {
@@ -88,27 +85,27 @@ fn disk(cluster: &Cluster, node: &Node, report: &mut Report) {
             "These are commits of the database. Check its disk, its load and its synchronous standbys.",
         );
     } else {
-        let is_fast = |peer: &&Node| {
+        let is_fast = |peer: &&MemberState| {
             let is_voting = peer.metrics.is_some() && !peer.is_learner() && !peer.is_leaderless();
             is_voting && sync_latency(cluster, peer).is_none()
         };
         let successor = cluster.nodes.iter().filter(is_fast).max_by_key(|peer| peer.applied());
         if let (Some(url), Some(successor), true) = (node.url, successor, node.is_leader()) {
             finding
-                .note(format!("Let {} lead, whose disk is not slow:", successor.name()))
+                .note(format!("Transfer leadership to {}, whose disk is not slow:", successor.name()))
                 .run(cluster.command_at(url, format_args!("move-leader {:x}", successor.id)));
         }
         finding.note(format!(
-            "Move the data directory of {} to a faster disk, or other load off it.",
+            "Move the data directory of {} to a faster disk, or move other load off its disk.",
             node.name()
         ));
     }
 }
 
 /// Judges both directions together, because members measure seldom: ours every 4 s, etcd every 30 s.
-fn link(cluster: &Cluster, [one, other]: [&Node; 2], report: &mut Report) {
+fn link(cluster: &Cluster, [one, other]: [&MemberState; 2], report: &mut Report) {
     let (Some(there), Some(back)) = (one.metrics, other.metrics) else { return };
-    let to = |node: &Node| format!("To=\"{:x}\"", node.id);
+    let to = |node: &MemberState| format!("To=\"{:x}\"", node.id);
     let both = [0, 1].map(|at| {
         there[at].histogram(ROUND_TRIPS, &to(other)).plus(&back[at].histogram(ROUND_TRIPS, &to(one)))
     });
@@ -116,14 +113,14 @@ fn link(cluster: &Cluster, [one, other]: [&Node; 2], report: &mut Report) {
     let Some((severity, took)) = latency(cluster, older, both, ROUND_TRIP_LIMITS_S) else { return };
     report
         .finding(severity, "slow-peer", "Round trips between members are slow, which delays writes.")
-        .saw(format!("round trips between {} and {} take {took}", one.name(), other.name()))
+        .evidence(format!("round trips between {} and {} take {took}", one.name(), other.name()))
         .note(match severity {
             Unknown => "Repeat this with --sample-time=35s, which includes a measurement of every member.",
             _ => "Check the network between these members and their CPU load, or move them closer together.",
         });
 }
 
-fn elections(cluster: &Cluster, node: &Node, report: &mut Report) {
+fn elections(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let Some([first, last]) = node.values(ELECTIONS) else { return };
     let (recent, window_s) = (last - first, cluster.evidence.window_s);
     // Every member counts its first leader.
@@ -132,7 +129,7 @@ fn elections(cluster: &Cluster, node: &Node, report: &mut Report) {
         total > ELECTIONS_MAX * (uptime_s / RECENT_S).max(1.0) && (*uptime_s < RECENT_S || recent > 0.0)
     };
     let evidence = match cluster.uptime_s(node).filter(is_frequent) {
-        Some(uptime_s) => format!("{total} in the {uptime_s:.0} s since its start"),
+        Some(uptime_s) => format!("{total} in the {uptime_s:.0} s since its startup"),
         None if recent.min(total) >= 2.0 && recent > ELECTIONS_MAX * window_s / RECENT_S => {
             format!("{recent} in {window_s} s")
         }
@@ -140,7 +137,7 @@ fn elections(cluster: &Cluster, node: &Node, report: &mut Report) {
     };
     report
         .finding(Warning, "frequent-elections", "The leader changes often, and writes wait each time.")
-        .saw(format!("leader changes seen by {}: {evidence}", node.name()))
+        .evidence(format!("leader changes seen by {}: {evidence}", node.name()))
         .note("Look for slow disks, a slow network and CPU starvation. If those must stay, restart one member at a time")
         .note("with twice the --heartbeat-interval and --election-timeout (by default 100 and 1000).");
 }

@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        evidence::Node,
+        evidence::MemberState,
         release::Release,
         report::{
             Report,
@@ -46,16 +46,16 @@ fn cluster_ids(cluster: &Cluster, report: &mut Report) {
     for probe in foreign.filter(|probe| probe.is_given || is_of_member_down(&probe.url)) {
         report
             .finding(Critical, "mixed-clusters", "Endpoints belong to different clusters, which share no data.")
-            .saw(format!("examined cluster {:x}", evidence.cluster_id().unwrap_or_default()))
-            .saw(probe.problem())
+            .evidence(format!("examined cluster {:x}", evidence.cluster_id().unwrap_or_default()))
+            .evidence(probe.problem())
             .note("Give clients only the client URLs of one cluster. This lists those of the examined one:")
             .run(cluster.command("member list"))
-            .note("If a member founded a cluster by mistake, clients may have written to it. Save a snapshot of it, stop it,")
+            .note("If a member bootstrapped its own cluster by mistake, clients may have written to it. Save its snapshot, stop it,")
             .note("keep its data directory, and add it as a new member.");
     }
 }
 
-fn leader(cluster: &Cluster, node: &Node, report: &mut Report) {
+fn leader(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     if !node.is_leaderless() {
         return;
     }
@@ -65,7 +65,7 @@ fn leader(cluster: &Cluster, node: &Node, report: &mut Report) {
         false => "Members have no leader, and accept no writes.",
     };
     let finding = report.finding(Critical, "no-leader", summary);
-    finding.saw(format!(
+    finding.evidence(format!(
         "{} had no leader in both samples{}",
         node.name(),
         redirection(node).unwrap_or_default()
@@ -88,7 +88,7 @@ fn leader(cluster: &Cluster, node: &Node, report: &mut Report) {
     }
 }
 
-fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
+fn down(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let Some(member) = node.listed.filter(|_| cluster.is_down(node)) else { return };
     let (name, peer_urls) = (node.name(), member.peer_ur_ls.join(","));
     let finding = report.finding(Warning, "member-down", "Members are down.");
@@ -100,13 +100,13 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
     if member.client_ur_ls.is_empty() {
         let role = if member.is_learner { "learner" } else { "voter" };
         finding
-            .saw(format!("{name} was added as a {role} at {peer_urls}, and has never started"))
+            .evidence(format!("{name} was added as a {role} at {peer_urls}, and has never started"))
             .note(format!(
                 "{start} with --initial-cluster-state=existing. If it has run since it was added, it may"
             ))
             .note("have voted, so keep its data directory. Otherwise give it a new one.");
     } else {
-        finding.saw(format!("{name} ({:x}) does not answer, and no peer hears from it", node.id));
+        finding.evidence(format!("{name} ({:x}) does not answer, and no peer hears from it", node.id));
         finding
             .note(format!("Read the log of {name}, and look up its last error in docs/troubleshooting.md."));
         finding.note(format!(
@@ -117,9 +117,11 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
         }
     }
     for probe in &node.probes {
-        finding.saw(probe.problem());
+        finding.evidence(probe.problem());
     }
-    if cluster.nodes.iter().any(Node::is_leader) || !cluster.nodes.iter().any(Node::is_leaderless) {
+    if cluster.nodes.iter().any(MemberState::is_leader)
+        || !cluster.nodes.iter().any(MemberState::is_leaderless)
+    {
         finding.note(format!("Only if {name} is gone for good:"));
         removal::advise(cluster, node, finding);
         finding.note(format!(
@@ -128,15 +130,15 @@ fn down(cluster: &Cluster, node: &Node, report: &mut Report) {
     }
 }
 
-/// Followers that cannot reach each other work until their leader fails.
-fn links(cluster: &Cluster, node: &Node, report: &mut Report) {
-    let works = |node: &Node| node.metrics.is_some() && !node.is_leaderless();
+/// Reports voters that have no connection to each other. Such followers work only until their leader fails.
+fn links(cluster: &Cluster, node: &MemberState, report: &mut Report) {
+    let works = |node: &MemberState| node.metrics.is_some() && !node.is_leaderless();
     let Some(both) = node.metrics.filter(|_| works(node)) else { return };
     for peer in cluster.voters().filter(|peer| peer.id != node.id && works(peer)) {
         if !both.iter().any(|metrics| is_active(metrics, peer)) {
             report
                 .finding(Warning, "broken-link", "Voters cannot reach each other, so an election may fail.")
-                .saw(format!("{} is not connected to {}", node.name(), peer.name()))
+                .evidence(format!("{} is not connected to {}", node.name(), peer.name()))
                 .note("Read their logs, which name the error. Restore the connections between their peer URLs, in both directions.")
                 .note(FORCED);
         }
@@ -148,13 +150,13 @@ fn committed(cluster: &Cluster) -> u64 {
     cluster.nodes.iter().filter_map(|node| Some(node.committed()?[0])).max().unwrap_or(0)
 }
 
-/// The end of a line of evidence, if the member has found itself unable to serve.
-fn redirection(node: &Node) -> Option<&'static str> {
+/// A suffix for a line of evidence, if the member reports that it is degraded and redirects its clients.
+fn redirection(node: &MemberState) -> Option<&'static str> {
     (node.values("oxetcd_redirecting_clients") == Some([1.0; 2])).then_some("; it redirects its clients")
 }
 
 /// Returns the symptom if a member serves nothing, although it reports a leader and is not merely behind.
-fn stuck(cluster: &Cluster, node: &Node) -> Option<&'static str> {
+fn stuck(cluster: &Cluster, node: &MemberState) -> Option<&'static str> {
     let [before, applied] = node.applied().filter(|_| !node.is_leaderless())?;
     let is_pending = node.values("etcd_server_proposals_pending").is_some_and(|both| !both.contains(&0.0));
     // The raft loop also waits while a snapshot is installed.
@@ -172,13 +174,13 @@ fn stuck(cluster: &Cluster, node: &Node) -> Option<&'static str> {
 
 /// Reports a lagging member: at the last sample, it has not applied the commit index of the first. This test works at
 /// any write rate.
-fn progress(cluster: &Cluster, node: &Node, report: &mut Report) {
+fn progress(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let Some([before, applied]) = node.applied().filter(|_| !node.is_leaderless()) else { return };
     let (committed, name) = (committed(cluster), node.name());
     if let Some(evidence) = stuck(cluster, node) {
         report
-            .finding(Critical, "member-stuck", "Members name a leader, but their requests do not complete.")
-            .saw(format!("{name} {evidence}{}", redirection(node).unwrap_or_default()))
+            .finding(Critical, "member-stuck", "Members report a leader, but their requests do not complete.")
+            .evidence(format!("{name} {evidence}{}", redirection(node).unwrap_or_default()))
             .note("Look for a disk or database that hangs, and check that each peer URL can be reached from every member.")
             .note("If those work, restart these members one at a time, with their data. Without a quorum, a restarted member")
             .note("no longer serves even serializable reads, so save a snapshot first.");
@@ -188,7 +190,7 @@ fn progress(cluster: &Cluster, node: &Node, report: &mut Report) {
         let (missing, window_s) = (committed - applied, cluster.evidence.window_s);
         report
             .finding(Warning, "member-behind", "Members are behind, and serve stale serializable reads and watches.")
-            .saw(format!(
+            .evidence(format!(
                 "{name} lacks {missing} of the entries committed {window_s} s before, and applied {} since",
                 applied.saturating_sub(before)
             ))
@@ -197,19 +199,19 @@ fn progress(cluster: &Cluster, node: &Node, report: &mut Report) {
     }
 }
 
-fn is_receiving_snapshot(node: &Node) -> bool {
+fn is_receiving_snapshot(node: &MemberState) -> bool {
     ["etcd_network_snapshot_receive_inflights_total", "etcd_server_snapshot_apply_in_progress_total"]
         .iter()
         .any(|name| node.metrics.iter().flatten().any(|metrics| metrics.sum(name, "") > 0.0))
 }
 
-/// Judges a member that has caught up.
-fn learner(cluster: &Cluster, node: &Node, report: &mut Report) {
+/// Reports a learner that caught up long ago, and was never promoted.
+fn learner(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let is_forgotten = |uptime_s: &f64| node.is_learner() && *uptime_s >= cluster.limits.learner_age_s;
     let Some(uptime_s) = cluster.uptime_s(node).filter(is_forgotten) else { return };
     let promotion = cluster.command(format_args!("member promote {:x}", node.id));
     let finding = report.finding(Warning, "forgotten-learner", "Learners have caught up, but do not vote.");
-    finding.saw(format!("{} has caught up, and has run for {uptime_s:.0} s", node.name()));
+    finding.evidence(format!("{} has caught up, and has run for {uptime_s:.0} s", node.name()));
     let voters = cluster.voters().count();
     if voters > 0 && voters.is_multiple_of(2) {
         finding
@@ -227,15 +229,15 @@ fn learner(cluster: &Cluster, node: &Node, report: &mut Report) {
 }
 
 /// Whether the member is known not to help a quorum.
-pub(super) fn is_lost(cluster: &Cluster, node: &Node) -> bool {
+pub(super) fn is_lost(cluster: &Cluster, node: &MemberState) -> bool {
     cluster.is_down(node) || node.is_leaderless() || stuck(cluster, node).is_some()
 }
 
-fn mismatch(node: &Node, report: &mut Report) {
+fn mismatch(node: &MemberState, report: &mut Report) {
     if node.values("oxetcd_membership_mismatch") == Some([1.0; 2]) {
         report
-            .finding(Critical, "membership-mismatch", "Members count quorums by other voters than they list.")
-            .saw(format!("{} reports it, and has logged both sets", node.name()))
+            .finding(Critical, "membership-mismatch", "The voters in some members' raft configuration differ from their member list.")
+            .evidence(format!("{} reports it, and has logged both sets", node.name()))
             .note("Change no membership yet, whatever other findings advise. Save a snapshot at each member, compare their")
             .note("hashes with etcdctl doctor --move, and follow \"A membership mismatch\" in docs/moving.md.");
     }
@@ -244,12 +246,13 @@ fn mismatch(node: &Node, report: &mut Report) {
 fn voters(cluster: &Cluster, report: &mut Report) {
     let Some([_, list]) = cluster.evidence.lists() else { return };
     let count = list.iter().filter(|member| !member.is_learner).count();
-    let lost: Vec<_> = cluster.voters().filter(|node| is_lost(cluster, node)).map(Node::name).collect();
+    let lost: Vec<_> =
+        cluster.voters().filter(|node| is_lost(cluster, node)).map(MemberState::name).collect();
     let quorum = count / 2 + 1;
     if !lost.is_empty() && count - lost.len() == quorum {
         let finding = report
             .finding(Critical, "fragile-quorum", "One more failure stops the cluster.")
-            .saw(format!("{quorum} of {count} voters work, and a quorum needs {quorum}"))
+            .evidence(format!("{quorum} of {count} voters work, and a quorum needs {quorum}"))
             .note(format!("Bring back or replace {} before you restart any other member.", lost.join(", ")));
         if cluster.voters().any(|node| removal::may_be_former(cluster, node)) {
             finding.note("A member from before a restore does not count. Read the caution under member-down before you remove any.");
@@ -266,7 +269,7 @@ fn voters(cluster: &Cluster, report: &mut Report) {
             "even-voters",
             "An even number of voters tolerates no more failures than one fewer.",
         )
-        .saw(format!("{count} voters, of which a quorum needs {quorum}"));
+        .evidence(format!("{count} voters, of which a quorum needs {quorum}"));
     // A member is being added or replaced, so removing a voter would be a step back.
     if let Some(learner) = list.iter().find(|member| member.is_learner) {
         finding
@@ -290,11 +293,11 @@ fn versions(cluster: &Cluster, report: &mut Report) {
     finding
         .note("Save a snapshot, and finish the upgrade: restart one member at a time with the target version, while all others work.")
         .note(match cluster.version().filter(|version| *version >= Release::OLDEST) {
-Some(version) => format!("The cluster version is {version}, so members can return to etcd {version} in the same way."),
-None => "Members can return in the same way to the cluster version, which /version shows.".to_owned(),
+Some(version) => format!("The cluster version is {version}, so members can roll back to etcd {version} in the same way."),
+None => "Members can roll back in the same way to the cluster version, which /version shows.".to_owned(),
 });
     for (node, version) in versions {
         let program = if node.engine().is_some() { "oxetcd" } else { "etcd" };
-        finding.saw(format!("{} runs {program} {version}", node.name()));
+        finding.evidence(format!("{} runs {program} {version}", node.name()));
     }
 }

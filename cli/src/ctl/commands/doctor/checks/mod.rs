@@ -8,20 +8,20 @@ mod autopilot;
 mod certificates;
 mod load;
 mod members;
+mod migration;
 #[cfg(test)]
-mod move_tests;
-mod moving;
+mod migration_tests;
 mod permissions;
 mod removal;
+mod rollback;
 mod space;
 mod split;
 #[cfg(test)]
 mod tests;
 mod unknown;
-mod way_back;
 
 use super::{
-    evidence::{Evidence, Node},
+    evidence::{Evidence, MemberState},
     metrics::Metrics,
     release::Release,
     report::{Report, shell_word},
@@ -44,7 +44,7 @@ struct Cluster<'a> {
     evidence: &'a Evidence,
     limits: &'a Limits,
     etcdctl: &'a str,
-    nodes: Vec<Node<'a>>,
+    nodes: Vec<MemberState<'a>>,
 }
 
 /// Runs all checks. The remedies' commands begin with `etcdctl`, which includes flags.
@@ -61,12 +61,12 @@ pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> R
         load::check,
         certificates::check,
         unknown::check,
-        way_back::check,
+        rollback::check,
     ] {
         check(&cluster, &mut report);
     }
     if let Some(survey) = &evidence.survey {
-        moving::check(&cluster, survey, &mut report);
+        migration::check(&cluster, survey, &mut report);
     }
     if is_split {
         // Any restart, repaired link or change of the membership may join the sides, and a compaction destroys evidence.
@@ -76,12 +76,13 @@ pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> R
 }
 
 /// Whether the member with these `metrics` has a connection to `peer`.
-fn is_active(metrics: &Metrics, peer: &Node) -> bool {
+fn is_active(metrics: &Metrics, peer: &MemberState) -> bool {
     metrics.sum(ACTIVE, &format!("Remote=\"{:x}\"", peer.id)) > 0.0
 }
 
 impl Cluster<'_> {
-    /// A command for these endpoints. `--endpoints` would be refused if the operator has exported the variable.
+    /// A command for these endpoints. It sets `ETCDCTL_ENDPOINTS`, because `--endpoints` would be refused if
+    /// the operator has exported that variable.
     fn command_at(&self, endpoints: &str, arguments: impl Display) -> String {
         format!("ETCDCTL_ENDPOINTS={} {} {arguments}", shell_word(endpoints), self.etcdctl)
     }
@@ -107,8 +108,9 @@ impl Cluster<'_> {
 
     /// The highest cluster version that a member reports.
     fn version(&self) -> Option<Release> {
-        let exported =
-            |node: &Node| Release::parse(&node.metrics?[1].info("etcd_cluster_version", "cluster_version")?);
+        let exported = |node: &MemberState| {
+            Release::parse(&node.metrics?[1].info("etcd_cluster_version", "cluster_version")?)
+        };
         let pages = self.evidence.survey.iter().flat_map(|survey| survey.pages.iter().flatten());
         pages
             .filter_map(|pages| pages.cluster_version)
@@ -121,12 +123,12 @@ impl Cluster<'_> {
         self.nodes.iter().any(|node| node.engine().as_deref() == Some("datastore"))
     }
 
-    fn uptime_s(&self, node: &Node) -> Option<f64> {
+    fn uptime_s(&self, node: &MemberState) -> Option<f64> {
         Some((self.evidence.now_s - node.value(START_TIME)?).max(0.0))
     }
 
     /// Whether another member is in contact with `node`; `None` if their metrics cannot tell.
-    fn is_connected(&self, node: &Node) -> Option<bool> {
+    fn is_connected(&self, node: &MemberState) -> Option<bool> {
         let from = format!("From=\"{:x}\"", node.id);
         let peers = || self.nodes.iter().filter(|peer| peer.id != node.id);
         let has_received =
@@ -144,15 +146,15 @@ impl Cluster<'_> {
         }
     }
 
-    /// Whether it does not answer, and nothing that its peers report suggests that it runs.
-    fn is_down(&self, node: &Node) -> bool {
+    /// Whether `node` does not answer, and nothing that its peers report suggests that it runs.
+    fn is_down(&self, node: &MemberState) -> bool {
         let follows =
-            |peer: &Node| peer.status.is_some_and(|both| both.iter().all(|at| at.leader == node.id));
+            |peer: &MemberState| peer.status.is_some_and(|both| both.iter().all(|at| at.leader == node.id));
         !node.answers() && self.is_connected(node) == Some(false) && !self.voters().any(follows)
     }
 
     /// The voting members. Only they notice that a leader is gone, because learners never campaign.
-    fn voters(&self) -> impl Iterator<Item = &Node<'_>> {
+    fn voters(&self) -> impl Iterator<Item = &MemberState<'_>> {
         self.nodes.iter().filter(|node| !node.is_learner())
     }
 }

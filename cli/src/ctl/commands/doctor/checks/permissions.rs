@@ -1,4 +1,4 @@
-//! What a move changes for the clients of a cluster with users.
+//! What a migration changes for clients if authentication is enabled.
 //!
 //! etcd has tightened several calls in patch releases, and oxetcd has the latest rules. `docs/design/takeover.md` lists them.
 
@@ -18,7 +18,7 @@ struct Rule {
     text: &'static str,
 }
 
-/// The last rule by which members judge a log entry. Members that have it cannot diverge from oxetcd.
+/// The newest rule that members check while they apply a log entry. Members that have it cannot diverge from oxetcd.
 const TXN_PUTS: Rule = Rule {
     since: [30, 11, 0],
     text: "a put in a transaction needs read permission for prev_kv, and write permission on its lease's keys (data can diverge)",
@@ -45,7 +45,10 @@ const RULES: [Rule; 9] = [
         text: "a nested transaction needs the permissions of its operations (data can diverge)",
     },
     TXN_PUTS,
-    Rule { since: [33, 14, 1], text: "a watch of all keys from one on needs read permission on all of them" },
+    Rule {
+        since: [33, 14, 1],
+        text: "a watch with --from-key needs read permission on every key of its range",
+    },
 ];
 
 impl Rule {
@@ -56,7 +59,7 @@ impl Rule {
 }
 
 pub(super) fn check(cluster: &Cluster, survey: &Survey, report: &mut Report) {
-    match &survey.has_users {
+    match &survey.is_auth_enabled {
         Ok(false) => {}
         Ok(true) => {
             stricter_rules(cluster, report);
@@ -67,10 +70,10 @@ pub(super) fn check(cluster: &Cluster, survey: &Survey, report: &mut Report) {
                 .finding(
                     Severity::Unknown,
                     "users",
-                    "It is unknown whether users are on, and so what changes for clients.",
+                    "It is unknown whether authentication is enabled, so permissions were not checked.",
                 )
-                .saw(why.to_string())
-                .note("If they are on, give --user, and read \"Stricter permissions\" in docs/moving.md.");
+                .evidence(why.to_string())
+                .note("If it is enabled, give --user, and read \"Stricter permissions\" in docs/moving.md.");
         }
     }
 }
@@ -86,19 +89,19 @@ fn stricter_rules(cluster: &Cluster, report: &mut Report) {
     let finding = report.finding(
         severity,
         "stricter-permissions",
-        "Users are on, and oxetcd refuses calls that these members allow.",
+        "Authentication is enabled, and oxetcd refuses calls that these members allow.",
     );
     for (node, release) in &older {
-        finding.saw(format!("{} runs etcd {release}", node.name()));
+        finding.evidence(format!("{} runs etcd {release}", node.name()));
     }
     for rule in RULES.iter().filter(|rule| is_new(rule)) {
-        finding.saw(rule.text);
+        finding.evidence(rule.text);
     }
     finding.note("Give clients the permissions that they lack.");
     if is_new(&TXN_PUTS) {
         finding
             .note("Then, in this order: upgrade any Patroni to 4.1.1; upgrade etcd to 3.5.30 or 3.6.11, or a later release;")
-            .note("run this again to compare the hashes; move.");
+            .note("run this again to compare the hashes; migrate.");
     }
 }
 
@@ -112,8 +115,8 @@ fn v2_clients(cluster: &Cluster, survey: &Survey, report: &mut Report) {
             None => (Severity::Unknown, "may serve"),
         };
         report
-            .finding(severity, "v2-users", "With v3 users on, oxetcd refuses v2 clients that have no user.")
-            .saw(format!("{} {verb} the v2 API", node.name()))
-            .note("Turn v2 authentication on, and give each v2 client the same user in both APIs: see docs/v2.md.");
+            .finding(severity, "v2-users", "With v3 authentication enabled, oxetcd refuses v2 clients that have no user.")
+            .evidence(format!("{} {verb} the v2 API", node.name()))
+            .note("Enable v2 authentication, and give each v2 client the same user in both APIs: see docs/v2.md.");
     }
 }

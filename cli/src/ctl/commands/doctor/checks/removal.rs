@@ -4,12 +4,12 @@
 //! their removal, and again at every start. A restart from a new raft snapshot fills the v2 store from the list.
 
 use super::{
-    super::{evidence::Node, release::Release, report::Finding},
+    super::{evidence::MemberState, release::Release, report::Finding},
     Cluster, members,
 };
 
 /// Adds the command that removes `node`, commented out.
-pub(super) fn advise(cluster: &Cluster, node: &Node, finding: &mut Finding) {
+pub(super) fn advise(cluster: &Cluster, node: &MemberState, finding: &mut Finding) {
     if may_be_former(cluster, node) {
         caution(cluster, finding);
         precaution(cluster, node, finding);
@@ -19,14 +19,14 @@ pub(super) fn advise(cluster: &Cluster, node: &Node, finding: &mut Finding) {
 
 /// Whether etcd 3.6 runs here, and `node` may date from before a restore. It does not if a peer has ever tried to send it a
 /// message, because raft sends only to its true members.
-pub(super) fn may_be_former(cluster: &Cluster, node: &Node) -> bool {
+pub(super) fn may_be_former(cluster: &Cluster, node: &MemberState) -> bool {
     const SENT: [&str; 2] = ["etcd_network_peer_sent_bytes_total", "etcd_network_peer_sent_failures_total"];
     let to = format!("To=\"{:x}\"", node.id);
-    let has_sent = |peer: &Node| {
+    let has_sent = |peer: &MemberState| {
         peer.is_official()
             && peer.metrics.is_some_and(|[_, last]| SENT.iter().any(|name| last.sum(name, &to) > 0.0))
     };
-    let runs_3_6 = |peer: &Node| peer.release().map(Release::minor) == Some(Release(3, 6, 0));
+    let runs_3_6 = |peer: &MemberState| peer.release().map(Release::minor) == Some(Release(3, 6, 0));
     !node.answers() && cluster.nodes.iter().any(runs_3_6) && !cluster.nodes.iter().any(has_sent)
 }
 
@@ -42,7 +42,7 @@ pub(super) fn caution(cluster: &Cluster, finding: &mut Finding) {
         .note(format!("These may be such members: {}. One that has run since the last restore is safe to remove.", ids.join(", ")));
 }
 
-fn precaution(cluster: &Cluster, removed: &Node, finding: &mut Finding) {
+fn precaution(cluster: &Cluster, removed: &MemberState, finding: &mut Finding) {
     let working = cluster.voters().filter(|node| node.answers() && !members::is_lost(cluster, node)).count();
     let survives_restart = |voters: usize| working > voters / 2 + 1;
     if !survives_restart(cluster.voters().filter(|node| !may_be_former(cluster, node)).count()) {

@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        evidence::Node,
+        evidence::MemberState,
         report::{
             Finding, Report,
             Severity::{Critical, Warning},
@@ -50,7 +50,7 @@ fn alarm(error: &str) -> Option<(u64, &str)> {
 
 fn alarm_text(cluster: &Cluster, id: u64, kind: &str) -> String {
     let node = cluster.nodes.iter().find(|node| node.id == id);
-    format!("alarm {kind} for {}", node.map_or_else(|| format!("member {id:x}"), Node::name))
+    format!("alarm {kind} for {}", node.map_or_else(|| format!("member {id:x}"), MemberState::name))
 }
 
 fn corrupt(cluster: &Cluster, id: u64, kind: &str, report: &mut Report) {
@@ -58,7 +58,7 @@ fn corrupt(cluster: &Cluster, id: u64, kind: &str, report: &mut Report) {
         report.finding(Critical, "alarm-corrupt", "Members hold different data, and refuse writes.");
     // Some releases of etcd raise the alarm for the wrong member.
     finding
-        .saw(alarm_text(cluster, id, kind))
+        .evidence(alarm_text(cluster, id, kind))
         .note("Find the member whose hash differs from the majority:")
         .run(cluster.command("endpoint hashkv --cluster"))
         .note("The majority can be the wrong side, as after a restore. Save a snapshot of each side before you remove any.");
@@ -75,7 +75,7 @@ fn abandoned_check(cluster: &Cluster, report: &mut Report) {
     for node in cluster.nodes.iter().filter(|node| node.value(CHECK_ABANDONED) > Some(0.0)) {
         report
             .finding(Warning, "corruption-check-abandoned", "A corruption check did not finish, so damage may go unnoticed.")
-            .saw(format!("{} gave up a check that held back a compaction", node.name()))
+            .evidence(format!("{} gave up a check that held back a compaction", node.name()))
             .note("Pause compactions, and compare the hashes. Under writes, add --rev with the current revision:")
             .run(cluster.command("endpoint hashkv --cluster --command-timeout=2h"))
             .note("So that the next check finishes, compact less often, shrink the store, or use faster disks.");
@@ -83,12 +83,12 @@ fn abandoned_check(cluster: &Cluster, report: &mut Report) {
 }
 
 /// The bytes that count against a member's quota, and the quota. etcd counts free pages too.
-fn usage(node: &Node) -> Option<(f64, f64)> {
+fn usage(node: &MemberState) -> Option<(f64, f64)> {
     let used = node.value(if node.is_official() { SIZE } else { SIZE_IN_USE })?;
     Some((used, node.value(QUOTA).filter(|quota| *quota > 0.0)?))
 }
 
-fn usage_text(node: &Node) -> Option<String> {
+fn usage_text(node: &MemberState) -> Option<String> {
     let (used, quota) = usage(node)?;
     Some(format!(
         "{} uses {} of its quota of {}",
@@ -101,7 +101,7 @@ fn usage_text(node: &Node) -> Option<String> {
 /// Reports a nearly used or exceeded quota, and returns whether the remedy compacts. `is_intact` is false if an alarm
 /// other than `NOSPACE` is active.
 fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mut Report) -> bool {
-    let is_full = |node: &Node| usage(node).is_some_and(|(used, quota)| used / quota > NEARLY_FULL);
+    let is_full = |node: &MemberState| usage(node).is_some_and(|(used, quota)| used / quota > NEARLY_FULL);
     let mut full: Vec<_> = cluster.nodes.iter().filter(|node| !alarms.is_empty() || is_full(node)).collect();
     let finding = match (alarms, &full[..]) {
         ([], []) => return false,
@@ -111,10 +111,10 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
         }
     };
     for (id, kind) in alarms {
-        finding.saw(alarm_text(cluster, *id, kind));
+        finding.evidence(alarm_text(cluster, *id, kind));
     }
     for text in full.iter().filter_map(|node| usage_text(node)) {
-        finding.saw(text);
+        finding.evidence(text);
     }
     if !is_intact {
         // A compaction discards the history that shows which member is right, and `alarm disarm` clears every alarm.
@@ -153,7 +153,7 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
 }
 
 /// Whether the member would be nearly full even after a defragmentation. RocksDB counts removed records until then.
-fn is_full_of_records(node: &Node) -> bool {
+fn is_full_of_records(node: &MemberState) -> bool {
     let share = node.value(SIZE_IN_USE).zip(usage(node)).map(|(used, (_, quota))| used / quota);
     share > Some(NEARLY_FULL) && node.engine().as_deref() != Some("rocksdb")
 }
@@ -171,7 +171,7 @@ fn advise_on_current_keys(cluster: &Cluster, has_alarm: bool, finding: &mut Find
 
 /// The comment on a defragmentation, if a compaction alone may leave the member's quota used up. On the other engines, the
 /// quota ignores free pages.
-fn reason_to_defragment(node: &Node) -> Option<&'static str> {
+fn reason_to_defragment(node: &MemberState) -> Option<&'static str> {
     match node.engine().as_deref() {
         None => Some(
             "Shrink the files, one at a time. A member serves nothing meanwhile, and needs disk space for a copy.",
@@ -193,8 +193,8 @@ fn compaction(cluster: &Cluster, revision: i64) -> String {
 }
 
 /// The current revision, unless it is compacted already, or the `full` members have enough free pages.
-fn revision_to_compact(cluster: &Cluster, full: &[&Node]) -> Option<i64> {
-    let has_room = |node: &&Node| {
+fn revision_to_compact(cluster: &Cluster, full: &[&MemberState]) -> Option<i64> {
+    let has_room = |node: &&MemberState| {
         !node.answers()
             || node.value(SIZE_IN_USE).zip(usage(node)).is_some_and(|(used, (_, quota))| used < quota / 2.0)
     };
@@ -219,9 +219,9 @@ fn history(cluster: &Cluster, omits_compaction: bool, report: &mut Report) {
         "never-compacted",
         "The history was never compacted, and grows to the quota.",
     );
-    finding.saw(format!("{revision} revisions for {}", counted(keys as u64, "key")));
+    finding.evidence(format!("{revision} revisions for {}", counted(keys as u64, "key")));
     if let Some(text) = usage_text(node) {
-        finding.saw(text);
+        finding.evidence(text);
     }
     if !omits_compaction {
         finding

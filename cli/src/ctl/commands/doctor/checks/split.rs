@@ -19,7 +19,7 @@ struct Side<'a> {
     views: Vec<&'a View>,
 }
 
-/// Returns whether there is such a finding.
+/// Reports a split brain, and returns whether there is one.
 pub(super) fn check(cluster: &Cluster, report: &mut Report) -> bool {
     let evidence = cluster.evidence;
     let side =
@@ -44,7 +44,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) -> bool {
         "Endpoints with one cluster id serve different data, and each accepts writes.",
     );
     for line in seen.into_iter().chain(sides.iter().map(Side::describe)) {
-        finding.saw(line);
+        finding.evidence(line);
     }
     finding
         .note("Do not reconnect, restart or remove any member yet: joining the sides discards the writes of one.")
@@ -65,7 +65,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) -> bool {
 
 fn disagreements(one: &Side, other: &Side) -> Vec<&'static str> {
     let voting = |view: &View| Some(view.members.iter().map(|at| (at.id, at.is_learner)).collect::<Vec<_>>());
-    // Members that were founded with the same peer URLs have the same id, and often the same index and revision too.
+    // Members that were bootstrapped with the same peer URLs have the same id, and often the same index and revision too.
     let own_entry = |view: &View| view.members.iter().find(|member| member.id == view.member_id).cloned();
     let id = |side: &Side| side.constant(|view| Some(view.member_id));
     let is_one_id = id(one).is_some() && id(one) == id(other);

@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        evidence::{Node, Probe, ReadError},
+        evidence::{MemberState, Probe, ReadError},
         report::{
             Report,
             Severity::{Critical, Unknown},
@@ -12,13 +12,12 @@ use super::{
 };
 
 const NO_MEMBER: &str = "Endpoints do not lead to a member.";
-const CREDENTIALS: &str =
-    "With users on, give --user or --cert and --key. Some releases of etcd require the role root.";
+const CREDENTIALS: &str = "If authentication is enabled, give --user or --cert and --key. Some releases of etcd require the role root.";
 
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     let evidence = cluster.evidence;
     if let Some(error) = &evidence.login_error {
-        report.finding(Unknown, "login", "The login failed.").saw(error.to_string()).note(
+        report.finding(Unknown, "login", "The login failed.").evidence(error.to_string()).note(
             "Check the user and the password. A login needs a quorum, and a client certificate does not.",
         );
     }
@@ -35,7 +34,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         );
         for probe in given() {
             if let Some(why) = probe.last.members.as_ref().err().or(probe.first.members.as_ref().err()) {
-                finding.saw(format!("{}: {why}", probe.url));
+                finding.evidence(format!("{}: {why}", probe.url));
             }
         }
         finding.note("Give the client URLs of all members as --endpoints.").note(CREDENTIALS);
@@ -48,17 +47,17 @@ fn endpoint(cluster: &Cluster, probe: &Probe, report: &mut Report) {
     let (problem, is_silent) = (probe.problem(), matches!(probe.last.status, Err(ReadError::Silent)));
     if is_silent && cluster.nodes.iter().all(|node| node.status.is_none()) {
         report
-            .finding(Critical, "not-serving", "Members listen, but serve nobody. After a start they wait for a quorum.")
-            .saw(problem)
+            .finding(Critical, "not-serving", "Members accept connections, but serve no requests. After startup they wait for a quorum.")
+            .evidence(problem)
             .note("Start the other members with their data, and check the peer URLs and the expiry of the peer certificates.")
             .note("Each member's log says what it waits for. /readyz and /metrics answer meanwhile only on its")
             .note("--listen-metrics-urls: add those to --endpoints, or a peer URL to have its certificate checked.")
-            .note("Delete no data directory, and force no new cluster yet.");
+            .note("Do not delete any data directory, and do not use --force-new-cluster yet.");
         return;
     }
     let is_dead = problem.contains("connection refused") || matches!(probe.error(), Some(ReadError::Timeout));
     // Otherwise the endpoint may be another address of a listed member that is down.
-    if is_dead && cluster.evidence.lists().is_some() && cluster.nodes.iter().all(Node::answers) {
+    if is_dead && cluster.evidence.lists().is_some() && cluster.nodes.iter().all(MemberState::answers) {
         return unlisted_endpoint(cluster, problem, report);
     }
     let advice = match probe.error() {
@@ -74,7 +73,7 @@ fn endpoint(cluster: &Cluster, probe: &Probe, report: &mut Report) {
         }
         Some(why) if why.is_expiry() => "Renew the certificate, or correct this machine's clock.",
         Some(_) if problem.contains("connection refused") => {
-            "Nothing listens on a port that refuses. Start the member with its data, or correct --endpoints. If it runs \
+            "Nothing listens on that port. Start the member with its data, or correct --endpoints. If it runs \
              with --autopilot, /readyz on its --listen-metrics-urls says what it waits for."
         }
         Some(_) => {
@@ -82,12 +81,12 @@ fn endpoint(cluster: &Cluster, probe: &Probe, report: &mut Report) {
              rejected the connection, its log says why."
         }
     };
-    report.finding(Unknown, "endpoint", NO_MEMBER).saw(problem).note(advice);
+    report.finding(Unknown, "endpoint", NO_MEMBER).evidence(problem).note(advice);
 }
 
 /// Reports an endpoint at which nothing answers, although every listed member does.
 fn unlisted_endpoint(cluster: &Cluster, problem: String, report: &mut Report) {
-    let finding = report.finding(Unknown, "endpoint", NO_MEMBER).saw(problem).note(
+    let finding = report.finding(Unknown, "endpoint", NO_MEMBER).evidence(problem).note(
         "All listed members answer at other addresses. Correct --endpoints, unless a member belongs here.",
     );
     if cluster.has_datastore() {
@@ -103,7 +102,7 @@ fn unlisted_endpoint(cluster: &Cluster, problem: String, report: &mut Report) {
     }
 }
 
-fn member(cluster: &Cluster, node: &Node, report: &mut Report) {
+fn member(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let name = node.name();
     // A learner publishes its URLs only once it has caught up.
     let is_joining = node.is_learner() && node.probes.is_empty() && cluster.is_connected(node) == Some(true);
@@ -113,17 +112,17 @@ fn member(cluster: &Cluster, node: &Node, report: &mut Report) {
     // A learner that autopilot is about to promote serves only its metrics.
     if node.status.is_none() && !(node.is_learner() && node.engine().is_some()) {
         let finding = match (node.answers(), cluster.is_connected(node)) {
-            (true, _) => report.finding(Unknown, "status", "Members give no status, which holds the alarms.").note(CREDENTIALS),
+            (true, _) => report.finding(Unknown, "status", "The status of some members could not be read, so their alarms are unknown.").note(CREDENTIALS),
             (false, is_connected) => report
                 .finding(Unknown, "unreachable", "Members cannot be reached from here, and were not examined.")
-                .saw(match is_connected {
+                .evidence(match is_connected {
                     Some(true) => format!("{name} is connected to its peers"),
                     _ => format!("{name} may be up or down"),
                 })
                 .note("Add a URL that reaches each of them to --endpoints, or run this where their client URLs work."),
         };
         for probe in &node.probes {
-            finding.saw(format!("{name} at {}", probe.problem()));
+            finding.evidence(format!("{name} at {}", probe.problem()));
         }
     }
     let mut problems = Vec::new();
@@ -145,7 +144,7 @@ fn member(cluster: &Cluster, node: &Node, report: &mut Report) {
     for problem in problems {
         report
             .finding(Unknown, "metrics", "Metrics are missing, so the checks that need them did not run.")
-            .saw(problem)
+            .evidence(problem)
             .note("If members serve them elsewhere, add their --listen-metrics-urls or --listen-client-http-urls to --endpoints.");
     }
 }

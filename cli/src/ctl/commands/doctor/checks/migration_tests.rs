@@ -30,7 +30,8 @@ fn cluster(releases: &[&str], listed: u64, metrics: &str) -> Evidence {
 
 fn surveyed(release: &str, version: &str, change: impl FnOnce(&mut Survey)) -> Evidence {
     let pages = Pages { cluster_version: Release::parse(version), serves_v2: false };
-    let mut survey = Survey { hashes: vec![Ok(HASH); 2], pages: vec![Some(pages); 2], has_users: Ok(false) };
+    let mut survey =
+        Survey { hashes: vec![Ok(HASH); 2], pages: vec![Some(pages); 2], is_auth_enabled: Ok(false) };
     change(&mut survey);
     Evidence { survey: Some(survey), ..cluster(&[release; 2], 2, "") }
 }
@@ -73,13 +74,13 @@ fn users_of_older_releases_are_told_the_rules_that_they_lack() {
         (["3.5.33", "3.7.1"], "", false),
     ] {
         for release in releases {
-            let report = report(&surveyed(release, "3.5", |survey| survey.has_users = Ok(true)));
+            let report = report(&surveyed(release, "3.5", |survey| survey.is_auth_enabled = Ok(true)));
             assert_eq!(names(&report), expected, "{release}");
             assert_eq!(report.to_string().contains("Patroni before 4.1.1"), locks_patroni_out, "{release}");
         }
     }
     let with_v2 = surveyed("3.5.33", "3.5", |survey| {
-        survey.has_users = Ok(true);
+        survey.is_auth_enabled = Ok(true);
         survey.pages[1].as_mut().unwrap().serves_v2 = true;
     });
     assert_eq!(names(&report(&with_v2)), "WARNING v2-users");
@@ -163,9 +164,9 @@ fn a_membership_mismatch_is_critical() {
 }
 
 #[test]
-fn the_way_back_depends_on_the_cluster_version_and_on_v2_writes() {
+fn rollback_depends_on_the_cluster_version_and_on_v2_writes() {
     for (version, written, expected) in
-        [("3.5", 1, "is open"), ("3.6", 0, "is open"), ("3.6", 1, "is closed")]
+        [("3.5", 1, "is possible"), ("3.6", 0, "is possible"), ("3.6", 1, "is not possible")]
     {
         let metrics =
             format!("etcd_cluster_version{{cluster_version=\"{version}\"}} 1\noxetcd_v2_written {written}");

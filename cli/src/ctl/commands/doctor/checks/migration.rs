@@ -1,8 +1,8 @@
-//! The checks of `--move`: whether the members' releases, lists and data allow a move to oxetcd.
+//! The checks of `--move`: whether the members' releases, lists and data allow a migration to oxetcd.
 
 use super::{
     super::{
-        evidence::{Node, ReadError, Sample},
+        evidence::{MemberState, ReadError, Sample},
         release::Release,
         report::{
             Report,
@@ -13,7 +13,7 @@ use super::{
     Cluster, permissions,
 };
 
-/// Checks that have no bearing on a move, unless they are critical.
+/// Checks that have no bearing on a migration, unless they are critical.
 const IRRELEVANT: [&str; 12] = [
     "archive-ahead",
     "autopilot-blocked",
@@ -29,7 +29,7 @@ const IRRELEVANT: [&str; 12] = [
     "stale-archive",
 ];
 
-/// Adds its findings, and drops the others that do not concern a move.
+/// Adds the findings of `--move`, and drops the other findings that do not concern a migration.
 pub(super) fn check(cluster: &Cluster, survey: &Survey, report: &mut Report) {
     report.findings.retain(|found| found.severity == Critical || !IRRELEVANT.contains(&found.check));
     releases(cluster, survey, report);
@@ -47,19 +47,19 @@ fn releases(cluster: &Cluster, survey: &Survey, report: &mut Report) {
             Some(release) if release >= Release::OLDEST => continue,
             Some(release) => report
                 .finding(Critical, "move-refused", "oxetcd cannot share a cluster with etcd 3.4 or older.")
-                .saw(format!("{} runs etcd {release}", node.name()))
+                .evidence(format!("{} runs etcd {release}", node.name()))
                 .note("Upgrade all members to etcd 3.5, and let each write a raft snapshot: see docs/moving.md."),
             None => report
                 .finding(Unknown, "version", "The releases of members are unknown.")
-                .saw(format!("{} reports none", node.name()))
+                .evidence(format!("{} reports none", node.name()))
                 .note("Check with etcd --version that they run 3.5 or later."),
         };
     }
     match cluster.version() {
         Some(version) if version > Release::NEWEST => {
             report
-                .finding(Critical, "move-refused", "The data are of a later version than oxetcd reads.")
-                .saw(format!("the cluster version is {version}"))
+                .finding(Critical, "move-refused", "The cluster version is newer than oxetcd supports.")
+                .evidence(format!("the cluster version is {version}"))
                 .note("Downgrade one minor version at a time, and wait until all members show that storage version:")
                 .note(cluster.command(format_args!("downgrade enable {}", Release::NEWEST)));
         }
@@ -67,7 +67,7 @@ fn releases(cluster: &Cluster, survey: &Survey, report: &mut Report) {
         None if survey.pages.iter().all(Option::is_none) => {
             report
                 .finding(Unknown, "version", "The cluster version is unknown.")
-                .saw("no member serves /version")
+                .evidence("no member serves /version")
                 .note("If members serve HTTP elsewhere, add their --listen-client-http-urls to --endpoints.");
         }
         version => {
@@ -75,9 +75,9 @@ fn releases(cluster: &Cluster, survey: &Survey, report: &mut Report) {
                 .finding(
                     Warning,
                     "cluster-version",
-                    "The cluster version has not settled, so a move may close the way back.",
+                    "The cluster version has not settled, so a migration now may prevent a rollback.",
                 )
-                .saw(format!(
+                .evidence(format!(
                     "it is {}",
                     version.map_or("not decided".to_owned(), |version| version.to_string())
                 ))
@@ -100,7 +100,7 @@ fn listed(sample: &Sample) -> Option<String> {
 }
 
 /// The member's own list, if it was the same in both samples.
-fn steady_list(node: &Node) -> Option<String> {
+fn steady_list(node: &MemberState) -> Option<String> {
     let probe = node.probes.iter().find(|probe| Some(probe.url.as_str()) == node.url)?;
     listed(&probe.first).filter(|first| Some(first) == listed(&probe.last).as_ref())
 }
@@ -113,7 +113,10 @@ fn member_lists(cluster: &Cluster, report: &mut Report) {
         } else {
             report
                 .finding(Unknown, "member-list", "Not all member lists were compared.")
-                .saw(format!("that of {} could not be read, or has just changed", node.name()))
+                .evidence(format!(
+                    "the member list of {} could not be read, or has just changed",
+                    node.name()
+                ))
                 .note("Run this again when all members answer.");
         }
     }
@@ -123,7 +126,7 @@ fn member_lists(cluster: &Cluster, report: &mut Report) {
     for (node, list) in lists {
         report
             .finding(Critical, "member-lists-differ", "Members disagree on the membership.")
-            .saw(format!("{} lists {list}", node.name()))
+            .evidence(format!("{} lists {list}", node.name()))
             .note("Under etcd 3.6, members from before a restore can return, and their removal can crash the cluster.")
             .note("Follow \"If the first member refuses\" in docs/moving.md.");
     }
@@ -134,8 +137,8 @@ fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
     let mut compared = Vec::new();
     for learner in cluster.nodes.iter().filter(|node| node.is_learner()) {
         report
-            .finding(Severity::Ok, "hashes", "Learners give no hash, so their data were not compared.")
-            .saw(learner.name())
+            .finding(Severity::Ok, "hashes", "Learners do not serve hashes, so their data were not compared.")
+            .evidence(learner.name())
             .note("oxetcd compares a learner with the voters when it starts.");
     }
     for (node, hash) in cluster.nodes.iter().zip(&survey.hashes).filter(|(node, _)| !node.is_learner()) {
@@ -154,12 +157,12 @@ fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
                 "Run this again after the next compaction, or with --scan at a time when members may stall. Early releases of 3.5 always need --scan."
             }
             _ => {
-                "A hash needs a voter that serves, no compaction meanwhile, and with users on the role root."
+                "Run this again when all voters are healthy and no compaction runs. If authentication is enabled, you need the role root."
             }
         };
         report
             .finding(Unknown, "hashes", "The data of some members were not compared.")
-            .saw(format!("{}: {problem}", node.name()))
+            .evidence(format!("{}: {problem}", node.name()))
             .note(remedy);
     }
     if compared.iter().all(|(_, hash)| *hash == compared[0].1) {
@@ -172,7 +175,7 @@ fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
                     "hashes",
                     "Voters were compared by the hash of a compaction, without a scan.",
                 )
-                .saw(format!("they agree up to revision {}", hash.span.1))
+                .evidence(format!("they agree up to revision {}", hash.span.1))
                 .note("--scan also compares the later revisions, but etcd stalls meanwhile.");
         }
         return;
@@ -180,8 +183,8 @@ fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
     for (node, hash) in compared {
         report
             .finding(Critical, "hash-mismatch", "Members hold different data. oxetcd would refuse to start, or stop all writes.")
-            .saw(format!("{} has hash {} at revision {}", node.name(), hash.value, hash.span.1))
+            .evidence(format!("{} has hash {} at revision {}", node.name(), hash.value, hash.span.1))
             .note("Save a snapshot of each side: the majority can be the wrong one. Then replace the members of the other")
-            .note("side before you move any: see \"Replace a member\" in docs/recovery.md.");
+            .note("side before you migrate any: see \"Replace a member\" in docs/recovery.md.");
     }
 }

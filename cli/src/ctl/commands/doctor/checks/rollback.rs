@@ -1,0 +1,47 @@
+//! Reports whether a rollback to etcd is possible, and to which release. This finding is never a warning.
+
+use super::{
+    super::{
+        release::Release,
+        report::{Report, Severity},
+    },
+    Cluster,
+};
+
+pub(super) fn check(cluster: &Cluster, report: &mut Report) {
+    // Only oxetcd has this metric.
+    let written = cluster.nodes.iter().filter_map(|node| node.value("oxetcd_v2_written")).reduce(f64::max);
+    let version = cluster.version().filter(|version| *version >= Release::OLDEST);
+    let Some((written, version)) = written.zip(version).filter(|_| !cluster.has_datastore()) else { return };
+    let has_v2 = written > 0.0;
+    let has_migrated = version < Release::NEWEST || cluster.nodes.iter().any(|node| node.is_official());
+    if !has_v2 && !has_migrated && cluster.evidence.survey.is_none() {
+        return;
+    }
+    let is_impossible = has_v2 && version > Release::OLDEST;
+    let summary = match is_impossible {
+        true => "A rollback to etcd is not possible on these data directories.",
+        false => "A rollback to etcd is possible.",
+    };
+    let finding = report.finding(Severity::Ok, "way-back", summary);
+    finding.evidence(format!("the cluster version is {version}, which excludes older releases"));
+    if has_v2 {
+        finding.evidence("a client has written through the v2 API, and etcd 3.6 and later crash on a log that still holds such an entry");
+    }
+    if is_impossible {
+        finding.note("To return to etcd, copy the v2 keys with etcdutl migrate-v2, save a snapshot, and restore it with the official etcdutl.");
+        return;
+    }
+    finding.note(format!(
+        "To roll back, stop one member at a time cleanly, and start etcd {version} on its data."
+    ));
+    if version > Release::OLDEST {
+        finding.note(
+            "A v2 write would make a rollback impossible. --enable-v2=false on all members prevents that.",
+        );
+        finding.note(
+            "A member that has the variable ETCD_ENABLE_V2 refuses that flag: set the variable to false.",
+        );
+        finding.note("A member with a configuration file ignores flags: add `enable-v2: false` to its file.");
+    }
+}
