@@ -7,7 +7,7 @@ use std::fmt;
 /// `None` if the input is not JSON, or exceeds the budget.
 pub(crate) fn parse(input: &[u8], depth: usize, budget: &mut Budget) -> Option<Tree> {
     let mut parser = serde_json::Deserializer::from_slice(input);
-    let tree = Node { depth, budget, numbers: &mut Numbers(input) }.deserialize(&mut parser).ok()?;
+    let tree = ValueSeed { depth, budget, numbers: &mut Numbers(input) }.deserialize(&mut parser).ok()?;
     parser.end().ok().map(|()| tree)
 }
 
@@ -31,19 +31,19 @@ impl Numbers<'_> {
     }
 }
 
-struct Node<'a, 'de> {
+struct ValueSeed<'a, 'de> {
     depth: usize,
     budget: &'a mut Budget,
     numbers: &'a mut Numbers<'de>,
 }
 
-impl<'de> Node<'_, 'de> {
-    fn child(&mut self) -> Node<'_, 'de> {
-        Node { depth: self.depth + 1, budget: self.budget, numbers: self.numbers }
+impl<'de> ValueSeed<'_, 'de> {
+    fn child(&mut self) -> ValueSeed<'_, 'de> {
+        ValueSeed { depth: self.depth + 1, budget: self.budget, numbers: self.numbers }
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Node<'_, 'de> {
+impl<'de> DeserializeSeed<'de> for ValueSeed<'_, 'de> {
     type Value = Tree;
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Tree, D::Error> {
@@ -52,7 +52,7 @@ impl<'de> DeserializeSeed<'de> for Node<'_, 'de> {
     }
 }
 
-impl<'de> Visitor<'de> for Node<'_, 'de> {
+impl<'de> Visitor<'de> for ValueSeed<'_, 'de> {
     type Value = Tree;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -36,16 +36,19 @@ pub fn is_ours() -> bool {
 /// If the program is older than its sources or cannot be built, or the caller is no test or program of the workspace.
 pub fn beside(package: &str, name: &str) -> PathBuf {
     let this = env::current_exe().expect("a test is a program");
-    let folder = this.parent().expect("a program is in a folder");
-    let folder =
-        if folder.ends_with("deps") { folder.parent().expect("target/PROFILE/deps") } else { folder };
-    let program = folder.join(name);
+    let directory = this.parent().expect("a program is in a directory");
+    let directory = if directory.ends_with("deps") {
+        directory.parent().expect("target/PROFILE/deps")
+    } else {
+        directory
+    };
+    let program = directory.join(name);
     let mut current = CURRENT.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     if current.contains(&program) {
         return program;
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("common/testkit");
-    let options = cargo_options(root, folder);
+    let options = cargo_options(root, directory);
     if !program.exists() {
         let mut build = Command::new(env!("CARGO"));
         build.current_dir(root).args(["build", "-p", package, "--bin", name]).args(&options);
@@ -61,10 +64,10 @@ pub fn beside(package: &str, name: &str) -> PathBuf {
     program
 }
 
-/// The options with which Cargo builds into `folder`.
-fn cargo_options(root: &Path, folder: &Path) -> Vec<String> {
-    let profile = folder.file_name().filter(|name| *name != "debug");
-    let target = folder.parent().filter(|dir| *dir != root.join("target"));
+/// The options with which Cargo builds into `directory`.
+fn cargo_options(root: &Path, directory: &Path) -> Vec<String> {
+    let profile = directory.file_name().filter(|name| *name != "debug");
+    let target = directory.parent().filter(|dir| *dir != root.join("target"));
     let mut options = Vec::from_iter(profile.map(|name| format!("--profile={}", name.display())));
     options.extend(target.map(|dir| format!("--target-dir={}", dir.display())));
     options

@@ -14,7 +14,7 @@ use crate::{
     legacy::{self, Source},
     settings::Settings,
     table::{self, Role},
-    yaml::{self, Budget, Entry, Located, Node, Yaml},
+    yaml::{self, Budget, Entry, Located, Yaml, YamlNode},
 };
 use oxetcd_logging::{Level, Notice};
 use std::{collections::HashSet, path::Path};
@@ -104,7 +104,7 @@ impl Reader<'_> {
     }
 
     /// Applies a mapping; `path` is empty for the whole file.
-    fn section(&mut self, path: &str, node: &Node) -> Outcome {
+    fn section(&mut self, path: &str, node: &YamlNode) -> Outcome {
         let entries = match &node.yaml {
             Yaml::Null => return Ok(()),
             Yaml::Map(entries) => entries,

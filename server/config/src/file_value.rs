@@ -4,7 +4,7 @@ use crate::{
     duration::GoDuration,
     flag::{Flag, Kind},
     value::{Value, ValueError},
-    yaml::{Budget, Node, Scalar, Type, Yaml, YamlError},
+    yaml::{Budget, Scalar, Type, Yaml, YamlError, YamlNode},
 };
 use std::rc::Rc;
 
@@ -20,7 +20,11 @@ pub(super) enum ConvertError {
 }
 
 /// Converts `node` to a value of `flag`; `None` if it is empty, which means the default.
-pub(super) fn convert(flag: &Flag, node: &Node, budget: &mut Budget) -> Result<Option<Value>, ConvertError> {
+pub(super) fn convert(
+    flag: &Flag,
+    node: &YamlNode,
+    budget: &mut Budget,
+) -> Result<Option<Value>, ConvertError> {
     let mismatch = || mismatch(node, expected(flag));
     let scalar = match &node.yaml {
         Yaml::Null => return Ok(None),
@@ -54,7 +58,7 @@ pub(super) fn convert(flag: &Flag, node: &Node, budget: &mut Budget) -> Result<O
 }
 
 /// A list of Go's `url.URL` structs, as in `ListenClientUrls: [{Scheme: https, Host: "10.0.0.1:2379"}]`.
-pub(super) fn url_structs(node: &Node, budget: &mut Budget) -> Result<Value, ConvertError> {
+pub(super) fn url_structs(node: &YamlNode, budget: &mut Budget) -> Result<Value, ConvertError> {
     const WANTED: &str = "a list of mappings with Scheme and Host";
     let mut urls = Vec::new();
     let Yaml::List(items) = &node.yaml else { return Err(mismatch(node, WANTED)) };
@@ -76,7 +80,7 @@ pub(super) fn url_structs(node: &Node, budget: &mut Budget) -> Result<Value, Con
 }
 
 /// Whether a value is Go's zero value, which changes nothing.
-pub(super) fn is_zero(node: &Node) -> bool {
+pub(super) fn is_zero(node: &YamlNode) -> bool {
     match &node.yaml {
         Yaml::Null => true,
         Yaml::Scalar(scalar) => {
@@ -99,7 +103,7 @@ pub(super) fn kind_name(yaml: &Yaml) -> &'static str {
     }
 }
 
-pub(super) fn mismatch(node: &Node, expected: &'static str) -> ConvertError {
+pub(super) fn mismatch(node: &YamlNode, expected: &'static str) -> ConvertError {
     let given = match &node.yaml {
         Yaml::Scalar(Scalar { text, kind: Type::Int(_) | Type::Float(_) }) => format!("the number {text}"),
         Yaml::Scalar(Scalar { text, kind: Type::Bool(_) }) => text.clone(),
@@ -140,7 +144,7 @@ fn number(kind: Kind, scalar: &Scalar) -> Option<Value> {
     })
 }
 
-fn list(flag: &Flag, items: &[Rc<Node>], budget: &mut Budget) -> Result<Option<Value>, ConvertError> {
+fn list(flag: &Flag, items: &[Rc<YamlNode>], budget: &mut Budget) -> Result<Option<Value>, ConvertError> {
     let mut list = Vec::new();
     for item in items {
         let text = match &item.yaml {

@@ -13,7 +13,7 @@ use std::{
 /// The backups of `etcd.log` are named like `etcd-2026-11-22T17-00-00.000.log`, with `.gz` if they are compressed.
 #[derive(Clone)]
 pub(super) struct Backups {
-    folder: PathBuf,
+    directory: PathBuf,
     prefix: String,
     suffix: String,
     rule: Rotation,
@@ -22,10 +22,11 @@ pub(super) struct Backups {
 
 impl Backups {
     pub(super) fn of(log: &Path, rule: Rotation, style: LogStyle) -> Backups {
-        let folder = log.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let directory =
+            log.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let prefix = format!("{}-", log.file_stem().unwrap_or_default().display());
         let suffix = log.extension().map_or(String::new(), |extension| format!(".{}", extension.display()));
-        Backups { folder: folder.to_owned(), prefix, suffix, rule, style }
+        Backups { directory: directory.to_owned(), prefix, suffix, rule, style }
     }
 
     /// A path for the next backup, whose time is after `previous`: several rotations may happen within one millisecond.
@@ -40,7 +41,7 @@ impl Backups {
     }
 
     fn path(&self, stamp: &str) -> PathBuf {
-        self.folder.join(format!("{}{stamp}{}", self.prefix, self.suffix))
+        self.directory.join(format!("{}{stamp}{}", self.prefix, self.suffix))
     }
 
     /// The time in a backup's name; `None` for any other file.
@@ -57,7 +58,7 @@ impl Backups {
     /// The first failure. The other backups are still dealt with.
     pub(super) fn clean_up(&self) -> io::Result<()> {
         let names =
-            fs::read_dir(&self.folder)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+            fs::read_dir(&self.directory)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
         let stamps: BTreeSet<String> = names.filter_map(|name| self.stamp(&name)).collect();
         let Rotation { max_age_days, max_backups, .. } = self.rule;
         let oldest = SystemTime::now().checked_sub(Duration::from_secs(max_age_days.saturating_mul(86_400)));

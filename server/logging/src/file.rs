@@ -145,18 +145,18 @@ mod tests {
     #[test]
     fn lines_follow_the_path_and_stay_in_the_old_file_while_it_is_blocked() -> io::Result<()> {
         let dir = tempfile::tempdir()?;
-        let (folder, moved) = (dir.path().join("logs"), dir.path().join("moved"));
-        let path = folder.join("log");
-        fs::create_dir(&folder)?;
+        let (directory, moved) = (dir.path().join("logs"), dir.path().join("moved"));
+        let path = directory.join("log");
+        fs::create_dir(&directory)?;
         fs::write(&path, "torn")?;
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640))?;
         let mut log = LogFile::open(&path, 0o600)?;
         log.append(&mut &b"1\n"[..])?;
 
-        fs::rename(&folder, &moved)?;
-        fs::write(&folder, "not a folder")?;
+        fs::rename(&directory, &moved)?;
+        fs::write(&directory, "not a directory")?;
         log.append(&mut &b"2\n"[..])?;
-        fs::remove_file(&folder)?;
+        fs::remove_file(&directory)?;
         log.append(&mut &b"3\n"[..])?;
         assert_eq!(fs::read_to_string(moved.join("log"))?, "torn\n1\n2\n");
         assert_eq!(fs::read_to_string(&path)?, "3\n");

@@ -100,9 +100,9 @@ pub(super) fn caller(file: Option<&str>, line: Option<u32>) -> String {
     let path = file.unwrap_or("unknown");
     let mut parts = path.rsplit(['/', '\\']);
     let name = parts.next().unwrap_or(path);
-    let folder = parts.find(|part| *part != "src");
-    match folder.filter(|folder| !folder.is_empty()) {
-        Some(folder) => format!("{folder}/{name}:{}", line.unwrap_or(0)),
+    let directory = parts.find(|part| *part != "src");
+    match directory.filter(|directory| !directory.is_empty()) {
+        Some(directory) => format!("{directory}/{name}:{}", line.unwrap_or(0)),
         None => format!("{name}:{}", line.unwrap_or(0)),
     }
 }

@@ -114,13 +114,13 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     fn written(rule: Rotation, lines: usize) -> (tempfile::TempDir, Vec<String>) {
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let mut file = RotatingFile::open(dir.path().join("etcd.log"), rule, LogStyle::default())
-            .expect("the folder is writable");
+            .expect("the directory is writable");
         let text: String = (0..lines).map(|number| format!("line {number:03}\n")).collect();
-        file.write(text.as_bytes()).expect("the folder is writable");
+        file.write(text.as_bytes()).expect("the directory is writable");
         let mut names: Vec<String> = fs::read_dir(dir.path())
-            .expect("the folder is there")
+            .expect("the directory is there")
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
             .collect();
         names.sort();
@@ -139,13 +139,13 @@ mod tests {
 
     #[test]
     fn creates_directories_and_owner_only_files() {
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("a").join("b").join("etcd.log");
         let rule = Rotation { max_bytes: 1, max_age_days: 0, max_backups: 0 };
         let mut file =
-            RotatingFile::open(path.clone(), rule, LogStyle::default()).expect("the folder can be made");
-        file.write(b"one\ntwo\n").expect("the folder is writable");
-        for entry in fs::read_dir(path.parent().expect("a folder")).expect("it is there").flatten() {
+            RotatingFile::open(path.clone(), rule, LogStyle::default()).expect("the directory can be made");
+        file.write(b"one\ntwo\n").expect("the directory is writable");
+        for entry in fs::read_dir(path.parent().expect("a directory")).expect("it is there").flatten() {
             let mode = entry.metadata().expect("a file").permissions().mode();
             assert_eq!(mode & 0o777, 0o600, "{entry:?}");
         }
@@ -153,17 +153,17 @@ mod tests {
 
     #[test]
     fn rotation_prunes_only_old_and_excess_backups() {
-        let dir = tempfile::tempdir().expect("a temporary folder");
-        fs::write(dir.path().join("etcd-notes.log"), "mine").expect("the folder is writable");
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        fs::write(dir.path().join("etcd-notes.log"), "mine").expect("the directory is writable");
         let old = "etcd-2001-01-01T00-00-00.000.log";
-        fs::write(dir.path().join(old), "old").expect("the folder is writable");
+        fs::write(dir.path().join(old), "old").expect("the directory is writable");
         let rule = Rotation { max_bytes: 9, max_age_days: 1, max_backups: 2 };
         let mut file = RotatingFile::open(dir.path().join("etcd.log"), rule, LogStyle::default())
-            .expect("the folder is writable");
-        file.write(b"line 001\nline 002\nline 003\nline 004\nline 005\n").expect("the folder is writable");
+            .expect("the directory is writable");
+        file.write(b"line 001\nline 002\nline 003\nline 004\nline 005\n").expect("the directory is writable");
         drop(file);
         let names: Vec<String> = fs::read_dir(dir.path())
-            .expect("the folder is there")
+            .expect("the directory is there")
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
             .collect();
         assert_eq!(names.len(), 4, "{names:?}");

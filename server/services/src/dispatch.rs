@@ -4,9 +4,9 @@ use crate::{
     audit::Audit,
     call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until, client_retries, is_clientv3},
     service::{
-        HealthService, Reflection, WatchService, election, gate, lease,
+        HealthService, Reflection, WatchService, election, lease,
         methods::{self, Received, Serve},
-        range_stream, snapshot,
+        preconditions, range_stream, snapshot,
     },
     status,
 };
@@ -82,8 +82,8 @@ impl Dispatch {
         // Done outside the future, which would otherwise need space for the request's head until the call
         // ends.
         let mut call = Call::begin(self.node.metrics(), path, request.headers());
-        let admitted =
-            gate::admit(&self.node, path, request.headers()).and(timeout::deadline(request.headers()));
+        let admitted = preconditions::admit(&self.node, path, request.headers())
+            .and(timeout::deadline(request.headers()));
         let context = self.context(&request, remote, account.as_ref(), &mut call, || path.into());
         let context = if is_clientv3(request.headers()) {
             context.with_limited_retries(timeout::timeout(request.headers()).ok().flatten())
@@ -131,7 +131,7 @@ impl Dispatch {
             // These streams stay open until the client or the server ends them.
             let interrupted = [WATCH, KEEP_ALIVE, OBSERVE]
                 .contains(&&*path)
-                .then(|| gate::end_of_stream(&this.node, request.headers(), this.closing.clone()));
+                .then(|| preconditions::end_of_stream(&this.node, request.headers(), this.closing.clone()));
             let deadline = timeout::deadline(request.headers());
             let end = timeout::end(interrupted, deadline.as_ref().ok().copied().flatten());
             let context = this.context(&request, remote, account.as_ref(), &mut call, || path.clone().into());
@@ -141,7 +141,7 @@ impl Dispatch {
             if let Some(audited) = call.audited().filter(|_| path == WATCH) {
                 request.extensions_mut().insert(audited.of_watchers());
             }
-            let admitted = gate::admit(&this.node, &path, request.headers());
+            let admitted = preconditions::admit(&this.node, &path, request.headers());
             let call = Arc::new(Mutex::new(call));
             let request =
                 request.map(|body| Body::new(Metered::new(body, Direction::Requests, call.clone())));

@@ -61,7 +61,7 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
         Ok(config) => config,
         Err(exit) => return exit,
     };
-    match config.map(|config| until_signal(rehearse(&config, &mut options, &mut report))) {
+    match config.map(|config| until_signal(dry_run(&config, &mut options, &mut report))) {
         Some(Ok(Some(signal))) => {
             return Exit { code: 128 + signal, stdout: String::new(), stderr: "interrupted\n".to_owned() };
         }
@@ -100,7 +100,7 @@ fn until_signal(work: impl Future<Output = ()>) -> io::Result<Option<u8>> {
     outcome
 }
 
-async fn rehearse(config: &Config, options: &mut Options, report: &mut Report) {
+async fn dry_run(config: &Config, options: &mut Options, report: &mut Report) {
     if options.settings.process.is_some() {
         credentials::complete(config, options, report).await;
     }

@@ -5,7 +5,7 @@
 
 use super::{
     Account, Remote, Server, TlsClient, activity::Activity, connection::Connection, executor::Placements,
-    http1_only, listener::Listener, refusals::Refusal,
+    http1_only, listener::Listener, refusals::RefusalReason,
 };
 use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, Response, body::Incoming};
@@ -165,7 +165,11 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
         if let Some(evicted) = evicted {
             serve = Box::pin(async move {
                 if evicted.run_until_cancelled(serve).await.is_none() {
-                    log.record(Refusal::OpenFiles, remote, "idle, and the limit on open files is reached");
+                    log.record(
+                        RefusalReason::OpenFiles,
+                        remote,
+                        "idle, and the limit on open files is reached",
+                    );
                 }
             });
         }

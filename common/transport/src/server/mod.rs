@@ -69,7 +69,7 @@ use hyper_util::{
 use memory::Outgoing;
 use oxetcd_admission::Memory;
 use oxetcd_tls::{Identity, Rejected, ServerTls};
-use refusals::{Refusal, RefusalLog};
+use refusals::{RefusalLog, RefusalReason};
 use socket::Filtered;
 use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 use tls_client::TlsClient;
@@ -224,9 +224,13 @@ impl Server {
             return;
         };
         match error.downcast_ref::<hyper::Error>() {
-            Some(error) if error.is_parse() => self.log.record(Refusal::Http1Request, remote, error),
+            Some(error) if error.is_parse() => self.log.record(RefusalReason::Http1Request, remote, error),
             Some(error) if error.is_timeout() => {
-                self.log.record(Refusal::KeepaliveTimeout, remote, "keepalive ping was not acknowledged");
+                self.log.record(
+                    RefusalReason::KeepaliveTimeout,
+                    remote,
+                    "keepalive ping was not acknowledged",
+                );
             }
             _ => tracing::debug!("remote-addr" = %remote, %error, "connection ended"),
         }

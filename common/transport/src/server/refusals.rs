@@ -11,7 +11,7 @@ use std::{
 use tokio::time::Instant;
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Refusal {
+pub(super) enum RefusalReason {
     TlsHandshake,
     Http1Request,
     Http2Stream,
@@ -20,7 +20,7 @@ pub(super) enum Refusal {
     OpenFiles,
 }
 
-/// In the order of [`Refusal`].
+/// In the order of [`RefusalReason`].
 const LABELS: [&str; 6] =
     ["tls_handshake", "http1_request", "http2_stream", "http2_connection", "keepalive_timeout", "open_files"];
 static COUNTS: [AtomicU64; LABELS.len()] = [const { AtomicU64::new(0) }; LABELS.len()];
@@ -41,10 +41,10 @@ impl RefusalLog {
         RefusalLog { audience, limits: Mutex::default() }
     }
 
-    pub(super) fn record(&self, refusal: Refusal, remote: Remote, error: impl Display) {
+    pub(super) fn record(&self, refusal: RefusalReason, remote: Remote, error: impl Display) {
         let Some(suppressed) = self.count(refusal) else { return };
         let what = match refusal {
-            Refusal::Http1Request | Refusal::Http2Stream => "rejected request",
+            RefusalReason::Http1Request | RefusalReason::Http2Stream => "rejected request",
             _ => "closed connection",
         };
         let (reason, audience) = (LABELS[refusal as usize], self.audience);
@@ -57,13 +57,13 @@ impl RefusalLog {
         let message = format!("rejected connection on {} endpoint", self.audience);
         if is_eof {
             tracing::debug!("remote-addr" = %remote, "server-name" = server_name, error, "{message}");
-        } else if let Some(suppressed) = self.count(Refusal::TlsHandshake) {
+        } else if let Some(suppressed) = self.count(RefusalReason::TlsHandshake) {
             tracing::warn!("remote-addr" = %remote, "server-name" = server_name, error, suppressed, "{message}");
         }
     }
 
     /// `None` if no line may be written; else the number of lines suppressed before it, if there were any.
-    fn count(&self, refusal: Refusal) -> Option<Option<u64>> {
+    fn count(&self, refusal: RefusalReason) -> Option<Option<u64>> {
         COUNTS[refusal as usize].fetch_add(1, Ordering::Relaxed);
         let suppressed = self.limits.lock()[refusal as usize].admit(Instant::now())?;
         Some((suppressed > 0).then_some(suppressed))

@@ -9,7 +9,7 @@ use super::{
     activity::Activity,
     batch::Batch,
     probe::ProbeAck,
-    refusals::{Refusal, RefusalLog},
+    refusals::{RefusalLog, RefusalReason},
 };
 use crate::{
     cork::{Cork, OwedFlush},
@@ -94,9 +94,11 @@ impl<S> Filtered<S> {
             written -= bytes.len();
             let frames = self.monitor.push(bytes, |error| match error {
                 SentError::Stream { .. } | SentError::OversizedHeaders { .. } => {
-                    self.log.record(Refusal::Http2Stream, self.remote, error)
+                    self.log.record(RefusalReason::Http2Stream, self.remote, error)
                 }
-                SentError::Connection { .. } => self.log.record(Refusal::Http2Connection, self.remote, error),
+                SentError::Connection { .. } => {
+                    self.log.record(RefusalReason::Http2Connection, self.remote, error)
+                }
             });
             self.unanswered = self.unanswered.saturating_sub(frames);
             self.probe.wrote(frames, bytes.len());

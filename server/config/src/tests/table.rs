@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 const ETCD: &str = include_str!("etcd.tsv");
 
 /// Defaults that differ from etcd's: corruption checks are on unless the operator disables them.
-const FOUND_BY_DEFAULT: [&str; 3] = ["corrupt-check-time", "CompactHashCheck", "InitialCorruptCheck"];
+const ENABLED_BY_DEFAULT: [&str; 3] = ["corrupt-check-time", "CompactHashCheck", "InitialCorruptCheck"];
 
 struct Row {
     name: &'static str,
@@ -96,7 +96,7 @@ fn every_flag_is_read_with_its_kind() {
 fn flags_have_the_default_variable_and_key_of_etcd() {
     for row in rows("--") {
         let flag = find(row.name).unwrap_or_else(|| panic!("--{} is missing", row.name));
-        if !FOUND_BY_DEFAULT.contains(&row.name) {
+        if !ENABLED_BY_DEFAULT.contains(&row.name) {
             assert_eq!(flag.default, row.default, "default of --{}", row.name);
         }
         if row.env != "-" {
@@ -167,7 +167,7 @@ fn every_gate_is_known_with_its_stage_and_default() {
     assert_eq!(own, ["RedirectClients", "SlowDiskHandover"]);
     for row in rows {
         let gate = GATES.iter().find(|gate| gate.name == row.name).expect(row.name);
-        let on = gate.default != FOUND_BY_DEFAULT.contains(&row.name);
+        let on = gate.default != ENABLED_BY_DEFAULT.contains(&row.name);
         assert_eq!(on.to_string(), row.default, "{}", row.name);
     }
 }

@@ -17,7 +17,7 @@ const MAX_DEPTH: usize = 128;
 
 /// A value, and the line on which it starts.
 #[derive(Debug)]
-pub(super) struct Node {
+pub(super) struct YamlNode {
     pub(super) line: u64,
     pub(super) yaml: Yaml,
     depth: usize,
@@ -28,7 +28,7 @@ pub(super) struct Node {
 pub(super) enum Yaml {
     Null,
     Scalar(Scalar),
-    List(Vec<Rc<Node>>),
+    List(Vec<Rc<YamlNode>>),
     /// Each key once, in byte order: the order in which etcd applies keys that differ only in case.
     Map(Vec<Entry>),
 }
@@ -38,7 +38,7 @@ pub(super) enum Yaml {
 pub(super) struct Entry {
     pub(super) key: Rc<str>,
     pub(super) line: u64,
-    pub(super) node: Rc<Node>,
+    pub(super) node: Rc<YamlNode>,
     /// The value defines an anchor.
     pub(super) has_anchor: bool,
     /// Whether the entry overrides an explicit key of the same mapping.
@@ -49,7 +49,7 @@ pub(super) struct Entry {
 /// The first document of a file.
 #[derive(Debug)]
 pub(super) struct Document {
-    pub(super) root: Rc<Node>,
+    pub(super) root: Rc<YamlNode>,
     /// Another document follows; it is not read.
     pub(super) has_successor: bool,
 }
@@ -121,7 +121,7 @@ pub(super) fn parse(text: &str, budget: &mut Budget) -> Result<Option<Document>,
 struct Composer<'a> {
     events: Events<'a>,
     /// `None` while the anchor's value is being read.
-    anchors: HashMap<String, Option<Rc<Node>>>,
+    anchors: HashMap<String, Option<Rc<YamlNode>>>,
     /// Anchors so far, with repetitions.
     defined: usize,
     budget: &'a mut Budget,
@@ -129,7 +129,7 @@ struct Composer<'a> {
 
 impl Composer<'_> {
     /// The next value; `None` at the end of the enclosing list or mapping.
-    fn node(&mut self, level: usize) -> Result<Option<Rc<Node>>, Located<YamlError>> {
+    fn node(&mut self, level: usize) -> Result<Option<Rc<YamlNode>>, Located<YamlError>> {
         let (event, line) = self.events.next()?;
         if level > MAX_DEPTH {
             return Err(YamlError::TooDeep.at(line));
@@ -162,7 +162,7 @@ impl Composer<'_> {
             Yaml::Map(entries) => entries.iter().map(|entry| entry.node.depth).max(),
             Yaml::Null | Yaml::Scalar(_) => None,
         };
-        let node = Rc::new(Node { line, yaml, depth: below.map_or(0, |depth| depth + 1) });
+        let node = Rc::new(YamlNode { line, yaml, depth: below.map_or(0, |depth| depth + 1) });
         if node.depth > MAX_DEPTH {
             return Err(YamlError::TooDeep.at(line));
         }
@@ -200,7 +200,7 @@ impl Composer<'_> {
         Ok(entries)
     }
 
-    fn merge(&mut self, value: &Rc<Node>, entries: &mut Vec<Entry>) -> Result<(), YamlError> {
+    fn merge(&mut self, value: &Rc<YamlNode>, entries: &mut Vec<Entry>) -> Result<(), YamlError> {
         let sources = match &value.yaml {
             Yaml::List(sources) => sources,
             _ => std::slice::from_ref(value),

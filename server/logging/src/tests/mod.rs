@@ -158,13 +158,13 @@ fn sampling_limits_a_call_site_but_never_drops_errors() {
 }
 
 /// An output that signals each write, and blocks until released.
-struct Gate {
+struct BlockingTarget {
     inner: Kept,
     reached: Sender<()>,
     open: Receiver<()>,
 }
 
-impl Target for Gate {
+impl Target for BlockingTarget {
     fn write(&mut self, lines: &[u8]) -> io::Result<()> {
         // Both ends of these channels outlive the test's work; afterwards all lines may pass.
         let _ = self.reached.send(());
@@ -176,16 +176,16 @@ impl Target for Gate {
 #[test]
 fn a_blocked_output_blocks_no_caller_and_reports_dropped_lines() {
     let kept = Kept::default();
-    let (reached, at_gate) = bounded(64);
+    let (reached, write_started) = bounded(64);
     let (let_on, open) = bounded::<()>(64);
-    let gate = Gate { inner: kept.clone(), reached, open };
+    let blocking = BlockingTarget { inner: kept.clone(), reached, open };
     let other = Kept::default();
-    let targets: Vec<Box<dyn Target>> = vec![Box::new(gate), Box::new(other.clone())];
+    let targets: Vec<Box<dyn Target>> = vec![Box::new(blocking), Box::new(other.clone())];
     let logging = Logging::over(&LogOptions::default(), targets).expect("threads can be started");
     let subscriber = tracing_subscriber::registry().with(ZapLayer(logging.core.clone()));
     tracing::subscriber::with_default(subscriber, || {
         tracing::error!("first");
-        at_gate.recv().expect("the first line reaches the output");
+        write_started.recv().expect("the first line reaches the output");
         // The output hangs now. More than the queue may hold is logged, and nothing waits.
         let long = "x".repeat(1 << 20);
         for _ in 0..12 {

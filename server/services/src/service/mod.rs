@@ -2,13 +2,13 @@
 
 mod cluster;
 pub(crate) mod election;
-pub(crate) mod gate;
 mod health;
 mod health_descriptor;
 pub(crate) mod lease;
 mod local;
 mod lock;
 pub(crate) mod methods;
+pub(crate) mod preconditions;
 mod range;
 pub(crate) mod range_stream;
 mod reflection;

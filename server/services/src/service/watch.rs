@@ -1,6 +1,6 @@
 //! The Watch service. Events were encoded when they were applied, so it writes frames rather than messages.
 
-use super::gate;
+use super::preconditions;
 use crate::{call::WatcherAudit, status};
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -57,7 +57,7 @@ impl WatchService {
         });
         let context = head.extensions.remove().unwrap_or_default();
         let mut options = WatchStreamOptions::default();
-        options.requires_leader = gate::requires_leader(&head.headers);
+        options.requires_leader = preconditions::requires_leader(&head.headers);
         if let Some(audit) = head.extensions.remove::<WatcherAudit>() {
             options.on_create = Some(Box::new(move |create, result| {
                 audit.record(create, result.map_or_else(status::code_of, |()| Code::Ok));

@@ -55,14 +55,14 @@ pub(super) struct Patterns {
 
 /// An error response: HTTP status and message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct AuthRejection {
     pub(super) status: u16,
     pub(super) message: String,
 }
 
-impl Refusal {
+impl AuthRejection {
     pub(super) fn new(status: u16, message: impl std::fmt::Display) -> Self {
-        Refusal { status, message: format!("auth: {message}") }
+        AuthRejection { status, message: format!("auth: {message}") }
     }
 }
 
@@ -107,14 +107,14 @@ impl User {
     ///
     /// # Errors
     /// If a granted role is already held, or a revoked one is not.
-    pub(super) fn merged(&self, wanted: &User) -> Result<User, Refusal> {
+    pub(super) fn merged(&self, wanted: &User) -> Result<User, AuthRejection> {
         let mut roles = granted(&self.roles, &wanted.grant).map_err(|role| {
-            Refusal::new(409, format_args!("Granting duplicate role {role} for user {}", wanted.user))
+            AuthRejection::new(409, format_args!("Granting duplicate role {role} for user {}", wanted.user))
         })?;
         for role in items(&wanted.revoke) {
             if !roles.remove(role) {
                 let text = format!("Revoking ungranted role {role} for user {}", wanted.user);
-                return Err(Refusal::new(409, text));
+                return Err(AuthRejection::new(409, text));
             }
         }
         let password = if wanted.password.is_empty() { &self.password } else { &wanted.password };
@@ -156,12 +156,12 @@ impl Role {
     ///
     /// # Errors
     /// If a granted permission is already held.
-    pub(super) fn merged(&self, wanted: &Role) -> Result<Role, Refusal> {
+    pub(super) fn merged(&self, wanted: &Role) -> Result<Role, AuthRejection> {
         let mut kv = self.permissions.kv.clone();
         if let Some(grant) = &wanted.grant {
             let duplicate = |kind: &'static str| {
                 move |pattern: &str| {
-                    Refusal::new(409, format_args!("Granting duplicate {kind} permission {pattern}"))
+                    AuthRejection::new(409, format_args!("Granting duplicate {kind} permission {pattern}"))
                 }
             };
             let read = granted(&kv.read, &grant.kv.read).map_err(duplicate("read"))?;

@@ -1,7 +1,7 @@
 //! Users and roles are stored in the v2 tree itself, under `/2`, which client keys cannot reach.
 
 use super::{
-    model::{List, ROOT, Refusal, Role, User},
+    model::{AuthRejection, List, ROOT, Role, User},
     path::{Name, Path},
 };
 use crate::reply::to_v2;
@@ -14,15 +14,15 @@ use serde::{Serialize, de::DeserializeOwned};
 #[derive(Debug)]
 pub(super) enum AuthError {
     /// The request is not allowed.
-    Refused(Refusal),
+    Refused(AuthRejection),
     /// The v2 store or the log failed.
     Tree(V2Error),
     /// A stored value is malformed.
     Corrupt,
 }
 
-impl From<Refusal> for AuthError {
-    fn from(refusal: Refusal) -> Self {
+impl From<AuthRejection> for AuthError {
+    fn from(refusal: AuthRejection) -> Self {
         AuthError::Refused(refusal)
     }
 }
@@ -37,7 +37,7 @@ impl From<V2Error> for AuthError {
 pub(super) struct Store<'a>(pub(super) &'a Node);
 
 fn refused<T>(status: u16, message: impl std::fmt::Display) -> Result<T, AuthError> {
-    Err(Refusal::new(status, message).into())
+    Err(AuthRejection::new(status, message).into())
 }
 
 impl Store<'_> {
@@ -260,8 +260,9 @@ impl Store<'_> {
 }
 
 /// Validates the name of a user or a role. Nothing is stored under an invalid name, so the status is 404.
-fn valid(name: &str) -> Result<Name<'_>, Refusal> {
-    Name::parse(name).ok_or_else(|| Refusal::new(404, format_args!("No user or role can be named {name:?}.")))
+fn valid(name: &str) -> Result<Name<'_>, AuthRejection> {
+    Name::parse(name)
+        .ok_or_else(|| AuthRejection::new(404, format_args!("No user or role can be named {name:?}.")))
 }
 
 fn not_root(role: &str) -> Result<(), AuthError> {
