@@ -1,9 +1,9 @@
-//! `etcd check-config`: whether a member could start with these settings. Not a command of etcd's.
+//! `etcd check-config`: whether a member could start with these settings. etcd has no such command.
 //!
 //! The settings are parsed as at startup; then the listeners, certificates, keys, directories, log files, storage engine
 //! and initial cluster are checked, and a stopped member's data.
 //! Only the archive's store and the external database are contacted, so a running member is not disturbed. With
-//! `--offline` not even that, so that a systemd unit can run it before each start.
+//! `--offline`, nothing is contacted, so a systemd unit can run the check before every startup.
 
 mod permissions;
 
@@ -46,13 +46,13 @@ Usage:
 pub(crate) struct Findings {
     pub(crate) errors: Vec<String>,
     pub(crate) warnings: Vec<String>,
-    /// Errors for a check, although a start ignores them.
+    /// Problems that fail the check, although a member ignores them at startup.
     pub(crate) unknown_keys: Vec<String>,
     /// Missing permissions with which a member may still start.
     pub(crate) denied: Vec<String>,
-    /// Whether one of the errors is the archive's store, which does not stop a start either.
+    /// Whether one of the errors concerns the archive's store, which does not prevent startup either.
     cannot_archive: bool,
-    /// Why valid settings do not promise a start.
+    /// The reason why the member may fail to start although its settings are valid.
     doubt: Option<&'static str>,
     is_takeover: bool,
 }
@@ -78,7 +78,7 @@ pub(crate) fn asks_for_help(args: &[String]) -> bool {
     args.iter().any(|arg| matches!(arg.trim_start_matches('-'), "h" | "help") && arg.starts_with('-'))
 }
 
-/// The command line of a member, from the arguments of a check. A first one that is no flag names the configuration file.
+/// The command line of a member, from the arguments of a check. If the first argument is not a flag, it names the configuration file.
 pub(crate) fn command_line(args: &[String]) -> Vec<String> {
     let mut command = [&["etcd".to_owned()], args].concat();
     if let Some(file) = command.get_mut(1).filter(|first| !first.starts_with('-')) {
@@ -156,10 +156,11 @@ impl Findings {
             Err(refusal @ FatalError::Data(DataError::NotTakenOver(_))) => {
                 self.errors.push(refusal.to_string())
             }
-            // A unit's check must not prevent the start, which has the last word on damage. With autopilot, it replaces the data.
+            // A check in a systemd unit must not prevent startup: the member itself decides what to do about
+                // damaged data, and with autopilot it replaces the data.
             Err(error) if !is_online || config.extensions().autopilot().is_some() => {
                 self.warnings.push(error.to_string());
-                self.doubt = Some("a start would refuse the data");
+                self.doubt = Some("the member would refuse the data at startup");
             }
             Err(error) => self.errors.push(error.to_string()),
         }
@@ -213,7 +214,7 @@ impl Findings {
         match read_root_password(config, |text| self.warnings.push(text.to_owned())) {
             Ok(Some(RootPassword::Malformed(error))) if may_have_users => {
                 self.warnings
-                    .push(format!("{error}; a start fails unless authentication is already enabled"));
+                    .push(format!("{error}; startup fails unless authentication is already enabled"));
             }
             Ok(Some(RootPassword::Malformed(error))) | Err(error) => self.errors.push(error.to_string()),
             Ok(_) => {}
@@ -281,7 +282,7 @@ impl Findings {
 
 #[derive(Debug, thiserror::Error)]
 enum PathError {
-    #[error("{flag}: {} is not a folder", path.display())]
+    #[error("{flag}: {} is not a directory", path.display())]
     NotADirectory { flag: &'static str, path: PathBuf },
     #[error("{flag}: {} cannot be written: {}", path.display(), oxetcd_logging::system_text(source))]
     NotWritable { flag: &'static str, path: PathBuf, source: io::Error },

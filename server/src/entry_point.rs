@@ -1,6 +1,6 @@
-//! Lets the images run a command that names its program, as in `docker run IMAGE /usr/local/bin/etcd --name a`.
+//! Lets the images run a command that names its binary, as in `docker run IMAGE /usr/local/bin/etcd --name a`.
 //!
-//! etcd's image has no entry point, so commands written for it begin with the program. Ours has `etcd` as its entry point,
+//! etcd's image has no entry point, so commands written for it begin with the binary. Ours has `etcd` as its entry point,
 //! which therefore gets that name as its first argument.
 
 use std::{
@@ -10,10 +10,10 @@ use std::{
     process::{Command, ExitCode},
 };
 
-/// Where both etcd's image and ours have the programs.
+/// Where both etcd's image and ours have the binaries.
 const IMAGE_DIR: &str = "/usr/local/bin";
 
-/// Replaces this process if its first argument names one of our programs. Returns an exit code if that fails.
+/// Replaces this process if its first argument names one of our binaries. Returns an exit code if that fails.
 pub(crate) fn exec_named_program() -> Option<ExitCode> {
     let mut args = env::args_os().skip(1);
     let program = resolve(Path::new(&args.next()?))?;
@@ -22,7 +22,7 @@ pub(crate) fn exec_named_program() -> Option<ExitCode> {
     Some(ExitCode::FAILURE)
 }
 
-/// The program of this installation that `word` names. A path into another directory may mean another release.
+/// The binary of this installation that `word` names. A path into another directory may mean another release.
 fn resolve(word: &Path) -> Option<PathBuf> {
     let program = match word.file_name()?.to_str()? {
         "etcd" => env::current_exe().ok()?,

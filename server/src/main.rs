@@ -1,4 +1,4 @@
-//! The `etcd` program: reads its configuration, and runs a member, a gateway or a proxy until it receives a signal.
+//! The `etcd` binary: reads its configuration, and runs a member, a gateway or a proxy until it receives a signal.
 
 mod entry_point;
 
@@ -189,7 +189,7 @@ impl Signals {
         })
     }
 
-    /// Waits for one of them.
+    /// Waits for a termination signal.
     async fn any(&mut self) {
         let signal = tokio::select! {
             _ = self.terminate.recv() => "terminated",

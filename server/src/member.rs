@@ -109,7 +109,7 @@ impl Member {
         &self.addresses
     }
 
-    /// Boxed, so that a program which embeds a member does not compile the whole start again.
+    /// Boxed, so that a program which embeds a member does not compile all the startup code again.
     pub(crate) fn launch_in(
         runtime: MemberRuntime,
         config: Config,

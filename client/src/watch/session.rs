@@ -63,7 +63,7 @@ impl Session {
     /// A new watch.
     pub(super) fn create(&mut self, key: u64, mut request: WatchCreateRequest) -> Option<Action> {
         request.watch_id = 0;
-        // Notifications keep an idle watch ahead of compactions, and let a sick member redirect its stream.
+        // Notifications keep an idle watch ahead of compactions, and let a degraded member redirect its stream.
         let wants_progress = std::mem::replace(&mut request.progress_notify, true);
         let position = Position::new(request.start_revision);
         self.watches.insert(key, Entry { request, wants_progress, position, id: None, paused: false });

@@ -30,11 +30,11 @@ code_paths! {
     CacheAppended,
     /// A segment had several blocks.
     CacheBlockFull,
-    /// A start used the cache.
+    /// Startup used the cache.
     CacheLoaded,
     /// The database was compared with the cache.
     CacheChecked,
-    /// A start built the key index from several groups.
+    /// Startup built the key index from several groups.
     LoadInGroups,
     /// A compaction had several groups.
     CompactionInGroups,

@@ -27,7 +27,7 @@ limits! {
     CacheTickMs = 50,
     /// A block of the index cache.
     CacheBlockBytes = 128,
-    /// The records that a start sorts and merges into the key index at once.
+    /// The records that startup sorts and merges into the key index at once.
     LoadGroupRecords = 8,
     /// The deletions that a compaction collects at once.
     CompactionGroupRecords = 8,

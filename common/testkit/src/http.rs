@@ -197,7 +197,7 @@ pub fn is_healthy(address: SocketAddr, path: &str) -> bool {
 
 /// Whether the member has a leader and serves reads, whatever its alarms.
 ///
-/// Wait for this after a start or a fault. An alarm survives a restart, and fails a plain `/health` until it is disarmed.
+/// Wait for this after startup or a fault. An alarm survives a restart, and fails a plain `/health` until it is disarmed.
 #[doc(hidden)]
 pub fn is_serving(address: SocketAddr) -> bool {
     is_healthy(address, "/health?exclude=NOSPACE&exclude=CORRUPT")

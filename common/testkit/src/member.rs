@@ -19,7 +19,7 @@ use std::{
 /// How long [`Member::stop`] waits for a clean exit.
 const STOP_GRACE: Duration = Duration::from_secs(45);
 
-/// A member's settings, which apply to its next start, and its latest process, which is killed on drop.
+/// A member's settings, which apply to its next startup, and its latest process, which is killed on drop.
 pub struct Member {
     /// The server program.
     pub program: PathBuf,
@@ -41,7 +41,7 @@ pub struct Member {
     pub flags: Vec<String>,
     /// Environment variables.
     pub env: Vec<(&'static str, String)>,
-    /// The file that each start overwrites with its log; an unnamed one by default.
+    /// The file that each startup overwrites with its log; an unnamed one by default.
     pub log_file: Option<PathBuf>,
     /// The limit of each wait for its process.
     pub timeout: Duration,
@@ -226,7 +226,7 @@ pub fn initial_cluster<'a>(members: impl IntoIterator<Item = &'a Member>) -> Str
     entries.collect::<Vec<_>>().join(",")
 }
 
-/// Makes `members` the founders of a new cluster.
+/// Makes `members` the initial members of a new cluster.
 pub fn set_initial_cluster(members: &mut [Member]) {
     let cluster = initial_cluster(&*members);
     members.iter_mut().for_each(|member| member.initial = (cluster.clone(), "new"));

@@ -194,7 +194,7 @@ impl ClusterConfig {
 }
 
 /// Parses `initial`, the value of `--initial-cluster`, for a new cluster with the member `name`, whose peer URLs are
-/// `advertised`. A start and a restore share this rule.
+/// `advertised`. Startup and restore share this rule.
 ///
 /// # Errors
 /// As [`ClusterConfig::members_for_bootstrap`].

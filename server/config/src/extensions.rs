@@ -92,7 +92,7 @@ impl ExtensionConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ArchiveConfig {
-    /// The folder or object store.
+    /// The directory or object store.
     pub url: String,
     /// How long a change may wait for its upload.
     pub interval: Duration,
@@ -121,9 +121,10 @@ pub struct AutoDefragConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AutopilotConfig {
-    /// The names of the founders, sorted; none for those of `--initial-cluster`.
+    /// The sorted names of the initial members, which bootstrap the cluster. If the list is empty, all members
+    /// of `--initial-cluster` do.
     pub founders: Vec<String>,
-    /// The silence after which a voter is removed for a new member.
+    /// How long a voter must be unreachable before it is removed in favour of a new member.
     pub remove_after: Option<Duration>,
     /// `--leader-priority`.
     pub leader_priority: i64,

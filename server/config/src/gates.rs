@@ -112,7 +112,7 @@ pub const GATES: &[Gate] = &[
     gate(
         "SlowDiskHandover",
         Stage::Beta,
-        "Hand the leadership to a much faster voter while this member's disk is slow.",
+        "Transfer leadership to a much faster voter while this member's disk is slow.",
     ),
     gate(
         "StopGRPCServiceOnDefrag",

@@ -31,7 +31,8 @@ pub(super) fn usage() -> String {
   etcd check-move --pid PID
   etcd check-move FILE
   etcd check-move [flags]
-    Rehearse the move of a member from etcd, on a copy of its data. --pid takes the settings of a running member.
+    Perform a dry run of a member's migration from etcd, on a copy of its data.
+    --pid takes the settings of a running member.
 
   etcd gateway
     Forward TCP connections to a cluster.

@@ -171,7 +171,7 @@ impl Config {
         Config::parse(args, env, &mut notices).map_err(|error| Exit::of(&error, &notices, args))
     }
 
-    /// Parses flags of the `etcd` program, such as `["--name=a", "--data-dir=/srv/a"]`, ignoring the environment.
+    /// Parses flags of the `etcd` binary, such as `["--name=a", "--data-dir=/srv/a"]`, ignoring the environment.
     ///
     /// # Errors
     /// When a flag is invalid, or is `--help` or `--version`.

@@ -148,7 +148,8 @@ const ROUTINE: [&str; 17] = [
     "grpc service status changed",
 ];
 
-/// Whether a line with this message and `address` field is routine. After the start, elections and changes of members are not.
+/// Whether a line with this message and `address` field is routine. After startup, elections and
+/// membership changes are not routine.
 fn is_routine(message: &str, address: &str, has_started: bool) -> bool {
     if message.starts_with("serving client traffic ") {
         return address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());

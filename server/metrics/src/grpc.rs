@@ -1,6 +1,6 @@
 //! Calls by gRPC method, under the names of the Go middleware that etcd uses.
 //!
-//! Every series exists from the start, at zero: a rate over a series that appears with its first error misses
+//! Every series exists from startup, at zero: a rate over a series that appears with its first error misses
 //! that error. The handles of a method are resolved once for a call; counting is then atomics only.
 
 use crate::{

@@ -5,7 +5,7 @@
 #[non_exhaustive]
 pub enum TracesError {
     /// The crate was built without the feature `otlp`.
-    #[error("--enable-distributed-tracing: this program was built without traces (feature otlp)")]
+    #[error("--enable-distributed-tracing: this binary was built without traces (feature otlp)")]
     NotBuilt,
     /// The OTLP exporter cannot be created, usually because the address is invalid.
     #[error("cannot send traces to {address}: {source}")]

@@ -7,7 +7,7 @@ use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-const MISSING: &str = "this program was built without the gRPC services";
+const MISSING: &str = "this binary was built without the gRPC services";
 
 pub(crate) struct Services;
 

@@ -5,7 +5,7 @@ use oxetcd_transport::server::Remote;
 use std::{path::Path, sync::Arc};
 
 #[derive(Debug, thiserror::Error)]
-#[error("--audit-log: this program was built without the gRPC services")]
+#[error("--audit-log: this binary was built without the gRPC services")]
 pub struct AuditError;
 
 pub(crate) enum Audit {}

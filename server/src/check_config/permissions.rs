@@ -25,7 +25,7 @@ pub(super) fn denied(config: &Config, is_in_place: bool) -> Vec<Denied> {
     segments.sort();
     let (read_write, list) = (Access::READ_OK | Access::WRITE_OK, Access::READ_OK | Access::EXEC_OK);
     let database = snap_dir.join("db");
-    // Each path has the access without which every start fails.
+    // Each path has the access without which startup always fails.
     let mut paths = vec![
         (member_dir, if snap_dir.exists() { Access::EXEC_OK } else { Access::EXEC_OK | Access::WRITE_OK }),
         (snap_dir, list),

@@ -1,4 +1,4 @@
-//! Verifies the member's own certificates and the rehearsal's, by handshakes with itself in memory.
+//! Verifies the member's own certificates and the dry run's, by handshakes with itself in memory.
 //!
 //! Connections outlive their certificates, so a healthy member may be unable to connect again after a restart. Peers are assumed to
 //! have this member's TLS settings.
@@ -12,7 +12,8 @@ use oxetcd_tls::{ClientTls, NameCheck, Protocol, ServerTls, TlsOptions};
 use std::path::PathBuf;
 
 const PIPE_BYTES: usize = 1 << 20;
-/// The verifier's words for faults that do not depend on whom the other side trusts. A handshake reports only text.
+/// The verifier's messages for certificate errors that do not depend on which CAs the other side trusts.
+/// They are matched as text, because a handshake reports nothing else.
 const CERTAIN_FAULTS: [&str; 2] = ["has expired", "insecure or unsupported"];
 const UNKNOWN_ISSUER: &str = "signed by unknown authority";
 const STEP: &str =

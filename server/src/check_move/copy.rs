@@ -112,7 +112,7 @@ impl MemberDirs {
             let applied = buffer.and_then(|buffer| read_applied_index(&buffer)).ok();
             progress("copying the raft snapshots and the log");
             match self.copy_raft_files(copy, applied.unwrap_or(u64::MAX)).await {
-                // etcd 3.5 can leave its database behind its own raft snapshot. A start refuses that, and a shortened log would hide it.
+                // etcd 3.5 can leave its database behind its own raft snapshot. Startup refuses such data, and a shortened log would hide it.
                 Ok(()) if applied.is_some_and(|applied| applied < earlier_snapshot) => {}
                 Ok(()) if applied.is_none_or(|applied| self.is_fair(copy, applied)) => return Ok(()),
                 Ok(()) => {}
@@ -231,7 +231,7 @@ impl PacedFile {
             self.reported = Instant::now();
             progress(format_args!("  {} of {} MiB", self.written_bytes >> 20, self.expected_bytes >> 20));
         }
-        // Lets a signal or a shortage end the copy.
+        // Yields, so that a signal or a lack of disk space or memory can cancel the copy.
         tokio::task::yield_now().await;
         Ok(())
     }

@@ -28,7 +28,7 @@ pub(super) async fn complete(config: &Config, options: &mut Options, report: &mu
     let named =
         |flag, absent: &str| options.file(flag).map_or(absent.to_owned(), |path| path.display().to_string());
     let (cert, ca) = (named("cert", "no certificate"), named("cacert", "the system's CAs"));
-    report.add(Kind::Note, "credentials", format!("the rehearsal presents {cert}, and trusts {ca}"));
+    report.add(Kind::Note, "credentials", format!("the dry run presents {cert}, and trusts {ca}"));
 }
 
 /// `None` stands for the system's CAs. The last resort, the member's certificate itself, may not cover the other members.

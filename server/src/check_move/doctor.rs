@@ -11,7 +11,8 @@ use tokio::{
     process::{ChildStderr, Command},
 };
 
-/// The checks after which some member would refuse to start. One whose data differ from the majority's does.
+/// Doctor's checks whose failure means that some member would refuse to start, for example because it has
+/// diverged from the majority.
 const REFUSALS: [&str; 2] = ["move-refused", "hash-mismatch"];
 /// The warnings with which a restart may cost the quorum.
 const OUTAGES: [&str; 3] = ["member-down", "member-behind", "broken-link"];
@@ -64,7 +65,7 @@ async fn diagnose(endpoints: &[String], options: &Options) -> io::Result<Diagnos
         return Err(io::Error::other("the member does not answer, and --endpoints names no other"));
     }
     progress("checking the cluster");
-    // Before a move, the one in the PATH is the official program.
+    // Before a migration, the etcdctl in PATH is the official binary.
     let program = std::env::current_exe()?.with_file_name("etcdctl");
     let failed = |cause: &str| io::Error::other(format!("{}: {cause}", program.display()));
     let mut etcdctl = Command::new(&program);

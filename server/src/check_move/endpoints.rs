@@ -1,4 +1,4 @@
-//! The URLs at which the rehearsal and doctor reach the member.
+//! The URLs at which the dry run and doctor reach the member.
 
 use super::{live::LiveMember, options::Options, process::Process};
 use oxetcd_config::{Config, Url};

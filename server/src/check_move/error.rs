@@ -1,4 +1,5 @@
-//! Why a rehearsal could not begin, try the takeover, or compare its hash. None of these says anything against the move.
+//! Errors that keep a dry run from starting, trying the takeover, or comparing hashes. None of them means
+//! that the migration would fail.
 
 use rustix::io::Errno;
 use std::{
@@ -33,7 +34,7 @@ pub(super) enum UsageError {
         "a configuration file replaces all other settings. Run either `etcd check-move --pid PID` or `etcd check-move FILE`."
     )]
     PidAndFile,
-    #[error("--pid takes one process id. Rehearse one member at a time.")]
+    #[error("--pid takes one process id. Check one member at a time.")]
     SeveralPids,
     #[error(
         "--pid got no process id, so the member may be stopped. Start it, or run `etcd check-move` with its flags or its configuration file."
@@ -59,7 +60,7 @@ pub(super) enum Obstacle {
     Space { needed_bytes: u64, free_bytes: u64 },
     #[error("the copy needs about {} MiB of memory, and {} MiB are free", needed_bytes >> 20, free_bytes >> 20)]
     Memory { needed_bytes: u64, free_bytes: u64 },
-    #[error("the rehearsal has stopped, because the member's {0} was running out")]
+    #[error("the dry run has stopped, because the member's {0} was running out")]
     RunningOut(&'static str),
     #[error("the member's database has {} of its quota of {} MiB, and grows faster while it is read", size_bytes >> 20, quota_bytes >> 20)]
     Quota { size_bytes: u64, quota_bytes: u64 },
@@ -102,34 +103,34 @@ impl Obstacle {
         move |source| Obstacle::Write { path: path.to_owned(), source }
     }
 
-    /// What the operator can do about it.
+    /// Advice to the operator for this error.
     pub(super) fn step(&self) -> &'static str {
         use Obstacle::*;
         match self {
             Wal(_) | Read { .. } => {
-                "Rehearse on the member's machine with --pid, or as its user, in its working directory and with all its settings."
+                "Run check-move on the member's machine with --pid, or as its user, in its working directory and with all its settings."
             }
             Write { .. } | Opener(_) if mentions(&self.to_string(), &[Errno::FBIG]) => {
-                "Rehearse with a higher `ulimit -f`."
+                "Run check-move with a higher `ulimit -f`."
             }
             Quota { .. } => {
-                "Compact and defragment, or raise --quota-backend-bytes. Or rehearse under fewer writes, or while the member is stopped."
+                "Compact and defragment, or raise --quota-backend-bytes. Or run check-move when there are fewer writes, or while the member is stopped."
             }
             MemberDisk(_) => "Make room on the member's disk.",
-            TooLarge => "Rehearse with --scan, at a time when members may stall.",
-            Learner => "Rehearse at the voters too.",
+            TooLarge => "Run check-move with --scan, at a time when members may stall.",
+            Learner => "Run check-move on the voters too.",
             Write { .. } | ScratchInside(_) | Space { .. } => "Name another directory with --scratch-dir.",
             Memory { .. } | RunningOut(_) | Opener(_) => {
-                "Rehearse with more memory, such as outside the member's container, and with a --scratch-dir on a disk with room."
+                "Run check-move with more memory, such as outside the member's container, and with a --scratch-dir on a disk with room."
             }
             NotReached { .. } | Tls(_) | Call(_) => {
                 "Give this member's --endpoints, and the --cacert, --cert, --key or --user with which `etcdctl snapshot save` works. A member with --auto-tls needs --insecure-skip-tls-verify."
             }
             NotContinued(_) => {
-                "If the cluster is idle, write a key. If it is busy, raise the member's --max-snapshots and --max-wals. Then rehearse again."
+                "If the cluster is idle, write a key. If it is busy, raise the member's --max-snapshots and --max-wals. Then run check-move again."
             }
-            OtherEngine(_) => "Rehearse at a member that still runs etcd.",
-            Stalled(_) | Checksum | Compacted | Started | System(_) => "Rehearse again.",
+            OtherEngine(_) => "Run check-move on a member that still runs etcd.",
+            Stalled(_) | Checksum | Compacted | Started | System(_) => "Run check-move again.",
         }
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 /// The least time that the member gets to hash its database, or to send the next piece of it.
 const LONG_TIMEOUT: Duration = Duration::from_secs(120);
-/// The share of the quota at which the rehearsal stops reading the member's database.
+/// The share of the quota at which the dry run stops reading the member's database.
 const QUOTA_PERCENT: u64 = 80;
 const QUOTA_INTERVAL: Duration = Duration::from_millis(50);
 /// For how many intervals the latest growth is assumed to go on, since a cancellation takes time.
@@ -98,7 +98,7 @@ impl LiveMember {
         guard(read, size, quota_bytes).await
     }
 
-    /// Its hash of the revisions that `served` covers.
+    /// The member's hash of the revisions that `served` covers.
     pub(super) async fn hash_like(&self, served: &Served, scans_all: bool) -> Result<u32, Obstacle> {
         if self.status.is_learner {
             return Err(Obstacle::Learner);
@@ -107,7 +107,8 @@ impl LiveMember {
             return Err(Obstacle::TooLarge);
         }
         progress("Warning: hashing the member's data, to compare them with the copy; etcd stalls meanwhile");
-        // At the compacted revision, etcd fails or answers from a cache. While that is the current one, 0 names it too.
+        // Asked for the compacted revision, etcd fails or answers from a cache. If that revision is also
+        // the current one, asking for revision 0 selects it too.
         let revision = if served.revision == served.compact_revision { 0 } else { served.revision };
         let hash = async {
             match self.client.with_timeout(self.long_timeout()).hash_kv(HashKvRequest { revision }).await {
@@ -129,7 +130,7 @@ impl LiveMember {
         page.is_ok_and(|page| page.is_ok_and(|page| page.starts_with(b"# ")))
     }
 
-    /// Whether it serves the v2 API; `None` if this port does not speak plain HTTP.
+    /// Whether the member serves the v2 API; `None` if this port does not speak plain HTTP.
     pub(super) async fn serves_v2(&self) -> Option<bool> {
         let body =
             timeout(self.timeout, self.client.http_get(&self.endpoint, "/v2/members")).await.ok()?.ok()?;

@@ -1,6 +1,6 @@
-//! `etcd check-move`: rehearses a member's move from etcd. Not a command of etcd's.
+//! `etcd check-move`: a dry run of a member's migration from etcd. etcd has no such command.
 //!
-//! It checks the settings, copies the member's data into a scratch directory, has a child process open the copy as a start would,
+//! It checks the settings, copies the member's data into a scratch directory, has a child process open the copy as startup would,
 //! and runs doctor for the cluster. Towards the member it is only a client and a reader of files; see `docs/design/takeover.md`.
 
 mod certificates;
@@ -36,8 +36,8 @@ use scratch::Scratch;
 use std::io;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Rehearses the move of the member given by `args` (those after `check-move`) and the environment. Only the `etcd` program may call
-/// it, since it runs the calling program again.
+/// Performs a dry run of the migration of the member given by `args` (those after `check-move`) and the
+/// environment. Only the `etcd` binary may call this function, because it runs the current executable again.
 pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     if asks_for_help(args) {
         return Exit { code: 0, stdout: USAGE.to_owned(), stderr: String::new() };
@@ -106,7 +106,7 @@ async fn dry_run(config: &Config, options: &mut Options, report: &mut Report) {
     }
     if config.member.force_new_cluster {
         report
-            .add(Kind::Risk, "settings", "a start with --force-new-cluster removes all other members")
+            .add(Kind::Risk, "settings", "starting with --force-new-cluster removes all other members")
             .step("Remove --force-new-cluster.");
     }
     if config.extensions().archive().is_some() {
@@ -184,7 +184,7 @@ async fn open_a_copy(
     scratch.remove_gradually().await;
     let (opened, warnings) = opened?;
     for warning in warnings {
-        report.add(Kind::Note, "takeover", format!("a start would log: {warning}"));
+        report.add(Kind::Note, "takeover", format!("startup would log: {warning}"));
     }
     Ok(opened)
 }
@@ -195,7 +195,7 @@ async fn compare_hashes(served: &Served, live: &LiveMember, options: &Options, r
         Err(obstacle) => {
             let summary = format!("the copy's hash was not compared with the member's: {obstacle}");
             match obstacle {
-                // These are true of healthy members. The copy had the right checksum, and doctor compares the voters.
+                // These errors also occur on healthy members. The copy had the right checksum, and doctor compares the voters.
                 Obstacle::Learner | Obstacle::Compacted | Obstacle::TooLarge => {
                     report.add(Kind::Note, "hash", summary);
                 }
@@ -212,7 +212,7 @@ async fn compare_hashes(served: &Served, live: &LiveMember, options: &Options, r
         );
         report
             .add(Kind::Risk, "hash", summary)
-            .step("Compact, write a key, and rehearse again. Different hashes raise a CORRUPT alarm, which stops all writes.");
+            .step("Compact, write a key, and run check-move again. Different hashes raise a CORRUPT alarm, which stops all writes.");
     }
 }
 
@@ -227,7 +227,7 @@ async fn advise_on_v2(live: Option<&LiveMember>, options: &Options, report: &mut
         .add(
             Kind::Note,
             "v2",
-            format!("{state}, and one write to it closes the way back to etcd 3.6 and 3.7"),
+            format!("{state}, and one write to it prevents a rollback to etcd 3.6 and 3.7"),
         )
         .step(&format!("Unless clients need v2, {change}."));
 }

@@ -1,4 +1,5 @@
-//! The child process that opens the copy. Its memory is that of a start alone, and its parent removes the copy however it ends.
+//! The child process that opens the copy. Using a separate process measures the memory of startup alone,
+//! and lets the parent remove the copy even if the child crashes.
 
 use super::{
     copy::MemberDirs,
@@ -17,7 +18,7 @@ use tokio::process::Command;
 
 /// Makes `etcd check-move` the child, and names the copy.
 const COPY_VARIABLE: &str = "OXETCD_REHEARSAL_COPY";
-/// Failures of the scratch disk or of this process, which a real start need not meet.
+/// Failures of the scratch disk or of this process, which a real startup might not encounter.
 const LOCAL_ERRORS: [Errno; 7] =
     [Errno::NOSPC, Errno::DQUOT, Errno::FBIG, Errno::IO, Errno::NOMEM, Errno::MFILE, Errno::NOLCK];
 
@@ -25,11 +26,11 @@ const LOCAL_ERRORS: [Errno; 7] =
 #[derive(Serialize, Deserialize)]
 pub(super) enum Opened {
     Served(Served),
-    /// The error with which a start would exit.
+    /// The error with which startup would fail.
     Failed(String),
 }
 
-/// Runs the child on `copy`. Also returns the warnings that a start would log. All messages name the `member`'s paths.
+/// Runs the child on `copy`. Also returns the warnings that startup would log. All messages name the `member`'s paths.
 pub(super) async fn open(
     copy: &MemberDirs,
     member: &MemberDirs,

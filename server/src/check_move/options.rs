@@ -1,4 +1,4 @@
-//! The rehearsal's command line: its own flags, those that it shares with etcdctl, and the member's.
+//! The dry run's command line: its own flags, those that it shares with etcdctl, and the member's.
 
 use super::{error::UsageError, settings::Settings};
 use oxetcd_client::{Config, Credentials, FileTls, TlsError, TlsOptions};
@@ -16,14 +16,14 @@ Usage:
   etcd check-move --pid PID [options]
   etcd check-move FILE [options]
   etcd check-move [the member's flags] [options]
-    Rehearses the move of a member from etcd, given its process id, its YAML configuration file, or its flags and
-    ETCD_* variables. The member is not changed: the takeover runs on a copy. The etcdctl beside this program checks
-    the cluster. Exits with 0 (ready), 1 (refused), 2 (bad usage) or 3 (risks or unchecked points).
+    Performs a dry run of a member's migration from etcd, given its process id, its YAML configuration file, or its
+    flags and ETCD_* variables. The member is not changed: the takeover runs on a copy. The etcdctl beside this binary
+    checks the cluster. Exits with 0 (ready), 1 (refused), 2 (bad usage) or 3 (risks or unchecked points).
 
 Options:
   --pid PID               take the settings, files and certificates of this running member
   --scan                  hash all data of all voters, at any size; etcd stalls meanwhile
-  --scratch-dir DIR       where to keep the copy meanwhile (default: $TMPDIR, or /tmp)
+  --scratch-dir DIR       where to keep the temporary copy (default: $TMPDIR, or /tmp)
   -w, --write-out FORMAT  simple or json
   --endpoints URLS        where to look for the member (default: its own client URLs)
   --cacert, --cert, --key, --user, --password, --auth-jwt-token, --insecure-transport,
@@ -37,7 +37,7 @@ const TEXTS: [&str; 5] = ["endpoints", "cacert", "cert", "key", "user"];
 const SECRETS: [&str; 2] = ["password", "auth-jwt-token"];
 const SWITCHES: [&str; 2] = ["insecure-transport", "insecure-skip-tls-verify"];
 const TIMEOUTS: [&str; 2] = ["dial-timeout", "command-timeout"];
-/// Longer than etcdctl's, because an unchecked point costs another rehearsal.
+/// Longer than etcdctl's, because an unchecked point costs another dry run.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_TIMEOUT: Duration = Duration::from_secs(86_400);
 
@@ -53,7 +53,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    /// Takes the rehearsal's flags out of `args`; they override variables. Asks for the password of a user who has none.
+    /// Takes the dry run's flags out of `args`; they override variables. Asks for the password of a user who has none.
     pub(super) fn parse(args: &[String], env: &[(String, String)]) -> Result<Self, UsageError> {
         let shared = || TEXTS.into_iter().chain(SECRETS).chain(SWITCHES).chain(TIMEOUTS);
         let mut given = BTreeMap::new();

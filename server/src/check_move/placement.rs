@@ -74,7 +74,7 @@ fn replaced_data(member: &MemberDirs, process: &Process) -> Option<PathBuf> {
     differs(&member.snap_dir, |path| path.ends_with("snap/db")).then(|| member.database())
 }
 
-/// Whether `dir` is on the root mount of another container than the rehearsal's. Its own root may be a whole machine's.
+/// Whether `dir` is on the root mount of another container than the dry run's. Its own root may be a whole machine's.
 fn is_in_container_layer(dir: &Path, process: &Process) -> bool {
     let root = &process.root;
     let is_container = root.join(".dockerenv").exists()

@@ -12,7 +12,7 @@ const MAX_LINKS: usize = 40;
 
 pub(super) struct Process {
     pub(super) pid: u32,
-    /// Without the program's name.
+    /// The arguments, without the binary's name.
     pub(super) args: Vec<String>,
     /// Only the `ETCD_` variables.
     pub(super) env: Vec<(String, String)>,
@@ -30,7 +30,7 @@ pub(super) struct OpenFile {
 }
 
 impl Process {
-    /// Fails unless the process is an `etcd` program that has a log open.
+    /// Fails unless the process is an `etcd` binary that has a log open.
     pub(super) fn read(pid: u32) -> Result<Self, UsageError> {
         let failed = |source: io::Error| match source.kind() {
             io::ErrorKind::NotFound => UsageError::NoProcess(pid),
@@ -53,7 +53,7 @@ impl Process {
             Some((name.to_owned(), value.to_owned()))
         };
         let env: Vec<_> = strings("environ")?.iter().filter_map(variable).collect();
-        // The program may have been renamed.
+        // The binary may have been renamed.
         let has_etcd_settings = args.first().map_or(!env.is_empty(), |first| first.starts_with('-'));
         if !name.contains("etcd") && !has_etcd_settings {
             return Err(UsageError::Embedded { pid, name });
@@ -79,7 +79,7 @@ impl Process {
 
     /// [`Process::locate`], with another name for the member's root directory.
     pub(super) fn locate_under(&self, root: &Path, path: &str) -> String {
-        // These would name the rehearsal's own streams.
+        // These would name the dry run's own streams.
         if ["/dev/stdout", "/dev/stderr", "/dev/fd/", "/proc/self/fd/"]
             .iter()
             .any(|stream| path.starts_with(stream))

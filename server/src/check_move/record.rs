@@ -1,6 +1,6 @@
 //! Compares the settings with the cluster's record of the member, by which peers and clients find it.
 //!
-//! A contradiction is never a refusal, because NAT or a proxy may bridge it.
+//! A mismatch never leads to the verdict "refused", because NAT or a proxy may explain it.
 
 use super::report::{Kind, Report};
 use crate::self_check;
@@ -10,9 +10,9 @@ use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 use tokio::{net::lookup_host, time::timeout};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
-const STEP: &str = "Give the rehearsal and oxetcd all of the member's settings, unless the difference is meant, as behind NAT or a proxy.";
+const STEP: &str = "Give the dry run and oxetcd all of the member's settings, unless the difference is intended, as behind NAT or a proxy.";
 
-/// Adds the contradictions with the record of member `id`. Settings that `are_in_effect` work as well after a move as before.
+/// Adds the contradictions with the record of member `id`. Settings that `are_in_effect` work as well after a migration as before.
 pub(super) async fn examine(
     config: &Config,
     are_in_effect: bool,

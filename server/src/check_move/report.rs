@@ -1,4 +1,4 @@
-//! The rehearsal's findings and verdict, as text and JSON.
+//! The dry run's findings and verdict, as text and JSON.
 
 use super::error::Obstacle;
 use oxetcd_config::Exit;
@@ -10,7 +10,7 @@ use std::{
     io::{self, Write as _},
 };
 
-/// Worst first.
+/// Ordered by severity, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Kind {
@@ -51,9 +51,9 @@ pub(super) struct Report {
     pub(super) served: Option<Served>,
     /// The running member's hash at the revision of `served`.
     pub(super) member_hash: Option<u32>,
-    /// Whether the cluster has a fault that comes before any move.
+    /// Whether the cluster has a problem that must be fixed before any migration.
     pub(super) needs_repair: bool,
-    /// Worst first.
+    /// Ordered by severity, the worst first.
     findings: Vec<Finding>,
 }
 
@@ -76,10 +76,10 @@ impl Report {
             .step(obstacle.step());
     }
 
-    /// Adds the error of a start, whose first sentence is the cause, and whose others are the way out.
+    /// Adds a startup error. Its first sentence is the cause, and the remaining sentences are the remedy.
     pub(super) fn refused(&mut self, message: &str) {
         let (cause, way_out) = message.split_once(". ").unwrap_or((message, "See docs/recovery.md"));
-        // The way out is worded for a member that has been stopped for its move.
+        // The remedy is worded for a member that has been stopped for its migration.
         let way_out = way_out.replace("Start etcd on this data dir again, and", "Under etcd,");
         let way_out = way_out.replace("Start etcd on this data dir again,", "Under etcd,");
         self.add(Kind::Refusal, "takeover", cause).step(&format!("{}.", way_out.trim_end_matches('.')));
@@ -95,7 +95,7 @@ impl Report {
 
     pub(super) fn into_exit(self, is_json: bool) -> Exit {
         let stdout = if is_json { format!("{}\n", self.to_json()) } else { self.to_string() };
-        // Names come from the cluster, and must not steer the terminal.
+        // Names come from the cluster, and must not send control sequences to the terminal.
         let stdout = stdout.replace(|c: char| c.is_control() && c != '\n', "?");
         Exit { code: self.verdict() as u8, stdout, stderr: String::new() }
     }
@@ -149,7 +149,7 @@ impl fmt::Display for Report {
             writeln!(f, "{number:3}. {}", steps.join("\n     "))?;
         }
         let verdict = match self.verdict() {
-            Verdict::Ready => "ready, for this member only; rehearse at all members before you move any",
+            Verdict::Ready => "ready, for this member only; check all members before you migrate any",
             Verdict::Refused => "refused",
             Verdict::Risks if self.needs_repair => "not ready; repair the cluster first",
             Verdict::Risks if self.served.is_none() => "unchecked, since the takeover was not tried",
@@ -162,7 +162,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// Says on standard error what the rehearsal is doing.
+/// Says on standard error what the dry run is doing.
 pub(super) fn progress(text: impl fmt::Display) {
     let _ = writeln!(io::stderr(), "{text}");
 }

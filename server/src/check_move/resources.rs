@@ -1,4 +1,4 @@
-//! Keeps the rehearsal from taking the disk space or the memory that the member needs, and checks that its disks have room for the move.
+//! Keeps the dry run from taking the disk space or the memory that the member needs, and checks that its disks have room for the migration.
 
 use super::{
     copy::MemberDirs,
@@ -14,7 +14,8 @@ use std::{
     time::Duration,
 };
 
-/// Two segments of a WAL: what a start preallocates, and also what is left to a member on the same disk.
+/// The size of two WAL segments. Startup preallocates this much, and the dry run leaves this much free for a
+/// member on the same disk.
 const SEGMENTS_BYTES: u64 = 128 << 20;
 /// The memory that is left to the member, and also what opening an empty database takes.
 const RESERVE_BYTES: u64 = 32 << 20;
@@ -30,9 +31,9 @@ const TMPFS_MAGIC: i128 = 0x0102_1994;
 struct Sizes {
     file_bytes: u64,
     used_bytes: u64,
-    /// What a start writes beside the file.
+    /// The bytes that startup writes in addition to the database file.
     rewritten_bytes: u64,
-    /// What a start loads into memory, and a checkpoint later writes.
+    /// The bytes that startup loads into memory, and that a checkpoint later writes.
     loaded_bytes: u64,
 }
 
@@ -53,7 +54,7 @@ impl Sizes {
     }
 }
 
-/// Reports the member's own disks if they lack room for a start. The copy, which may be on another disk, does not show that.
+/// Reports the member's own disks if they lack room for startup. The copy, which may be on another disk, does not show that.
 pub(super) fn examine_member_disks(
     member: &MemberDirs,
     live: Option<&LiveMember>,
@@ -67,7 +68,7 @@ pub(super) fn examine_member_disks(
         let needed_bytes = written_bytes + SEGMENTS_BYTES;
         if let Some(free_bytes) = oxetcd_space::free_bytes(dir).filter(|free| *free < needed_bytes) {
             let summary = format!(
-                "a start may need {} MiB in {}, and {} MiB are free",
+                "startup may need {} MiB in {}, and {} MiB are free",
                 needed_bytes >> 20,
                 dir.display(),
                 free_bytes >> 20

@@ -1,4 +1,4 @@
-//! The private directory of the copy, which holds all of a cluster's secrets and must not outlive the rehearsal.
+//! The private directory of the copy, which holds all of a cluster's secrets and must not outlive the dry run.
 
 use super::{copy::MemberDirs, error::Obstacle, report::progress};
 use rustix::fs::{FlockOperation, flock};
@@ -19,12 +19,12 @@ const MAX_REST: Duration = Duration::from_millis(50);
 /// A directory of mode 0700 that is removed when this is dropped.
 pub(super) struct Scratch {
     path: PathBuf,
-    /// Tells other rehearsals that this one still runs.
+    /// Tells other dry runs that this one still runs.
     _lock: Option<File>,
 }
 
 impl Scratch {
-    /// Creates it in `parent`, where it first removes what killed rehearsals have left.
+    /// Creates the directory in `parent`, after removing the directories that killed dry runs have left there.
     pub(super) fn create(parent: &Path, member: &MemberDirs) -> Result<Self, Obstacle> {
         let parent = parent.canonicalize().map_err(Obstacle::writing(parent))?;
         let own_dirs = [&member.data_dir, &member.snap_dir, &member.wal_dir];
@@ -84,7 +84,7 @@ impl Drop for Scratch {
     }
 }
 
-/// Paths cannot tell, because a container mounts its directories under other names.
+/// Comparing paths would not work, because a container mounts its directories under other names.
 pub(super) fn is_same_file(one: &Path, other: &Path) -> bool {
     let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
     id(one).is_some_and(|one| Some(one) == id(other))
@@ -102,7 +102,7 @@ fn remove_abandoned(parent: &Path, spared: &Path) {
             && path.symlink_metadata().is_ok_and(|dir| dir.is_dir() && dir.uid() == user)
             && let Some(lock) = lock(&path)
         {
-            progress(format_args!("removing {}, which a killed rehearsal has left", path.display()));
+            progress(format_args!("removing {}, which a killed dry run has left", path.display()));
             drop(Scratch { path, _lock: Some(lock) });
         }
     }

@@ -1,4 +1,4 @@
-//! The member's settings: where they come from, and whether they allow a start.
+//! The member's settings: where they come from, and whether a member can start with them.
 
 use super::{
     error::{UsageError, mentions},
@@ -22,7 +22,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 pub(super) struct Settings {
     /// With `--pid`.
     pub(super) process: Option<Process>,
-    /// The member's arguments on the rehearsal's command line. They follow those of the process.
+    /// The member's arguments on the dry run's command line. They follow those of the process.
     given: Vec<String>,
     command: Vec<String>,
     env: Vec<(String, String)>,
@@ -53,7 +53,7 @@ impl Settings {
         Ok(Settings { process, given, command, env, file })
     }
 
-    /// The arguments that give another rehearsal these settings. They hold none of the process's secrets.
+    /// The arguments that give another dry run these settings. They hold none of the process's secrets.
     pub(super) fn arguments(&self) -> impl Iterator<Item = String> {
         self.given
             .iter()
@@ -61,7 +61,7 @@ impl Settings {
             .chain(self.process.as_ref().map(|process| format!("--pid={}", process.pid)))
     }
 
-    /// Whether the member is known to run with exactly these settings. A file may have changed since its start.
+    /// Whether the member is known to run with exactly these settings. A file may have changed since the member started.
     pub(super) fn are_in_effect(&self) -> bool {
         self.process.is_some() && self.given.is_empty() && self.file.is_none()
     }
@@ -92,7 +92,7 @@ impl Settings {
                         "settings",
                         format!("file access was not judged as the member's user: {error}"),
                     )
-                    .step("Rehearse as root.");
+                    .step("Run check-move as root.");
                 judge(findings, false, report);
             }
             None => judge(findings, false, report),
@@ -137,7 +137,7 @@ fn judge(findings: Findings, has_members_rights: bool, report: &mut Report) {
             let (kind, step) = match mentions(&error, &[Errno::ACCESS, Errno::ROFS]) {
                 true if has_members_rights => (kind, "Give the member's user access to its files."),
                 true => {
-                    (Kind::Unchecked, "Rehearse as root with --pid, or as the member's user with its mounts.")
+                    (Kind::Unchecked, "Run check-move as root with --pid, or as the member's user with its mounts.")
                 }
                 false => (kind, "Correct the settings until `etcd check-config` passes."),
             };
@@ -147,7 +147,7 @@ fn judge(findings: Findings, has_members_rights: bool, report: &mut Report) {
     for key in findings.unknown_keys {
         report
             .add(Kind::Risk, "settings", key)
-            .step("Correct or remove the unknown keys, which a start ignores.");
+            .step("Correct or remove the unknown keys, which a member ignores at startup.");
     }
     for warning in findings.warnings {
         report.add(Kind::Note, "settings", warning);

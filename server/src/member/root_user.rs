@@ -16,10 +16,10 @@ const ROOT: &str = "root";
 const MAX_PASSWORD_BYTES: usize = 72;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// What the file holds.
+/// The content of the password file.
 pub(crate) enum RootPassword {
     Usable(String),
-    /// Earlier releases accepted the file, so the error is fatal only if auth is off.
+    /// Earlier releases accepted the file, so the error is fatal only if authentication is disabled.
     Malformed(Error),
 }
 

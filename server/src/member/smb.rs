@@ -1,4 +1,4 @@
-//! Names an SMB share as the likely cause of a failed start: the errors that it causes look like those of other faults.
+//! Names an SMB share as the likely cause of a failed startup, because its errors look like those of other problems.
 
 use crate::Error;
 use oxetcd_config::Config;

@@ -13,13 +13,13 @@ use tokio::runtime::Handle;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Addresses {
-    /// Of `--listen-client-urls`.
+    /// The addresses of `--listen-client-urls`.
     pub client: Vec<SocketAddr>,
-    /// Of `--listen-client-http-urls`.
+    /// The addresses of `--listen-client-http-urls`.
     pub client_http: Vec<SocketAddr>,
-    /// Of `--listen-metrics-urls`.
+    /// The addresses of `--listen-metrics-urls`.
     pub metrics: Vec<SocketAddr>,
-    /// Of `--listen-peer-urls`.
+    /// The addresses of `--listen-peer-urls`.
     pub peer: Vec<SocketAddr>,
 }
 

@@ -1,4 +1,4 @@
-//! The listeners of a process whose autopilot waits for a cluster.
+//! Runs the listeners while autopilot waits to bootstrap or join a cluster.
 
 use super::{MemberRuntime, net_limits, sockets::Sockets};
 use crate::{

@@ -90,7 +90,7 @@ impl Monitor {
 
 /// The TLS settings for either clients or peers.
 struct Side {
-    /// What the names of its flags begin with.
+    /// The prefix of this side's flag names.
     prefix: &'static str,
     options: TlsOptions,
 }

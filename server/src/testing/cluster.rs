@@ -55,7 +55,7 @@ impl TestCluster {
         Ok(self.wait_for_leader().await?.0)
     }
 
-    /// Stops a member without handing over leadership or finishing requests. Its connections break, and its ports refuse
+    /// Stops a member without transferring leadership or finishing requests. Its connections break, and its ports refuse
     /// new ones. It keeps its data and URLs.
     pub fn kill(&mut self, index: usize) {
         self.members[index].running = None;

@@ -1,4 +1,4 @@
-//! One member of a test: its ports, its folder, and its current run.
+//! One member of a test: its ports, its directory, and its current run.
 
 use super::network::{Network, Route, Traffic};
 use crate::{Member, member::MemberRuntime};
@@ -13,8 +13,8 @@ const WORKERS: usize = 2;
 
 /// A member for a test: `TestMember::start().await?`, then connect to [`client_url`](TestMember::client_url).
 ///
-/// It has its own ports on 127.0.0.1, a temporary folder and the memory engine, and never syncs. Dropping it stops it and
-/// removes the folder. It runs on its own threads, so a blocking client can use it too.
+/// It has its own ports on 127.0.0.1, a temporary directory and the memory engine, and never syncs. Dropping it stops it and
+/// removes the directory. It runs on its own threads, so a blocking client can use it too.
 ///
 /// # Examples
 /// ```
@@ -42,12 +42,12 @@ impl TestMember {
     /// Starts a cluster of one, and resolves when it serves.
     ///
     /// # Errors
-    /// When there is no port or temporary folder, or as [`Member::launch`].
+    /// When there is no port or temporary directory, or as [`Member::launch`].
     pub async fn start() -> io::Result<TestMember> {
         TestMember::with_flags(&[]).await
     }
 
-    /// As [`TestMember::start`], with more flags of the `etcd` program: `&["--max-txn-ops=2"]`.
+    /// As [`TestMember::start`], with more flags of the `etcd` binary: `&["--max-txn-ops=2"]`.
     ///
     /// # Errors
     /// Also when a flag is refused.

@@ -199,7 +199,7 @@ impl Postgres {
         self.local().exit(Signal::INT);
     }
 
-    /// Stops the server without a checkpoint, so that its next start is a crash recovery.
+    /// Stops the server without a checkpoint, so that its next startup is a crash recovery.
     pub fn kill(&self) {
         self.local().exit(Signal::QUIT);
     }

@@ -7,7 +7,7 @@ pub(super) const ARCHIVE: &[Flag] = &[
         "archive-url",
         Text,
         "",
-        "Where to upload continuous backups: s3://BUCKET/PREFIX, gs://, az:// or file:///FOLDER. Not a flag of etcd.",
+        "Where to upload continuous backups: s3://BUCKET/PREFIX, gs://, az:// or file:///DIRECTORY. Not a flag of etcd.",
     ),
     flag(
         "archive-interval",
@@ -19,7 +19,7 @@ pub(super) const ARCHIVE: &[Flag] = &[
         "archive-retention",
         Duration,
         "0s",
-        "How far back restores must reach; older backups are deleted. 0 keeps all. Not a flag of etcd.",
+        "How far back point-in-time restores must reach; older backups are deleted. 0 keeps all backups. Not a flag of etcd.",
     ),
     flag(
         "archive-base-interval",

@@ -13,19 +13,19 @@ pub(super) const AUTOPILOT: &[Flag] = &[
         "autopilot-founders",
         Set,
         "",
-        "Comma-separated names of the members that found the cluster; by default all in --initial-cluster. Not a flag of etcd.",
+        "Comma-separated names of the initial members, which bootstrap the cluster; by default all in --initial-cluster. Not a flag of etcd.",
     )
     .listed(),
     flag(
         "autopilot-remove-after",
         Duration,
         "0s",
-        "Remove a voter that has been silent this long, once another member can take its place. 0 never does. Not a flag of etcd.",
+        "Remove a voter that has been unreachable this long, once another member can take its place; 0 disables removal. Not a flag of etcd.",
     ),
     flag(
         "leader-priority",
         Int,
         "0",
-        "With --autopilot, the leader hands over to a healthy voter of higher priority. Not a flag of etcd.",
+        "With --autopilot, the leader transfers leadership to a healthy voter of higher priority. Not a flag of etcd.",
     ),
 ];

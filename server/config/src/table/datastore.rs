@@ -26,6 +26,6 @@ pub(super) const DATASTORE: &[Flag] = &[
         "datastore-member-timeout",
         Duration,
         "2m0s",
-        "Time after which a silent member is removed, and no longer delays the deletion of old rows.",
+        "Time after which an unresponsive member is removed, and no longer delays the deletion of old rows.",
     ),
 ];

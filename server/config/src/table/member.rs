@@ -85,7 +85,7 @@ pub(super) const MEMBER: &[Flag] = &[
     )
     .at("socket-options.reuse-address"),
     flag("enable-grpc-gateway", Bool, "true", "Serve the v3 API as JSON over HTTP, as well as gRPC."),
-    flag("enable-console", Bool, "true", "Serve the browser console at /console/, if the gateway is on."),
+    flag("enable-console", Bool, "true", "Serve the browser console at /console/, if the JSON gateway is enabled."),
     flag("raft-read-timeout", Duration, "5s", "Read timeout on peer connections; at least 5s.").no_key(),
     flag("enable-v2", Bool, "true", "Serve the v2 API, which stores nothing until a client writes to it."),
     flag("raft-write-timeout", Duration, "5s", "Write timeout on peer connections; at least 5s.").no_key(),

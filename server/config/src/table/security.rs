@@ -66,6 +66,6 @@ pub(super) const AUTH: &[Flag] = &[
         "root-password-file",
         Text,
         "",
-        "If authentication is off at the start, give root the password in this file and enable it. Not a flag of etcd.",
+        "If authentication is disabled at startup, give root the password in this file and enable authentication. Not a flag of etcd.",
     ),
 ];

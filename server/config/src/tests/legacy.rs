@@ -103,7 +103,7 @@ fn legacy_and_new_setting_may_both_be_given_as_in_3_7() {
         load(&["--feature-gates=LeaseCheckpoint=true"], &["ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT=1"]),
         load_file("experimental-enable-lease-checkpoint: true\nfeature-gates: LeaseCheckpoint=true"),
     ] {
-        assert!(loaded.expect("both open the gate").features.enabled("LeaseCheckpoint"));
+        assert!(loaded.expect("both enable the feature gate").features.enabled("LeaseCheckpoint"));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Every flag, variable and file key of etcd 3.5, 3.6 and 3.7 has its effect, or stops the start.
+//! Every flag, variable and file key of etcd 3.5, 3.6 and 3.7 has its effect, or prevents startup.
 //!
 //! `releases.tsv` lists the flags that these releases define and every field that their JSON decoder can fill. Its last
 //! column is what a value other than the default does here:
@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `--flag`, `gate Name` | changes the configuration, exactly as that flag or gate does |
 //! | `works` | changes the configuration; there is no flag |
-//! | `refused` | stops the start |
+//! | `refused` | prevents startup |
 //! | `inert` | changes nothing, with a warning |
 //! | `ignored` | etcd does nothing with it either; reported as an unknown key |
 

@@ -1,2 +1,2 @@
 data-dir: /dev/null
-# error: --data-dir: /dev/null is not a folder
+# error: --data-dir: /dev/null is not a directory
