@@ -77,10 +77,10 @@
 # Serve the v3 API as JSON over HTTP, as well as gRPC.
 #enable-grpc-gateway: true
 
-# Serve the browser console at /console/, if the gateway is on.
+# Serve the browser console at /console/, if the JSON gateway is enabled. Not a flag of etcd.
 #enable-console: true
 
-# Serve the v2 API, which stores nothing until a client writes to it.
+# Serve the v2 API, which stores nothing until a client writes to it. Not a flag of etcd.
 #enable-v2: true
 
 # Feature gates to enable or disable, as Name=true,Other=false.
@@ -122,28 +122,28 @@
 # Deprecation stage of the v2 store. Stages after not-yet make --enable-v2 default to false; no data is dropped.
 #v2-deprecation: ''
 
-# Join, replace and move members, and choose a fast leader, without an operator. Not a flag of etcd.
+# Bootstrap the cluster, and add, replace and re-address its members, without an operator. Not a flag of etcd.
 #autopilot: false
 
-# Comma-separated names of the members that found the cluster; by default all in --initial-cluster. Not a flag of etcd.
+# Comma-separated names of the initial members, which bootstrap the cluster; by default all in --initial-cluster. Not a flag of etcd.
 #autopilot-founders: []
 
-# Remove a voter that has been silent this long, once another member can take its place. 0 never does. Not a flag of etcd.
+# Remove a voter that has been unreachable this long, once another member can take its place; 0 disables removal. Not a flag of etcd.
 #autopilot-remove-after: 0
 
-# With --autopilot, the leader hands over to a healthy voter of higher priority. Not a flag of etcd.
+# With --autopilot, the leader transfers leadership to a healthy voter of higher priority. Not a flag of etcd.
 #leader-priority: 0
 
 # PostgreSQL URL, such as postgres://user@host/database, of a database that replaces raft and the local storage engine. Not a flag of etcd.
 #datastore-endpoint: ''
 
-# File with the database password; read for every new connection.
+# File with the database password; read for every new connection. Not a flag of etcd.
 #datastore-password-file: ''
 
-# Capacity of the cache of database records, in bytes. Unless it is set, at most half of the memory budget.
+# Capacity of the cache of database records, in bytes. Unless it is set, at most half of the memory budget. Not a flag of etcd.
 #datastore-cache-bytes: 268435456
 
-# Time after which a silent member is removed, and no longer delays the deletion of old rows.
+# Time after which an unresponsive member is removed, and no longer delays the deletion of old rows. Not a flag of etcd.
 #datastore-member-timeout: 120000000000 # 2m0s
 
 # Validity of self-signed certificates, in years.
@@ -173,7 +173,7 @@
 # TTL of simple tokens, in seconds.
 #auth-token-ttl: 300
 
-# If authentication is off at the start, give root the password in this file and enable it. Not a flag of etcd.
+# If authentication is disabled at startup, give root the password in this file and enable authentication. Not a flag of etcd.
 #root-password-file: ''
 
 # Serve Go runtime profiles over HTTP.
@@ -227,13 +227,13 @@
 # Number of requests sampled per million.
 #distributed-tracing-sampling-rate: 0
 
-# Where to upload continuous backups: s3://BUCKET/PREFIX, gs://, az:// or file:///FOLDER. Not a flag of etcd.
+# Where to upload continuous backups: s3://BUCKET/PREFIX, gs://, az:// or file:///DIRECTORY. Not a flag of etcd.
 #archive-url: ''
 
 # Maximum time that a change waits for its upload. Not a flag of etcd.
 #archive-interval: 5000000000 # 5s
 
-# How far back restores must reach; older backups are deleted. 0 keeps all. Not a flag of etcd.
+# How far back point-in-time restores must reach; older backups are deleted. 0 keeps all backups. Not a flag of etcd.
 #archive-retention: 0
 
 # Maximum time between base snapshots while the data changes. Not a flag of etcd.
@@ -284,7 +284,7 @@
 # Maximum number of learners in the cluster.
 #max-learners: 1
 
-# Raise the cluster version as soon as all members support it, as etcd does; otherwise an operator raises it.
+# Raise the cluster version as soon as all members support it, as etcd does; otherwise an operator raises it. Not a flag of etcd.
 #raise-cluster-version: false
 
 # Interval of downgrade status checks; 0s disables them.

@@ -97,6 +97,12 @@ pub enum Effect {
     Deprecated(&'static str),
 }
 
+/// The first sentence of an [`Effect::Deprecated`] message, for `--help` and the reference. The logged message is
+/// etcd's, and its other sentences describe what etcd does with the flag, which may differ from what we do.
+pub(super) fn deprecation_summary(message: &str) -> &str {
+    message.split_once(". ").map_or(message, |(first, _)| first)
+}
+
 /// A working flag whose file key is its name.
 pub(super) const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
     let list_in_file = matches!(kind, Kind::List);

@@ -93,7 +93,8 @@ pub const GATES: &[Gate] = &[
     gate(
         "LeaseCheckpoint",
         Stage::Alpha,
-        "Checkpoint the remaining TTLs of leases. Active here unless explicitly set to false.",
+        "Checkpoint the remaining TTLs of leases. Checkpoints are written unless you set LeaseCheckpoint=false \
+         explicitly; the default is reported as false only to match etcd.",
     ),
     gate("LeaseCheckpointPersist", Stage::Alpha, "Persist lease checkpoints across restarts.")
         .without_effect("lease checkpoints are always persisted"),
@@ -102,7 +103,7 @@ pub const GATES: &[Gate] = &[
     gate(
         "RedirectClients",
         Stage::Beta,
-        "Send clients to their next endpoint while this member has no leader or is stalled.",
+        "Send clients to their next endpoint while this member has no leader or is stalled. Not a feature gate of etcd.",
     ),
     gate(
         "SetMemberLocalAddr",
@@ -112,7 +113,7 @@ pub const GATES: &[Gate] = &[
     gate(
         "SlowDiskHandover",
         Stage::Beta,
-        "Transfer leadership to a much faster voter while this member's disk is slow.",
+        "Transfer leadership to a much faster voter while this member's disk is slow. Not a feature gate of etcd.",
     ),
     gate(
         "StopGRPCServiceOnDefrag",

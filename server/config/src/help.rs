@@ -1,7 +1,7 @@
 //! The output of `--help` and `--version`, generated from the table of flags.
 
 use crate::{
-    flag::{Effect, Flag, Kind},
+    flag::{Effect, Flag, Kind, deprecation_summary},
     gates::GATES,
     table::GROUPS,
 };
@@ -90,6 +90,6 @@ fn describe(flag: &Flag, out: &mut String) {
         #[expect(deprecated, reason = "the match is exhaustive")]
         Effect::NotYet => writeln!(out, "    (validated, but not implemented)"),
         Effect::Never(why) => writeln!(out, "    (no effect: {why})"),
-        Effect::Deprecated(when) => writeln!(out, "    (deprecated: {when})"),
+        Effect::Deprecated(message) => writeln!(out, "    (deprecated: {})", deprecation_summary(message)),
     };
 }

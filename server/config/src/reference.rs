@@ -4,7 +4,7 @@
 
 use crate::{
     duration::GoDuration,
-    flag::{Effect, Flag, Kind},
+    flag::{Effect, Flag, Kind, deprecation_summary},
     gates::GATES,
     table::{FIELDS, FILE_ONLY, GROUPS, LEGACY, Role},
 };
@@ -13,8 +13,11 @@ use std::fmt::Write as _;
 const INTRODUCTION: &str = "\
 # Configuration of `etcd`
 
-This page is generated from the table of flags in `server/config`. After changing the table, run
-`OXETCD_BLESS=1 cargo test -p oxetcd-config`.
+<!-- Generated from the table of flags in server/config. After changing the table, run
+OXETCD_BLESS=1 cargo test -p oxetcd-config --lib -->
+
+This page lists every setting of the server. Flags that etcd 3.7.1 rejects are marked \"Not a flag of etcd\". Before you roll back to etcd,
+remove those flags, and the feature gates that are marked in the same way.
 
 A setting is a flag (`--name=x`, with one hyphen or two), an environment variable, or a key of the YAML file that `--config-file`
 names. With a file, all other flags and variables are ignored. Setting both a flag and its variable is an error. An unknown flag, a
@@ -28,7 +31,8 @@ integer of nanoseconds (600000000000), and a number is accepted where a string i
 section `a`.
 
 `etcd check-config FILE` or `etcd check-config FLAGS` validates the settings and the files and directories that they name, and exits
-with 1 if a member could not start. It writes only a probe to the archive's store, which it deletes again. It also [tries a stopped member's data](rehearsal.md#what-check-config-sees).
+with 1 if a member could not start. The only thing that it writes is a test object in the archive's store, which it deletes again.
+It also [checks the data of a stopped member](rehearsal.md#what-check-config-sees).
 `packaging/etcd.conf.yml` is a sample with every key at its default.
 ";
 
@@ -62,7 +66,8 @@ pub fn reference() -> String {
 
 const LEGACY_INTRODUCTION: &str = "
 ## Settings of 3.5 and 3.6
-Each works as flag, variable and key, with a warning. Setting both the old and the new name is an error, as in etcd 3.6,
+etcd 3.7 has removed these settings. oxetcd still accepts each as a flag, a variable or a key, and logs a warning.
+Setting both the old and the new name is an error, as in etcd 3.6,
 unless the old one is a variable or key and the values agree.
 `--discovery-fallback=proxy` is accepted. The flag `--v2-deprecation=not-yet` needs existing data or `--enable-v2`.
 
@@ -118,7 +123,7 @@ fn sentence(help: &str, effect: Effect) -> String {
         #[expect(deprecated, reason = "the match is exhaustive")]
         Effect::NotYet => format!("{help} **Validated, but not implemented.**"),
         Effect::Never(why) => format!("{help} **No effect: {why}.**"),
-        Effect::Deprecated(when) => format!("{help} **{when}**"),
+        Effect::Deprecated(message) => format!("{help} **{}.**", deprecation_summary(message)),
     }
 }
 

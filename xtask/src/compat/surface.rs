@@ -82,6 +82,18 @@ fn flags(official: &Path, ours: &Path) -> Result<Vec<String>> {
             differences.push(format!("{flag} is unknown"));
         }
     }
+    // Operators remove the marked flags before a rollback, so exactly those that etcd rejects must be marked.
+    let our_help = printed(ours, &["--help"])?;
+    let entry = Regex::new(r"(?m)^  (--[a-z0-9-]+) '.*\n(.*)")?;
+    ensure!(entry.find_iter(&our_help).count() > 80, "too few flags in our help:\n{our_help}");
+    for captures in entry.captures_iter(&our_help) {
+        let flag = &captures[1];
+        let is_marked = captures[2].ends_with("Not a flag of etcd.");
+        let is_rejected = printed(official, &["--version", flag])?.contains("not defined");
+        if is_marked != is_rejected {
+            differences.push(format!("{flag}: marked as ours: {is_marked}, rejected by etcd: {is_rejected}"));
+        }
+    }
     Ok(differences)
 }
 

@@ -7,7 +7,7 @@ pub(super) const AUTOPILOT: &[Flag] = &[
         "autopilot",
         Bool,
         "false",
-        "Join, replace and move members, and choose a fast leader, without an operator. Not a flag of etcd.",
+        "Bootstrap the cluster, and add, replace and re-address its members, without an operator. Not a flag of etcd.",
     ),
     flag(
         "autopilot-founders",

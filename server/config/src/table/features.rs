@@ -69,7 +69,7 @@ pub(super) const FEATURES: &[Flag] = &[
         "raise-cluster-version",
         Bool,
         "false",
-        "Raise the cluster version as soon as all members support it, as etcd does; otherwise an operator raises it.",
+        "Raise the cluster version as soon as all members support it, as etcd does; otherwise an operator raises it. Not a flag of etcd.",
     ),
     flag("downgrade-check-time", Duration, "5s", "Interval of downgrade status checks; 0s disables them."),
     flag(

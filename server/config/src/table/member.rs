@@ -85,9 +85,19 @@ pub(super) const MEMBER: &[Flag] = &[
     )
     .at("socket-options.reuse-address"),
     flag("enable-grpc-gateway", Bool, "true", "Serve the v3 API as JSON over HTTP, as well as gRPC."),
-    flag("enable-console", Bool, "true", "Serve the browser console at /console/, if the JSON gateway is enabled."),
+    flag(
+        "enable-console",
+        Bool,
+        "true",
+        "Serve the browser console at /console/, if the JSON gateway is enabled. Not a flag of etcd.",
+    ),
     flag("raft-read-timeout", Duration, "5s", "Read timeout on peer connections; at least 5s.").no_key(),
-    flag("enable-v2", Bool, "true", "Serve the v2 API, which stores nothing until a client writes to it."),
+    flag(
+        "enable-v2",
+        Bool,
+        "true",
+        "Serve the v2 API, which stores nothing until a client writes to it. Not a flag of etcd.",
+    ),
     flag("raft-write-timeout", Duration, "5s", "Write timeout on peer connections; at least 5s.").no_key(),
     flag("feature-gates", Gates, "", "Feature gates to enable or disable, as Name=true,Other=false."),
 ];

@@ -144,6 +144,21 @@ fn flags_beyond_etcd_match_the_expected_list() {
     );
 }
 
+/// CI's comparison `surface` checks the same marks against the official binary.
+#[test]
+fn exactly_the_flags_and_feature_gates_that_etcd_lacks_are_marked() {
+    let etcd_flags = rows("--");
+    for flag in flags() {
+        let etcd_has_it = etcd_flags.iter().any(|row| row.name == flag.name);
+        assert_eq!(flag.help.ends_with(" Not a flag of etcd."), !etcd_has_it, "--{}", flag.name);
+    }
+    let etcd_gates = rows("feature-gate:");
+    for gate in GATES {
+        let etcd_has_it = etcd_gates.iter().any(|row| row.name == gate.name);
+        assert_eq!(gate.help.ends_with(" Not a feature gate of etcd."), !etcd_has_it, "{}", gate.name);
+    }
+}
+
 #[test]
 fn names_and_keys_are_unique() {
     let mut names = BTreeSet::new();
