@@ -1,17 +1,18 @@
 // The frame of every page: navigation, the state of the connection, and global shortcuts.
 import { logIn } from "./access/login.js";
+import { scrape } from "./cluster/metrics.js";
 import { unreachablePeers } from "./cluster/peers.js";
 import { Refusal, call, requireLogin, session } from "./etcd/gateway.js";
 import { reads } from "./etcd/kv.js";
 import { loadRights } from "./etcd/rights.js";
-import { explainAlarm } from "./etcd/sentences.js";
+import { alarmOf, explainAlarm } from "./etcd/sentences.js";
 import { pause, repeat } from "./etcd/timing.js";
 import { keysView } from "./keys/view.js";
-import { number } from "./text/units.js";
+import { isNearlyFull, number } from "./text/units.js";
 import { badge, button, fill, h, messageOf, problem } from "./ui/dom.js";
 
 const STATUS_EVERY_MS = 2000;
-/** Longer, because it takes all metrics. */
+/** Longer, because each check of the peers downloads all metrics. */
 const PEERS_EVERY_MS = 5000;
 const BUSY_AFTER_MS = 3000;
 
@@ -26,6 +27,7 @@ const PAGES = [
 
 const links = PAGES.map(({ name }) => h("a", { href: `#${name.toLowerCase()}` }, name));
 const state = h("span", { class: "state" });
+const release = h("small", { class: "release" });
 const account = h("span", { class: "row" });
 const banner = h("div", { class: "banner bad", role: "alert" });
 const main = h("main", {});
@@ -89,21 +91,25 @@ async function route() {
   }
 }
 
-/** @param {string} label @param {string} warning @param {string[]} faults Of the cluster, in a few words. */
+/** @param {string} label @param {string} warning @param {string[]} faults The cluster's problems, each in a few words. */
 function showState(label, warning, faults = []) {
   state.textContent = [label, ...faults].join(" · ");
   state.classList.toggle("bad", warning !== "" || faults.length > 0);
   if (banner.textContent !== warning) banner.textContent = warning;
 }
 
-/** @param {boolean} learner */
-function showStaleness(learner) {
-  const text = reads.local
-    ? `This member ${learner ? "is a learner" : "has no leader"}. You see its own data, which may be stale, and cannot write.`
-    : reads.stale
-      ? "This page was read without a quorum, and may be stale."
-      : "";
-  staleBanner.classList.toggle("bad", reads.local && !learner);
+/** Why the page's data may be stale, or "" if it is current. @param {boolean} hasLeader */
+function describeStaleness(hasLeader) {
+  const ownData = "You see its own data, which may be stale, and cannot write.";
+  if (!hasLeader) return `No quorum: this member has no leader. ${ownData} Run etcdctl doctor.`;
+  if (reads.local) return `This member is a learner. ${ownData}`;
+  return reads.stale ? "This page was read without a quorum, and may be stale." : "";
+}
+
+/** @param {boolean} hasLeader */
+function showStaleness(hasLeader) {
+  const text = describeStaleness(hasLeader);
+  staleBanner.classList.toggle("critical", !hasLeader);
   if ((staleBanner.firstChild?.textContent ?? "") !== text)
     fill(staleBanner, text, text && !reads.local && button("Read again", route));
 }
@@ -122,13 +128,18 @@ async function checkMember() {
       showState("Waiting", "The member is slow to answer. What you see may be out of date.");
   }, BUSY_AFTER_MS);
   try {
-    const { header, leader, isLearner = false, errors = [] } = await call("maintenance/status");
+    const status = await call("maintenance/status");
+    const { header, leader, isLearner = false, errors = [] } = status;
     reads.local = !leader || isLearner;
     const alarms = await describeAlarms(errors.filter((error) => !error.includes("no leader")));
     const faults = leader ? [] : ["no leader"];
     if (unreachable.length > 0) faults.push(`${unreachable.join(", ")} unreachable`);
+    const raised = new Set(errors.flatMap((error) => alarmOf(error)?.alarm ?? []));
+    for (const alarm of raised) faults.push(`${alarm} alarm`);
+    if (isNearlyFull(status) && !raised.has("NOSPACE")) faults.push("quota nearly full");
     showState(`Revision ${number(header.revision)}`, alarms.join(" "), faults);
-    showStaleness(isLearner);
+    banner.classList.toggle("critical", raised.size > 0);
+    showStaleness(Boolean(leader));
   } catch (error) {
     const label = error instanceof Refusal && error.definite ? "Refused" : "Offline";
     showState(label, `${messageOf(error)} What you see may be out of date. Retrying…`);
@@ -138,8 +149,14 @@ async function checkMember() {
 }
 
 async function checkPeers() {
-  // A member that does not answer is reported by `checkMember`.
-  unreachable = await unreachablePeers().catch(() => []);
+  try {
+    const metrics = await scrape();
+    release.textContent = metrics.release && `oxetcd ${metrics.release}`;
+    unreachable = await unreachablePeers(metrics.peers);
+  } catch {
+    // A member that does not answer is reported by `checkMember`.
+    unreachable = [];
+  }
 }
 
 session.changed = route;
@@ -159,7 +176,7 @@ addEventListener("keydown", (event) => {
   event.preventDefault();
   main.querySelector("input")?.focus();
 });
-const brand = h("b", { class: "brand" }, h("img", { src: "icon.svg", alt: "" }), location.host);
+const brand = h("b", { class: "brand" }, h("img", { src: "icon.svg", alt: "" }), location.host, release);
 fill(document.body, h("header", {}, brand, h("nav", {}, links), state, account), banner, staleBanner, main);
 const firstStatus = checkMember();
 route();

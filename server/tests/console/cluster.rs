@@ -32,11 +32,16 @@ async fn a_member_is_observed_and_maintained() -> Outcome {
     let alarm = format!(r#"{{"action":"ACTIVATE","alarm":"NOSPACE","memberID":"{id}"}}"#);
     assert_eq!(http(member.server.endpoint(), "POST", "/v3/maintenance/alarm", &alarm).status, 200);
     page.click("Cluster").await?;
-    page.sees(".banner.bad", "Member default is out of space (NOSPACE), so").await?;
+    page.sees(".banner.critical", "Member default is out of space (NOSPACE), so").await?;
+    page.sees(".state.bad", "NOSPACE alarm").await?;
     page.sees(".plot b", "/s").await?;
     page.sees(".plot b", "MiB").await?;
-    page.dialog("Disarm", &[]).await?;
+    page.click("Disarm").await?;
+    page.sees("dialog", "Disarm NOSPACE on default?").await?;
+    page.submit(&[]).await?;
+    page.sees_no("dialog", "Disarm").await?;
     page.sees("main", "No alarms").await?;
+    page.sees(".state:not(.bad)", "Revision").await?;
     page.dialog("Defragment", &[]).await?;
     let metrics = http(member.server.endpoint(), "GET", "/metrics", "").body;
     assert!(
@@ -107,6 +112,21 @@ async fn the_header_names_an_unreachable_member_while_the_cluster_serves() -> Ou
     page.sees(".state:not(.bad)", "Revision").await
 }
 
+#[tokio::test]
+#[ignore = "full tier"]
+async fn the_header_shows_the_release_and_a_nearly_full_quota() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&["--quota-backend-bytes=4000000"]).await?;
+    page.open(&member.url, "keys").await?;
+    page.sees("header .release", concat!("oxetcd ", env!("CARGO_PKG_VERSION"))).await?;
+    page.sees(".state:not(.bad)", "Revision").await?;
+    // With their overhead, these values take about 95% of the quota, so no alarm is raised.
+    for at in 0..71 {
+        member.put(format!("key{at}"), vec![b'x'; 50_000]).await?;
+    }
+    page.sees(".state.bad", "quota nearly full").await
+}
+
 #[cfg(feature = "postgres")]
 #[tokio::test]
 #[ignore = "full tier"]
@@ -132,7 +152,8 @@ async fn without_a_quorum_the_members_own_data_is_shown() -> Outcome {
     // One of two members is no quorum.
     member.client.member_add([free_url()], None).await?;
     page.open(&member.url, "keys?key=app/a").await?;
-    page.sees(".stale", "has no leader. You see its own data, which may be stale").await?;
+    page.sees(".stale.critical", "No quorum: this member has no leader. You see its own data").await?;
+    page.sees(".stale", "which may be stale").await?;
     page.sees(".value", "last known").await?;
     page.click("Open folder app/").await?;
     page.dialog("Export", &[]).await?;

@@ -1,8 +1,8 @@
-// Maintenance, each with a question first.
+// Maintenance actions. Each asks for confirmation first.
 import { call, stream } from "../etcd/gateway.js";
 import { toArray } from "../text/bytes.js";
 import { Sha256 } from "../text/sha256.js";
-import { hexId, size } from "../text/units.js";
+import { size } from "../text/units.js";
 import { ask, field, input } from "../ui/dialog.js";
 import { download, fill, messageOf, note, toast } from "../ui/dom.js";
 
@@ -74,10 +74,10 @@ export function moveLeader({ ID, name }) {
   );
 }
 
-/** @param {Wire.Alarm} alarm */
-export function disarm(alarm) {
+/** @param {Wire.Alarm} alarm @param {string} memberName */
+export function disarm(alarm, memberName) {
   return ask(
-    { title: `Disarm ${alarm.alarm} on ${hexId(alarm.memberID)}?`, verb: "Disarm", danger: true },
+    { title: `Disarm ${alarm.alarm} on ${memberName}?`, verb: "Disarm", danger: true },
     note("The alarm returns if its cause is still there."),
     () => call("maintenance/alarm", { ...alarm, action: "DEACTIVATE" }),
   );

@@ -2,14 +2,11 @@
 import { call, request } from "../etcd/gateway.js";
 import { isRoot, mayAdminister } from "../etcd/rights.js";
 import { alarmOf } from "../etcd/sentences.js";
-import { hexId, number, size } from "../text/units.js";
+import { hexId, isNearlyFull, number, size } from "../text/units.js";
 import { badge, button, code, div, facts, h, heading, note, polled, table, titled } from "../ui/dom.js";
 import { compact, defragment, disarm, moveLeader, snapshot } from "./actions.js";
 import { sample } from "./metrics.js";
 import { plots } from "./plots.js";
-
-/** The share of the quota above which etcdctl doctor reports it too. */
-const NEARLY_FULL = 0.9;
 
 /** @type {View} */
 export function clusterView(_, signal) {
@@ -36,8 +33,6 @@ async function overview(defragmenting) {
   defragmenting.hidden = metrics.hasDatastore;
   // The status has the alarms even without a leader, which listing them would need.
   const alarms = (status.errors ?? []).flatMap((error) => alarmOf(error) ?? []);
-  const quota = Number(status.dbSizeQuota);
-  const isFull = quota > 0 && Number(status.dbSizeInUse) > NEARLY_FULL * quota;
   const nameOf = (id = "0") => members.find(({ ID }) => ID === id)?.name ?? hexId(id);
   const summary = facts({
     Name: nameOf(status.header.member_id),
@@ -46,7 +41,7 @@ async function overview(defragmenting) {
     "etcd API": status.version,
     "Cluster version": versions.etcdcluster,
     Keys: number(metrics.keys),
-    "In use": isFull ? badge(size(status.dbSizeInUse), "bad") : size(status.dbSizeInUse),
+    "In use": isNearlyFull(status) ? badge(size(status.dbSizeInUse), "bad") : size(status.dbSizeInUse),
     "On disk": size(status.dbSize),
     Quota: size(status.dbSizeQuota),
     ...(metrics.archiveAge >= 0 && {
@@ -64,8 +59,8 @@ async function overview(defragmenting) {
     nameOf(alarm.memberID),
     mayAdminister() &&
       titled(
-        button("Disarm", () => disarm(alarm)),
-        `${alarm.alarm} on ${hexId(alarm.memberID)}`,
+        button("Disarm", () => disarm(alarm, nameOf(alarm.memberID))),
+        `${alarm.alarm} on ${nameOf(alarm.memberID)} (${hexId(alarm.memberID)})`,
       ),
   ]);
   return [
@@ -75,7 +70,7 @@ async function overview(defragmenting) {
       "Members",
       Boolean(status.leader) &&
         status.leader !== status.header.member_id &&
-        note("The leader's console shows lag and moves the leader."),
+        note("The leader's console shows lag and can transfer leadership."),
     ),
     table(["Name", "Role", "Connection", "Lag", "ID", "Console", ""], memberRows),
     heading("Alarms"),

@@ -12,7 +12,7 @@ const SENTENCES = [
   [
     /^CommonName of client/,
     "This connection's certificate has a common name, which a reverse proxy or a separate HTTP port cannot use " +
-      "while authentication is on. Use a certificate without one, or open the member's gRPC port directly.",
+      "while authentication is enabled. Use a certificate without one, or open the member's gRPC port directly.",
   ],
   [/^no leader/, "The member has no leader. Writes and logins need a quorum."],
   [

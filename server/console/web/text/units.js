@@ -21,5 +21,12 @@ export function duration(seconds = 0) {
   return s >= 60 ? `${Math.floor(s / 60)} min ${s % 60} s` : `${s} s`;
 }
 
+/** The share of the quota above which the database counts as nearly full, as in etcdctl doctor. */
+const NEARLY_FULL = 0.9;
+
+/** @param {Wire.Status} status */
+export const isNearlyFull = ({ dbSizeInUse, dbSizeQuota }) =>
+  Number(dbSizeQuota) > 0 && Number(dbSizeInUse) > NEARLY_FULL * Number(dbSizeQuota);
+
 /** A member or lease ID as etcdctl prints it. @param {string} id */
 export const hexId = (id) => BigInt(id).toString(16);
