@@ -44,7 +44,8 @@ impl Events {
     /// Waits for the next event. Cancel-safe.
     ///
     /// # Errors
-    /// The one that has ended the watch, at every call. After [`Compacted`](crate::ErrorKind::Compacted), changes were
+    /// Each call returns the error that ended the watch. After [`Compacted`](crate::ErrorKind::Compacted), changes
+    /// were
     /// missed: read the keys again, and watch from the revision after that read's.
     pub async fn recv(&mut self) -> Result<Event, Error> {
         std::future::poll_fn(|context| self.poll(context)).await

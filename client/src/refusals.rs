@@ -1,4 +1,4 @@
-//! Leaves a member that is isolated or stalled.
+//! Fails over from a degraded member, which is isolated or stalled.
 //!
 //! Such a member refuses a call that announces its retries, and never applies it. Any other call waits there. The client announces
 //! them once to each member, so when all have refused, the call waits for the cluster's recovery or for its timeout. With one

@@ -50,7 +50,8 @@ impl Client {
         Ok(())
     }
 
-    /// The token of the last login, for other clients' [`Credentials::Token`]. `None` while authentication is off.
+    /// The token of the last login, for other clients' [`Credentials::Token`]. `None` while authentication is
+    /// disabled.
     #[doc(hidden)]
     pub fn token(&self) -> Option<String> {
         Some(self.inner.token.current()?.to_str().ok()?.to_owned())

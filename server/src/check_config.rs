@@ -157,7 +157,7 @@ impl Findings {
                 self.errors.push(refusal.to_string())
             }
             // A check in a systemd unit must not prevent startup: the member itself decides what to do about
-                // damaged data, and with autopilot it replaces the data.
+            // damaged data, and with autopilot it replaces the data.
             Err(error) if !is_online || config.extensions().autopilot().is_some() => {
                 self.warnings.push(error.to_string());
                 self.doubt = Some("the member would refuse the data at startup");
@@ -263,7 +263,7 @@ impl Findings {
             _ if self.errors.len() > usize::from(self.cannot_archive) => {
                 writeln!(stdout, "a member cannot start with this configuration")
             }
-            Some(doubt) => writeln!(stdout, "the settings allow a start, but {doubt}"),
+            Some(doubt) => writeln!(stdout, "the settings allow startup, but {doubt}"),
             None if self.cannot_archive => {
                 writeln!(stdout, "a member can start, but could not upload to its archive")
             }

@@ -1,4 +1,4 @@
-//! The API of earlier releases, over today's. Nothing in this workspace uses it.
+//! The API of earlier releases, implemented with the current API. Nothing in this workspace uses it.
 
 use crate::Member;
 use oxetcd_config::Config;

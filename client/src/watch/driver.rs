@@ -31,7 +31,8 @@ const LOGIN_BACKOFF: Duration = Duration::from_millis(500);
 /// How long a stream waits for the reader of a full queue. Not forever: unread streams use up the connection's window.
 const MAX_STALL: Duration = Duration::from_secs(1);
 
-/// How long a stream that all members have refused stays at one of them. The others may recover without that one.
+/// How long a stream that all members have refused waits at one member before it tries the others again,
+/// which may have recovered in the meantime.
 const LAST_RESORT_TIME: Duration = Duration::from_secs(5);
 
 /// Starts the task that serves a stream. It exits when all senders are dropped.

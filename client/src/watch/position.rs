@@ -23,11 +23,12 @@ pub(super) struct Position {
 #[derive(Default)]
 struct Reports {
     latest: i64,
-    /// An event has shown that `latest` came early, so the next response is not believed either.
+    /// An event has shown that the server sent `latest` ahead of queued events, so the next progress response
+    /// is not trusted either.
     was_early: bool,
-    /// Believed, unless an event or a compaction follows it on this stream.
+    /// A progress revision that is trusted unless an event or a compaction follows it on this stream.
     tentative: i64,
-    /// Believed, as its stream has ended with neither.
+    /// A progress revision that is trusted, because its stream ended without a later event or compaction.
     settled: i64,
 }
 

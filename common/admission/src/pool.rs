@@ -89,7 +89,7 @@ impl Pool {
         self.waiters.lock().queue.ticket(client)
     }
 
-    /// Makes `client`'s next turn later.
+    /// Charges `client` an additional cost, which delays its next turn.
     pub(crate) fn charge(&self, client: ClientId, cost: u64) {
         self.waiters.lock().queue.charge(client, cost);
     }

@@ -38,7 +38,7 @@ impl Ticket {
 /// Waiting items of several clients; see the module's header.
 pub struct FairQueue<T> {
     lanes: HashMap<ClientId, Lane<T>>,
-    /// The first item of each lane, by its finish.
+    /// The first item of each lane, ordered by the virtual time at which it would finish.
     heads: BTreeSet<(u64, Ticket)>,
     virtual_time: u64,
     serial: u64,
@@ -75,7 +75,8 @@ impl<T> FairQueue<T> {
         self.lanes.get(&client).is_some_and(|lane| !lane.items.is_empty())
     }
 
-    /// The place behind all earlier tickets of `client`. It may be used again once its item has left.
+    /// Issues a ticket for the place behind all earlier tickets of `client`. The ticket may be reused after
+    /// its item has left the queue.
     pub fn ticket(&mut self, client: ClientId) -> Ticket {
         self.serial += 1;
         Ticket { serial: self.serial, client }
@@ -91,7 +92,7 @@ impl<T> FairQueue<T> {
         self.lanes.get_mut(&ticket.client)?.items.get_mut(&ticket).map(|(_, item)| item)
     }
 
-    /// Takes an item out at no cost.
+    /// Removes an item without charging its client.
     pub fn remove(&mut self, ticket: Ticket) -> Option<T> {
         self.get_mut(ticket)?;
         self.change(ticket.client, |lane| lane.items.remove(&ticket)).map(|(_, item)| item)

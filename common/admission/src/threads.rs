@@ -22,14 +22,14 @@ pub struct Threads {
 /// A read's right to run, until it is dropped.
 pub struct Turn {
     threads: Arc<Threads>,
-    /// Kept, so that a client finishes its reads before it begins others.
+    /// The ticket is kept across yields, so that a client finishes its reads before it begins new ones.
     ticket: Ticket,
     permit: Permit,
     since: Instant,
 }
 
 impl Threads {
-    /// `running` reads run at once, and up to `suspended` more have begun.
+    /// Allows `running` reads to run at once, and up to `suspended` more to be started but suspended.
     pub fn new(running: usize, suspended: usize) -> Arc<Self> {
         Arc::new(Threads { running: Pool::new(running), suspended: Pool::new(suspended) })
     }
@@ -44,7 +44,8 @@ impl Threads {
 }
 
 impl Turn {
-    /// Lets others go first if their turn has come, and blocks meanwhile. Call it often, with no lock held.
+    /// Yields to other reads if their turn has come, and blocks until this read may continue. Call it often,
+    /// with no lock held.
     pub fn yield_if_due(&mut self) {
         if self.since.elapsed() < QUANTUM {
             return;

@@ -21,7 +21,7 @@ const NAMES_MAX: usize = 4096;
 #[error("{message}")]
 pub(crate) struct Failure {
     pub(crate) message: String,
-    /// Whether the resolver gave no verdict on the name.
+    /// Whether the lookup failed without saying whether the name exists.
     pub(crate) is_temporary: bool,
 }
 

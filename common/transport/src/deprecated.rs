@@ -1,4 +1,4 @@
-//! The API of earlier releases, over today's. Nothing in this workspace uses it.
+//! The API of earlier releases, implemented with the current API. Nothing in this workspace uses it.
 
 use crate::server::{Account, Budget, Charge, Exhausted, Handler, Remote, Scheduler, Server, Shortage};
 use http::Response;

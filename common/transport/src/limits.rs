@@ -48,7 +48,8 @@ pub(crate) mod server {
 
     /// Unread bytes of one request.
     pub(crate) const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-    /// h2 charges each unread DATA frame for what its payload lacks to this size. It closes the connection
+    /// h2 charges each unread DATA frame the bytes by which its payload is below this size. It closes the
+    /// connection
     /// (`too_many_data_frames`) when the charges exceed half the connection window; hyper offers no other setting.
     pub(crate) const SMALL_FRAME_BYTES: usize = 256;
     /// Unread bytes of all requests; sized for the assertion below.

@@ -61,7 +61,8 @@ fn check_unused(
         }
         if key != "ETCD_VERSION" {
             let notice = Notice::new(Level::Warn, "unrecognized environment variable");
-            // The value may be a secret under any name. That it is empty explains why a flag's variable is unused.
+            // The value is not logged, because any variable may hold a secret. An empty value is mentioned,
+            // because it explains why a flag's variable is unused.
             let value = if value.is_empty() { "" } else { secrets::HIDDEN };
             notices.push(notice.with("environment-variable", format!("{key}={value}")));
         }

@@ -214,7 +214,7 @@ pub enum ConfigError {
     /// `--autopilot-remove-after` is too short or negative.
     #[error("--autopilot-remove-after must be 0 or at least 1s; write it with a unit, as in 10m")]
     AutopilotRemoveAfter,
-    /// `--auto-defrag-free-percent` is a share that no database reaches.
+    /// `--auto-defrag-free-percent` is 100 or more, which no database can reach.
     #[error("--auto-defrag-free-percent must be from 0 to 99, not {0}")]
     AutoDefragPercent(u64),
     /// `--auto-defrag-free-megabytes` is set, and `--auto-defrag-free-percent` is not.

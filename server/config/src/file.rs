@@ -158,7 +158,7 @@ impl Reader<'_> {
         if self.warnings.len() > MAX_WARNINGS {
             return;
         }
-        // A key that holds a template for aliases is meant to be unknown, so a check lets it pass.
+        // A key that only holds a YAML anchor is intentionally unknown, so `check-config` accepts it.
         let message = match entry.has_anchor {
             true => "a key in the configuration file is unknown; only its anchors are used",
             false => UNKNOWN_KEY,

@@ -2,10 +2,10 @@
 
 use crate::{member::MemberConfig, settings::Settings, table, value::Value};
 
-/// Turns a path of the member's into one of the reader's.
+/// Translates a path as the member sees it into a path that the reader can open.
 pub type Locate<'a> = &'a dyn Fn(&str) -> String;
 
-/// How the names of flags end whose value is a path.
+/// The suffixes of the names of flags whose value is a path.
 const PATH_ENDINGS: [&str; 6] = ["-file", "-dir", "-cert", "-cacert", "-key", "audit-log"];
 const LOG_STREAMS: [&str; 5] = ["", "default", "stderr", "stdout", "systemd/journal"];
 

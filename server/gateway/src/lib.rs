@@ -87,7 +87,7 @@ async fn respond(gateway: Arc<Gateway>, request: Request<Body>, remote: Remote) 
         }
     };
     let streams = route.method.is_server_streaming();
-    // No other protocol has chunks.
+    // Only HTTP/1.1 has chunked responses.
     let is_chunked = request.version() == Version::HTTP_11 && !wants_websocket(request.headers());
     let account = request.extensions().get::<Account>().cloned().map(Account::detached);
     let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));

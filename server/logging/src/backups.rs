@@ -55,7 +55,7 @@ impl Backups {
     /// Removes the backups beyond the limits, and then compresses the others, including those that earlier attempts left.
     ///
     /// # Errors
-    /// The first failure. The other backups are still dealt with.
+    /// Returns the first failure, after processing the other backups too.
     pub(super) fn clean_up(&self) -> io::Result<()> {
         let names =
             fs::read_dir(&self.directory)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());

@@ -28,8 +28,8 @@ pub(super) struct LiveMember {
 }
 
 impl LiveMember {
-    /// Connects to the member that runs on `source`; `None` if it is stopped. No other member will do, because the records that etcd
-    /// lets go stale differ between members.
+    /// Connects to the member that runs on `source`; `None` if it is stopped. It must be this very member, because
+    /// etcd leaves some stored records stale, and they differ between members.
     pub(super) async fn find(
         source: &MemberDirs,
         config: &Config,

@@ -136,9 +136,10 @@ fn judge(findings: Findings, has_members_rights: bool, report: &mut Report) {
         for error in errors {
             let (kind, step) = match mentions(&error, &[Errno::ACCESS, Errno::ROFS]) {
                 true if has_members_rights => (kind, "Give the member's user access to its files."),
-                true => {
-                    (Kind::Unchecked, "Run check-move as root with --pid, or as the member's user with its mounts.")
-                }
+                true => (
+                    Kind::Unchecked,
+                    "Run check-move as root with --pid, or as the member's user with its mounts.",
+                ),
                 false => (kind, "Correct the settings until `etcd check-config` passes."),
             };
             report.add(kind, "settings", error).step(step);

@@ -66,7 +66,7 @@ pub struct Reservation {
     /// The permit of the [fallback](Account::fallback) pool, if the reservation did not fit into the main pool.
     fallback: Option<Permit>,
     awaits_client: bool,
-    /// The interval in which it was made.
+    /// The interval in which the reservation was made.
     made_at: u32,
 }
 
@@ -108,7 +108,7 @@ impl Account {
         Arc::new(Account::of(self.connection.clone()))
     }
 
-    /// Takes its further reservations from the part for watch streams.
+    /// Makes the call take its further reservations from the part for watch streams.
     pub fn mark_as_watch(&self) {
         self.is_watch.store(true, Relaxed);
     }
@@ -133,7 +133,7 @@ impl Account {
         self.connection.traffic.heard_at.store(self.memory().now(), Relaxed);
     }
 
-    /// The memory that it is an account of.
+    /// The [`Memory`] that this account is charged to.
     pub fn memory(&self) -> &Memory {
         &self.connection.memory
     }
@@ -367,24 +367,25 @@ impl Drop for Waiting<'_> {
 }
 
 impl Reservation {
-    /// The account that holds it.
+    /// The account that holds this reservation.
     pub fn account(&self) -> &Arc<Account> {
         &self.account
     }
 
-    /// Its size, in bytes.
+    /// The reservation's size, in bytes.
     pub fn bytes(&self) -> usize {
         self.shared.amount()
     }
 
-    /// Sets its size. It may overdraw the limit.
+    /// Sets the reservation's size, even if that overdraws the limit.
     pub fn resize(&mut self, bytes: usize) {
         self.account.held_in(self.part).fetch_add(bytes.wrapping_sub(self.bytes()), Relaxed);
         self.shared.resize(bytes);
         self.fallback.iter_mut().for_each(|fallback| fallback.resize(bytes));
     }
 
-    /// Says whether its transfer waits for the client to send or read, rather than for the member.
+    /// Records whether the transfer of the reserved bytes is waiting for the client to send or read, rather
+    /// than for the member.
     pub fn set_awaits_client(&mut self, awaits_client: bool) {
         match (std::mem::replace(&mut self.awaits_client, awaits_client), awaits_client) {
             (false, true) => {

@@ -32,7 +32,8 @@ pub enum Shortage {
 
 type Report = Box<dyn Fn(&Account, Shortage) + Send + Sync>;
 
-/// Watch streams last, and go at their clients' pace. So they have memory of their own, for which no other call waits.
+/// Watch streams are long-lived, and their clients set their pace. They have their own memory, so that no
+/// other call has to wait for them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part {
     Calls,

@@ -11,7 +11,7 @@ use std::{
 const STALL_INTERVALS: u32 = 10;
 /// Input that arrives so soon after a call's last progress may have been sent before its client stopped.
 const IN_FLIGHT_INTERVALS: u32 = 2;
-/// Older input is no sign of life.
+/// Input that is older than this does not show that the client is still active.
 const SILENT_INTERVALS: u32 = 60;
 
 /// Tells the task of a call or a connection to end.

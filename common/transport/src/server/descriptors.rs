@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 /// Reserved for the WAL, the database and peer connections, as in etcd.
 const RESERVED: u64 = 150;
-/// The parts of that for the peer listeners and the metrics listeners.
+/// The reserved descriptors that belong to the peer listeners and to the metrics listeners.
 const PEER_RESERVE: usize = 40;
 const METRICS_RESERVE: usize = 4;
 /// A sixteenth of the limit above [`LOW_LIMIT`] is reserved too, for an engine with many files, up to [`MAX_ENGINE_FILES`].
@@ -100,7 +100,7 @@ type Evictable = Arc<Mutex<Slab<Candidate>>>;
 
 struct Candidate {
     activity: Activity,
-    /// Where its permit came from.
+    /// Where the connection's permit came from.
     pool: Arc<Semaphore>,
     evicted: CancellationToken,
 }

@@ -20,7 +20,7 @@ use std::{
 };
 use tokio::{runtime::Handle, task::coop::unconstrained};
 
-/// A panic in one of these must not end the connection, and with it the other requests.
+/// A panic in an inline request must not end the connection and its other requests.
 type Running = FuturesUnordered<CatchUnwind<AssertUnwindSafe<Call>>>;
 
 /// A request with its response. It ends early if its account says so: hyper does not poll the body of an unread response, but
@@ -58,7 +58,7 @@ pub(super) enum Placement {
 }
 
 impl Placements {
-    /// Decompression computes, so it always gets an ordinary task.
+    /// A compressed request always gets an ordinary task, because decompression takes CPU time.
     pub(super) fn of<B>(&self, request: &http::Request<B>) -> Placement {
         let path = request.uri().path();
         let placement = match &self.urgent {

@@ -44,7 +44,7 @@ impl CacheKey {
         CacheKey { prefix, token: token.map(Bytes::copy_from_slice), request: request.encode_to_vec().into() }
     }
 
-    /// Sorts before all others with `prefix`.
+    /// The cache key that sorts before all other keys with `prefix`.
     fn first_with(prefix: &Bytes) -> Self {
         CacheKey { prefix: prefix.clone(), token: None, request: Bytes::new() }
     }

@@ -54,7 +54,7 @@ impl Account {
         request
     }
 
-    /// The account behind it.
+    /// The underlying admission account.
     #[doc(hidden)]
     pub fn inner(&self) -> &Arc<admission::Account> {
         &self.inner
@@ -163,7 +163,7 @@ impl Account {
     }
 }
 
-/// A reservation that several hold. It lasts until the last clone is dropped.
+/// A shared reservation. It lasts until the last clone is dropped.
 #[derive(Clone)]
 pub struct Charge(Arc<Mutex<Reservation>>);
 
@@ -179,7 +179,7 @@ impl Charge {
         self.resize(0);
     }
 
-    /// The reservation behind it.
+    /// The underlying reservation.
     #[doc(hidden)]
     pub fn lock(&self) -> parking_lot::MutexGuard<'_, Reservation> {
         self.0.lock()

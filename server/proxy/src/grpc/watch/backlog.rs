@@ -29,7 +29,7 @@ pub(super) struct Lost;
 struct Entry {
     update: Arc<WatchUpdate>,
     size_bytes: usize,
-    /// The cursors that point at it.
+    /// The number of cursors that point at this entry.
     cursors: usize,
 }
 

@@ -40,7 +40,7 @@ impl Repeats {
     }
 }
 
-/// The watchers of one stream, and how far each has come.
+/// The watchers of one stream, and the progress of each.
 #[derive(Default)]
 pub(super) struct Progress(Mutex<State>);
 
@@ -58,9 +58,9 @@ struct State {
 /// What is known about one watcher.
 #[derive(Default)]
 struct Revisions {
-    /// Its report in this round.
+    /// The watcher's progress report in this round.
     reported: Option<i64>,
-    /// The latest revision that it has sent to the client.
+    /// The latest revision that the watcher has sent to the client.
     sent: i64,
 }
 
@@ -133,7 +133,7 @@ impl Progress {
             return Round::Answered;
         }
         state.begin_round();
-        // A member that does not advance is not asked in a loop.
+        // If the revision has not advanced, do not ask the member again at once: that would be a busy loop.
         if std::mem::replace(&mut state.previous, lowest) < lowest { Round::Repeat } else { Round::Open }
     }
 }

@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 
-/// The capacity of the queue. A larger response has it to itself.
+/// The capacity of the queue, in bytes. A larger response is queued alone.
 const QUEUE_BYTES: usize = 128 << 10;
 /// The memory overhead of a queued response, beyond its encoding.
 const OVERHEAD_BYTES: usize = 512;

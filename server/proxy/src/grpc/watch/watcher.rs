@@ -146,7 +146,8 @@ impl Watcher {
         // Joins before the reads, so that a busy group does not pass the watcher's first revision meanwhile.
         let joined = self.groups.join_existing(&key);
         let mut header = self.current_header(true).await?;
-        // Unless a group serves it, the watcher reads the history from this revision on, so that must not be a lagging member's.
+        // Unless a group serves the watcher, it reads the history from this revision on. The revision must
+        // therefore not come from a lagging member.
         if joined.as_ref().is_none_or(|joined| joined.from > header.revision + 1) {
             match tokio::time::timeout(QUORUM_TIMEOUT, self.current_header(false)).await {
                 Ok(Ok(confirmed)) => header = confirmed,
