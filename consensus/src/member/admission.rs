@@ -21,7 +21,8 @@ struct Trial {
     ends_at: Duration,
     /// The commit index when the trial began.
     commit: u64,
-    /// The leader, and the members that have responded since the trial began.
+    /// The leader, and the members that have responded to an append or a heartbeat since the trial began.
+    /// Other messages do not count, because they do not show that the link works both ways.
     heard: BTreeSet<u64>,
 }
 
@@ -92,6 +93,8 @@ impl Trial {
             self.heard.contains(&id)
                 && status.progress.iter().any(|peer| peer.id == id && peer.matched >= self.commit)
         };
+        // A peer that runs an earlier release of this crate has a fixed membership, and stops when it finds a
+        // change in its log. So a change is possible only if it leaves no such peer in the cluster.
         if releases.earlier().iter().any(|id| next.contains(*id)) {
             Some(ChangeError::EarlierRelease)
         } else if matches!(change, Change::Promote(id) if !keeps_up(id)) {

@@ -1,7 +1,17 @@
 //! Decides which entries stay in the log for other members, and which of those stay in memory.
 //!
-//! An entry that is *evicted* leaves memory, but can still be read from the WAL. An entry that is *compacted* is gone, and a
-//! follower that lacks it needs a snapshot. A node without a WAL can only compact. See `docs/design/wal.md`.
+//! An entry that is *evicted* leaves memory, but can still be read from the WAL. An entry that is *compacted*
+//! is gone, and a follower that lacks it needs a snapshot. A node without a WAL can only compact. See
+//! `docs/design/wal.md`.
+//!
+//! An entry that is *unpinned* is no longer kept in the WAL for followers, and is compacted when it leaves
+//! memory.
+//!
+//! Nothing here can cost this member its own recovery, so `applied` need not be durable. Compacting and
+//! unpinning only withdraw the followers' claim on a WAL segment. The segment is removed only after a durable
+//! snapshot has released it too.
+//!
+//! Three rules decide what stays:
 //!
 //! 1. The log keeps the configured number of catch-up entries; see [`compaction_index`].
 //! 2. With a WAL, the log also keeps every entry that a follower lacks while that follower is *catching up*: it responds but
@@ -102,8 +112,11 @@ impl LogKeeping {
             }
         }
         node.evict(applied, memory_bytes);
-        // Unapplied entries are evicted only beyond a higher limit.
+        // Unapplied entries are evicted only beyond a higher limit. `evict` spares the entries that the WAL
+        // has not synced, which could not be read back.
         node.evict(u64::MAX, memory_bytes.saturating_mul(UNAPPLIED_FACTOR));
+        // Eviction may have left a follower's next entries on disk only. Such a follower is paused while it
+        // has too many unacknowledged bytes in flight, and resumed afterwards.
         node.apply_windows();
     }
 }

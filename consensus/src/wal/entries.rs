@@ -16,6 +16,9 @@ use oxetcd_limits::CodePath;
 ///
 /// A handle that was returned with a [`Wal`](super::Wal) sees that WAL's appends, and can read their entries
 /// once they are synced. The WAL purges no segment that the handle still refers to. Clones share their state.
+///
+/// A handle can only keep segments, and never causes their removal: a segment also stays until a snapshot has
+/// [released](super::Wal::release_to) it.
 #[derive(Clone)]
 pub struct WalEntries(Arc<Mutex<Indexed>>);
 
@@ -81,8 +84,11 @@ impl WalEntries {
         })
     }
 
-    /// Reads the entry at `index`, and the later entries of its [`Run`].
+    /// Reads the entry at `index`, and the later entries of its [`Run`]. A run is a sequence of entries of
+    /// one term in one segment, which can be verified only from its start.
     fn rest_of_run(&self, index: u64) -> Result<Vec<Entry>, WalError> {
+        // The lock is held during the read, so that the run cannot be discarded, and its segment purged,
+        // meanwhile.
         let log = self.lock();
         let run = log.index.run_of(index).ok_or(WalError::NoSegmentFor(index))?;
         let mut entries = read_run(log.disk.as_ref(), &log.dir, &run)?;
@@ -101,7 +107,8 @@ impl WalEntries {
         self.lock().index.runs().iter().map(|run| run.term).collect()
     }
 
-    /// Lets the WAL purge the entries up to `index`.
+    /// Withdraws this handle's claim on the entries up to `index`. The WAL still keeps their segments until a
+    /// snapshot covers them, so the entries need not be durable anywhere else yet.
     pub(crate) fn discard_to(&self, index: u64) {
         self.lock().index.discard_to(index);
     }

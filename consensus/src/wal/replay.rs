@@ -5,7 +5,6 @@
 //!
 //! * An entry replaces the entry at its index and all later ones.
 //! * The last hard state counts.
-//! * The start's own record must appear. If that snapshot came from a leader, it voids a conflicting log before the record.
 //! * The start's own record must appear. If that snapshot came from a leader and conflicts with the entries
 //!   before the record, it discards them.
 

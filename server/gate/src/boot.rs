@@ -12,6 +12,10 @@
 //! * A *refusal of the data* (`Disputed`, `OtherHistory`, `Outvoted`) lets the process start, but the
 //!   [`Gate`](crate::Gate) keeps it out of raft until a majority has the same hash.
 //!
+//! In a refusal of the data, `Disputed` means that a voter differs and no majority has decided.
+//! `OtherHistory` means that the majority lacks writes which this member has. `Outvoted` means that the
+//! majority has other records, so that this member's may be damaged.
+//!
 //! A member *has served* if the member list holds its client URLs. It publishes them through the log before
 //! it accepts clients, so they prove that a process has taken part in raft under that id.
 //!
@@ -56,6 +60,9 @@ pub fn is_fresh(term: u64) -> bool {
 /// Drops the refusals whose database or log no longer exists. `has_records` and `has_log` say what the
 /// directory held at startup. Call it only if there is a log, or [`may_found`] or the peers have allowed a
 /// start without one.
+///
+/// `Disputed` and `OtherHistory` stay for as long as the log does, although they are refusals of the data: a
+/// deleted database would be rebuilt from that log, with the same history.
 pub fn forget_missing(stored: &mut Stored, has_records: bool, has_log: bool) {
     stored.refusals.retain(|refusal, _| match refusal {
         // By that precondition the member has its log again, or was just allowed to start without one.
@@ -88,7 +95,9 @@ pub struct Log<'a> {
 /// merely changed proves nothing, because etcd ignores refusals and may have appended to it.
 pub fn forget_replaced(stored: &mut Stored, log: &Log<'_>) {
     stored.refusals.retain(|_, subject| match *subject {
-        // The file was torn, or an earlier release wrote it. No log can contradict it.
+        // No log can contradict a refusal without a subject. `Outvoted` never has one, because it concerns
+        // the database. Another refusal may lack one because its file was torn, or an earlier release wrote
+        // it.
         None => true,
         // A log that reaches the index no longer lacks the acknowledged entries.
         Some(Subject::Lacks { index }) => log.last_index < index,

@@ -13,6 +13,8 @@
 //! * This member is *fresh* if it has applied no entry of an elected leader. It is new or just restored, and
 //!   has no write to lose.
 //! * An *official member* runs etcd, which serves no writes while it hashes its store.
+//! * An [`Admission`] names the highest role in which a peer's messages pass without a new comparison. So
+//!   `AsLeader` is the widest admission, and does not say that the peer leads now.
 //! * A [`Refusal`] is a stored reason to stay out. While this member has one, the gate is *closed*, and no
 //!   raft message passes in either direction.
 //!
@@ -203,6 +205,8 @@ impl Gate {
         peer: &Peer,
         sender: Sender,
     ) -> Result<Admission, Stop> {
+        // `Role::Voter` covers every sender that does not lead, learners included. A `NewLeader` differs from
+        // a `Leader` only in that this member has admitted it in a lesser role before.
         let leads = sender.role != Role::Voter;
         // A learner or a newcomer overwrites nothing while it only follows, and it is expected to lack data.
         // A newcomer that campaigns is compared: a restore lists all members as newcomers, so it may be an
@@ -220,7 +224,8 @@ impl Gate {
         let outcome = self.compare_with_sender(host, peer, sender.role).await;
         if !outcome.differs() {
             // An inconclusive comparison does not clear known damage, since the leader may only have
-            // compacted the evidence. That takes the same hash as this member's or as a majority's.
+            // compacted the evidence. Clearing it takes the same hash as this member's or as a majority's.
+            // Until then, `HeldMessages` drops that peer's snapshots under any admission, even `AsLeader`.
             if was_damaged && (outcome == Outcome::SameHash || (leads && self.is_repaired(host, peer).await))
             {
                 self.held.lock().clear_damage(peer.id);
@@ -356,7 +361,9 @@ impl Gate {
             let is_overdue = last_rank == Rank::Silent && host.now() >= deadline;
             match action(comparison.stage, round.verdict, &round.outcomes, is_overdue) {
                 Action::Proceed => {}
-                // A learner's data must not stop the writes of voters that can check each other. The learner
+                // `Alarm` means that this member has joined, that a voter differs, and that neither side has
+                // a majority. Nobody knows which side is damaged, so the alarm is for the whole cluster. But
+                // a learner's data must not stop the writes of voters that can check each other. The learner
                 // asks again later, and the leader's own checks find any difference among the voters.
                 Action::Alarm if is_learner_of_several_voters(host) => {}
                 Action::Alarm => host.raise_alarm(None),
@@ -395,6 +402,9 @@ impl Gate {
     }
 
     /// Closes the gate and stores `refusal`. A stronger refusal that is already in force stays.
+    ///
+    /// The host only logs a failure to store the refusal. The gate is closed all the same, but a restart
+    /// would not know of the refusal.
     fn refuse(&self, host: &dyn Host, refusal: Refusal) {
         assert!(Refusal::OF_DATA.contains(&refusal), "a comparison stores only what a majority can lift");
         {

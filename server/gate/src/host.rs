@@ -173,7 +173,8 @@ pub trait Host: Sync {
     /// As [`Host::catches_up`], but waits through elections, without a time limit.
     fn gets_leader<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;
 
-    /// Stores `refusal` durably, with a [`Subject`](crate::Subject) that identifies the present log.
+    /// Stores `refusal` durably. Except for [`Refusal::Outvoted`], which concerns the database, it gets a
+    /// [`Subject`](crate::Subject) that identifies the present log. A failure is only logged.
     fn store(&self, refusal: Refusal);
     /// Deletes the stored refusals [of the data](Refusal::OF_DATA). Returns `false` if that fails.
     fn lift(&self) -> bool;

@@ -1,4 +1,5 @@
-//! Tells when the export at a stop can no longer finish within its timeout, so that no stop waits for it in vain.
+//! Detects that the export at shutdown cannot finish within its timeout, so that shutdown does not wait for
+//! it in vain.
 //!
 //! An export passes over the records twice: to plan the file, and to write it. It ends, or does not begin, when even a fast machine would
 //! be too slow for what remains. Its own pace is no guide: the second pass may find the records cached, and a stall may be over.

@@ -9,7 +9,8 @@
 //! For them, `db` is only an export that a clean shutdown writes for etcd.
 //!
 //! A database that etcd or another member wrote last is marked with [`meta::V2_STALE`]. The mark makes the
-//! member rebuild the records that etcd lets go stale, from the snapshot file and the log.
+//! member rebuild the records that etcd lets go stale, from the snapshot file and the log. Startup recognizes
+//! etcd's file by its last commit, which lacks the *signature* that the bolt engine puts on each of its own.
 
 use crate::{DataError, FatalError};
 use oxetcd_consensus::RestoredLog;
@@ -118,6 +119,9 @@ fn open_in_place(home: &EngineHome, path: &Path) -> Result<State, FatalError> {
     let is_foreign = path.exists() && !Database::is_ours(path);
     let state = State::from(home.open_latest()?);
     if is_foreign {
+        // The mark need not be durable. The file stays unsigned until our first commit, so a crash before
+        // that commit leads here again. Startup rebuilds the stale records, and deletes the mark, before it
+        // commits.
         state.buffer.begin().put(Table::Meta, meta::V2_STALE, "");
     }
     Ok(state)
@@ -193,8 +197,9 @@ enum LastWriter {
     Other,
 }
 
-/// Makes `database`, the file at `path`, the engine's data. Durably commits `notes`, which hold its applied
-/// index, so that the caller may remove the file afterwards.
+/// Makes `database`, the file at `path`, the engine's data. Durably commits `notes`, so that the caller may
+/// remove the file afterwards. The notes are the file's applied index and term, its raft configuration and
+/// its storage version.
 fn install(
     home: &EngineHome,
     database: Database,
@@ -216,6 +221,9 @@ fn install(
         drop(database);
         let opened =
             keys.map_or_else(|| home.install_file(path), |keys| home.install_and_index(path, keys))?;
+        // The file has its notes already, so this commit adds the mark. A crash since the rename is harmless:
+        // a received snapshot is unsigned, and `open_in_place` then sets the mark. That does not hold if `db`
+        // is a mount point, where the records were copied in by signed commits.
         commit_notes(&*opened.engine)?;
         opened
     } else {

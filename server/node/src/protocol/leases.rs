@@ -158,6 +158,8 @@ impl Lessor {
         // The book stays locked until the checkpoints are proposed: a renewal clears a checkpoint, and that entry must
         // follow the checkpoint in the log.
         let mut book = machine.leases().lock();
+        // `repeated` has one checkpoint for each stored one: the same again if it is valid, and otherwise a
+        // remaining TTL of 0, which clears it.
         let repeated = book.promote_and_checkpoint(host.now_ms(), host.election_ms(), are_valid);
         self.primary_in.store(term, Ordering::Relaxed);
         for part in repeated.chunks(CHECKPOINTS_PER_ENTRY) {
@@ -232,6 +234,8 @@ impl Lessor {
                 true => LessorError::Failed(error),
                 false => LessorError::Retry("was replaced"),
             })?;
+            // Later renewals need not propose such an entry, unless a new checkpoint was proposed after
+            // `renewed_ms`.
             host.machine().leases().lock().checkpoint_cleared(renewed_ms, id);
         }
         Ok(renewal.ttl_s)

@@ -77,6 +77,7 @@ impl Worker {
                 // The apply loop has ended: this is the last commit.
                 Err(RecvTimeoutError::Disconnected) => true,
             };
+            // `committing` is not a lock. It only times the commit, so that a hung disk is reported.
             if let Err(error) = self.database.committing().during(|| self.commit()) {
                 // The log still has every entry that the engine lacks, so a restart loses nothing.
                 self.shutdown.fail(error);
@@ -90,7 +91,9 @@ impl Worker {
 
     fn commit(&self) -> Result<(), FatalError> {
         let machine = self.database.machine();
-        // No sync is needed: after a power loss the entries are replayed from the log.
+        // No sync is needed: after a power loss the entries are replayed from the log. A leader's snapshot
+        // may replace `machine` meanwhile. This commit then goes to the replaced engine, which is harmless,
+        // because the snapshot includes all of its entries.
         machine.buffer().commit(Durability::Buffered)?;
         // The size may have changed even if this commit was empty, because hashes, snapshots and compactions
         // also commit.
@@ -102,6 +105,8 @@ impl Worker {
         let needs_snapshot = is_downgraded && !self.database.is_downgrade_saved();
         let when = if needs_snapshot { CheckpointTime::Now } else { CheckpointTime::WhenDue };
         self.log.backend().checkpoint(&*self.sink, when)?;
+        // The snapshot's file is durable now, but its WAL record is only queued for the raft loop. That loop
+        // handles the record before a later request to stop. A volatile engine saves no snapshot at all.
         self.database.set_downgrade_saved(is_downgraded);
         Ok(())
     }

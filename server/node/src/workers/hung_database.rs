@@ -1,4 +1,5 @@
-//! The task that reports a database whose commits hang, and hands the leadership over once that has stopped the apply loop.
+//! The task that reports a database whose commits hang, and transfers leadership once that has stopped the
+//! apply loop.
 //!
 //! The log may go on working, so no election follows. But such a leader neither renews nor expires the leases that are granted
 //! from then on.
@@ -55,7 +56,8 @@ pub(crate) async fn watch_database(
     }
 }
 
-/// If this member leads, a voter that has applied what was `committed` a check ago, and more than this member.
+/// Chooses a successor, if this member leads. The successor is a voter that has applied more than this
+/// member, and all that was `committed` at the previous check.
 async fn successor(log: &LogClient, transfer: &LeadershipTransfer, committed: u64) -> Option<u64> {
     let leads = || log.progress().leader == log.member_id();
     let answers = if leads() { transfer.ask_voters().await } else { Vec::new() };

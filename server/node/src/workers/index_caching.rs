@@ -1,4 +1,4 @@
-//! When a member writes its index cache, and the check that follows a start from it.
+//! Decides when a member writes its index cache, and checks the database after a startup from that cache.
 //!
 //! The compaction loop calls this between its jobs, because the two must not overlap. A small store has no cache: reading it takes a
 //! moment, and finds damage before the member serves.

@@ -2,7 +2,8 @@
 //!
 //! By now the received database is durable as `<index>.snap.db`, and the WAL has recorded the snapshot. If
 //! the process dies during the installation, startup finds the engine behind the WAL, and installs that file
-//! again. The file is therefore removed last.
+//! again. The file therefore stays until the engine has its data durably: the bolt engine renames it to `db`,
+//! and for other engines it is removed last.
 //!
 //! The new state machine is built while the old one still serves reads, and replaces it atomically. Reads in
 //! progress finish on the old one; its files are removed after the last of them.
