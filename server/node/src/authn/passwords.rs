@@ -1,7 +1,7 @@
 //! Password verification, which is slow by design, without delaying other requests.
 //!
-//! bcrypt runs on dedicated threads, a few at a time, so a waiting login blocks no other request. Users take turns. When
-//! too many logins wait, those of a user who already has one waiting are rejected.
+//! bcrypt runs on dedicated threads, a few at a time, so a waiting login blocks no other request. Users take
+//! turns. When the queue is full, a login is rejected if its user already has another login in the queue.
 //!
 //! A verified password is cached as a digest under a per-process key, with the hash it matched. So the next login costs
 //! microseconds, also if it is already queued, and a password change invalidates the entry.

@@ -1,9 +1,10 @@
-//! Which JWTs a new password, or the deletion of their user, has revoked.
+//! Tracks the JWTs that a password change or the deletion of their user has revoked.
 //!
-//! A JWT holds the auth revision at which it was issued. Requests on keys refuse every older revision, as in etcd.
-//! Administrative requests cannot be as strict, because each of them would then outdate the token of the next. So
-//! the member remembers when each user's password has changed. It does not store that: after a restart or a
-//! snapshot it cannot tell which earlier change was a password's, and takes all earlier tokens as revoked.
+//! A JWT holds the auth revision at which it was issued. Requests on keys refuse every older revision, as in
+//! etcd. Administrative requests cannot be as strict, because each of them raises the auth revision, and
+//! would invalidate its caller's token. So the member remembers when each user's password has changed. These
+//! revisions are kept only in memory. After a restart or a snapshot, the member cannot tell which earlier
+//! changes concerned passwords, and treats all earlier tokens as revoked.
 
 use std::collections::HashMap;
 

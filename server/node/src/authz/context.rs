@@ -19,11 +19,12 @@ use std::{sync::Arc, time::Duration};
 pub struct Context {
     /// `None` for a trusted caller.
     pub(crate) credentials: Option<Credentials>,
-    /// The user that the credentials have proved to be, if they are not resolved any more.
+    /// The user name set by [`Context::identified_as`]. If it is present, the credentials are not checked
+    /// again.
     pub(crate) identified: Option<Arc<str>>,
     pub(crate) client: Remote,
     pub(crate) span: Option<ParentSpan>,
-    /// The connection's memory account. It is given the user's name, for overload reports.
+    /// The connection's memory account. The user's name is recorded in it, for overload reports.
     pub(crate) account: Option<Arc<Account>>,
     /// Whether the client repeats its call after [`Error::Withdrawn`].
     pub(crate) retries: Retries,
@@ -89,8 +90,9 @@ impl Context {
         Context { retries: Retries::Limited { remaining_ms }, ..self }
     }
 
-    /// Continues as `user`, with the permissions that it has at each check, whatever becomes of the token. The
-    /// credentials must have passed a linearizable permission check as that user.
+    /// Fixes the caller as `user`, even if the token later expires or is revoked. Each check still uses that
+    /// user's current permissions. The credentials must have passed a linearizable permission check as that
+    /// user.
     #[doc(hidden)]
     #[must_use]
     pub fn identified_as(self, user: &str) -> Self {
@@ -147,8 +149,9 @@ impl Context {
 
     /// Rejects a token that is revoked in the cluster, even if this member lags behind.
     ///
-    /// It must precede each proposal that relies on the root role. The state machine checks that role, but not the
-    /// age of the token. It must stay so, because official members apply the same entries.
+    /// It must precede each proposal that relies on the root role. The state machine checks that role, but
+    /// not the age of the token. The state machine cannot add that check, because members that run etcd apply
+    /// the same entries and must reach the same result.
     pub(crate) async fn confirm_token_with_quorum(&self, authorizer: &Authorizer) -> Result<(), Error> {
         if self.token().is_none() || !authorizer.machine().auth().is_enabled() {
             return Ok(());

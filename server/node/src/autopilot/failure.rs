@@ -24,7 +24,8 @@ pub fn note_failure(config: &Config, error: &FatalError) -> bool {
     }
     let Ok(mut record) = files.load().map(Option::unwrap_or_default) else { return false };
     let is_lost = match error {
-        // An operator's restore makes a new directory without an autopilot record, so it does not match.
+        // Data that an operator has restored must not be replaced. A restore creates a directory without an
+        // autopilot record, so the ids differ in that case.
         FatalError::Membership(MembershipError::DataLoss { id, kind: DataLoss::Restored }) => {
             *id == record.id
         }

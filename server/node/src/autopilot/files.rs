@@ -52,7 +52,7 @@ impl MemberFiles {
     /// Whether the member has a WAL. A failed listing is an error, or a healthy member would be replaced.
     pub(super) fn has_log(&self) -> Result<bool, FatalError> {
         match Wal::try_exists(&OsDisk, &self.wal_dir) {
-            // A later check names that mistake.
+            // A file is in place of the directory. A later check of the directories reports that.
             Err(WalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotADirectory => Ok(false),
             found => found.map_err(|source| DataError::OpenWal { dir: self.wal_dir.clone(), source }.into()),
         }
@@ -73,7 +73,8 @@ impl MemberFiles {
         let members: Vec<_> = members.iter().map(super::listed).collect();
         let old = self.load()?.unwrap_or_default();
         let saved = self.save(&old.reopened(booted.member_id, booted.cluster_id, &members));
-        // A member must start on a full disk, to free space.
+        // A member must be able to start on a full disk, so that space can be freed. The failure is fatal
+        // only if the old record would let this id start again after a loss of the WAL.
         if let (Err(error), false) = (&saved, old.could_start(booted.member_id)) {
             tracing::warn!(%error, "continuing with an outdated file");
             return Ok(());
@@ -151,7 +152,8 @@ impl MemberFiles {
             && both.is_some_and(|(dir, parent)| dir.is_dir() && dir.dev() == parent.dev())
     }
 
-    /// Moves the data into a new directory, which it returns. If that is interrupted, the next start moves the rest.
+    /// Moves the data into a new directory, which it returns. If that is interrupted, the next startup moves
+    /// the rest.
     pub(super) fn set_aside(&self) -> Result<PathBuf, FatalError> {
         let log = Wal::files(&OsDisk, &self.wal_dir);
         // A failed listing looks like an empty one, and the log would stay behind.

@@ -9,6 +9,7 @@ use oxetcd_autopilot::Record;
 use oxetcd_config::Config;
 use std::collections::BTreeSet;
 
+/// Checks whether autopilot has replaced this member, and otherwise clears its request for a replacement.
 /// Call it once the member has published its attributes, or has learned of its removal.
 ///
 /// # Errors
@@ -40,7 +41,8 @@ pub(crate) async fn joined(
     if record.has_applied { files.save(&Record { has_applied: false, ..record }) } else { Ok(()) }
 }
 
-/// Whether the cluster lists this name and these URLs under another id, as after a rollback to before a replacement.
+/// Whether the cluster lists this name and these URLs under another id, which happens if the data directory
+/// is rolled back to a state from before the member was replaced.
 async fn has_successor(config: &Config, cluster: &ClusterView, record: Record) -> bool {
     let (mut urls, own_urls) =
         (BTreeSet::from_iter(record.peer_urls), sorted(&config.cluster.advertise_peer));

@@ -1,7 +1,13 @@
 //! `--autopilot`: the host of [`oxetcd_autopilot`], which makes all decisions.
 //!
-//! A member that finds its data unusable notes that in its record ([`note_failure`]), and is launched again. It then waits
-//! like an empty one, until the leader has replaced it.
+//! A member that finds its data unusable notes that in its *record*, a file in its data directory
+//! ([`note_failure`]), and is launched again. It then waits like a member without data, until the leader has
+//! replaced it.
+//!
+//! A process without usable data is an *applicant*: it asks a cluster to add it, or agrees with the other
+//! initial members on a new cluster. The result is a *seat*, which consists of a member id, a cluster id and
+//! a member list. The *steward* makes the leader's decisions. A member has *moved* if it advertises other
+//! peer URLs than the member list has for it.
 
 mod failure;
 mod files;

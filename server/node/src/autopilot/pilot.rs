@@ -15,7 +15,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a caller's URL is still polled after its last call, and how many URLs are kept.
+/// How long the URL of a process that has contacted this one is still polled, and how many such URLs are
+/// kept.
 const CALLER_LIFETIME: Duration = Duration::from_secs(15);
 const MAX_CALLERS: usize = 64;
 

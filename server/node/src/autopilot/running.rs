@@ -1,4 +1,6 @@
-//! The rounds of a running member: it reports its state and announces a move; as the leader it carries out the steward's actions.
+//! The autopilot loop of a running member. In each round the member announces its peer URLs if they have
+//! changed. The leader also collects the other processes' reports, and carries out the action that the
+//! [`Steward`] chooses.
 
 use super::{
     Pilot, WaitLog, listed, listed_initial_members, member, record_action, sorted,
@@ -20,7 +22,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The pause between two rounds. A healthy member lags by less.
+/// The pause between two rounds. A healthy member's replication lag is shorter than this.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How often the leader repeats its warning that it would be unable to replace a member.
 const NO_PLACE_INTERVAL: Duration = Duration::from_secs(3600);
@@ -180,7 +182,7 @@ impl Pilot {
     }
 }
 
-/// Logs a warning when it first holds, and then at intervals.
+/// Logs `warning` when its condition begins, and then at intervals while the condition lasts.
 fn warn_of(warning: Option<NoPlace>, warned_at: &mut Option<Instant>) {
     warned_at.take_if(|at| warning.is_none() || at.elapsed() >= NO_PLACE_INTERVAL);
     if let (Some(warning), None) = (warning, &warned_at) {

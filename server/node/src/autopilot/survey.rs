@@ -68,7 +68,8 @@ async fn ask(client: &PeerClient, url: &str) -> Result<Report, Box<dyn std::erro
     }
 }
 
-/// Asks the member at `url` to fetch this process's report. It is repeated every round, so a failure does not matter.
+/// Asks the member at `url` to fetch this process's report. The request is repeated in every round, so a
+/// failure is ignored.
 pub(super) async fn call(client: &PeerClient, url: &str, cluster_id: u64, own_urls: &[String]) {
     let request = PeerRequest::post(AUTOPILOT, "text/plain", own_urls.join(","));
     let _ = client.ask(url, &request.within_cluster(cluster_id).within(TIMEOUT)).await;

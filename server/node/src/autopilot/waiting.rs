@@ -39,8 +39,8 @@ pub struct WaitingRoom {
 
 /// How a wait has ended.
 pub(crate) enum Outcome {
-    /// The member can open its data directory. Either the record holds a seat and any old data is set aside,
-    /// or the old data is to be tried again.
+    /// The member can open its data directory. Either the record holds its new ids and member list, and any
+    /// old data is set aside, or the old data is to be tried again.
     Open,
     /// The data directory changed during the wait, and must be inspected again.
     DirectoryChanged,
@@ -69,7 +69,8 @@ impl WaitingRoom {
         }
         let mut found = files.inspect()?;
         let stamp = files.stamp();
-        // A damaged record may have named a cluster.
+        // A damaged record may have named a cluster, so this process must not pass for a new one. It is
+        // therefore treated as if it had set data aside before.
         let (record, is_known) = record.map_or((Record::default(), false), |record| (record, true));
         found.copies = found.copies.max(usize::from(!is_known));
         let identity = Identity {
@@ -103,12 +104,12 @@ impl WaitingRoom {
         serde_json::to_string(&self.applicant.lock().report()).unwrap_or_default()
     }
 
-    /// Why it waits.
+    /// The reason why this process is still waiting.
     pub fn reason(&self) -> String {
         self.log.lock().reason.clone()
     }
 
-    /// Its metrics.
+    /// The metrics of this process.
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
     }
@@ -118,7 +119,8 @@ impl WaitingRoom {
         self.callers.lock().add(urls);
     }
 
-    /// Runs rounds until the member can open its data, or finds other data in its place.
+    /// Polls the other processes until this member can open its data directory, or until that directory
+    /// changes.
     pub(crate) async fn wait(&self, config: &Config, client: &PeerClient) -> Result<Outcome, FatalError> {
         let (began, mut scout) = (Instant::now(), Scout::new(self.identity.clone()));
         loop {

@@ -37,7 +37,7 @@ const MIN_LISTEN_MS: u64 = 300;
 /// data may be older than the cluster's growth. See [`boot::listen_if_alone`].
 pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted) -> Result<(), FatalError> {
     let ticks = LISTEN_TICKS.max(MIN_LISTEN_MS.div_ceil(config.raft.heartbeat_ms)) as usize;
-    // No other machine reaches the default URL, so a trial or a test starts at once.
+    // No other machine can reach the default URL, so a member that advertises it skips the wait.
     let is_local = config.cluster.advertise_peer.iter().all(|url| url.to_string() == "http://localhost:2380");
     let listening = Listening {
         ticks: (!is_local).then_some(ticks),
@@ -77,7 +77,8 @@ impl Returning {
         // member has served clients, the member has lost its real log.
         if boot::is_fresh(self.term) {
             let (others, limit) = (self.others(config), config.raft.election_timeout() / 2);
-            // A sole member votes in no other member's election, so it does not wait for a resolver.
+            // A sole member votes in no other member's election. The check matters less for it, so a slow DNS
+            // lookup must not delay its startup.
             let patience = if self.members.len() < 2 { limit + GRACE } else { Duration::MAX };
             let lists = tokio::time::timeout(patience, ask_for_lists(client, &others, limit)).await;
             let lists = lists.unwrap_or_default();
@@ -93,7 +94,7 @@ impl Returning {
             }
         }
         if self.members.len() < 2 {
-            // No other member depends on it.
+            // This is the only member, so a duplicate could not vote twice in any election.
             return Ok(());
         }
         self.check_duplicate(config, client).await

@@ -1,7 +1,7 @@
 //! Discovery of a new cluster's initial members.
 //!
 //! A member without data either registers with a discovery service and waits for the others, or looks up a
-//! domain's SRV records. The result replaces `--initial-cluster`, so the rest of start-up is the same.
+//! domain's SRV records. The result replaces `--initial-cluster`, so the rest of startup is the same.
 
 use super::join::has_log;
 use crate::{FatalError, MembershipError};

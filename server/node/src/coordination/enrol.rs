@@ -28,7 +28,7 @@ pub(crate) async fn enrol(
             Err(source @ (Error::PeerUrlExists | Error::MemberBadUrls | Error::MemberUrlsTooLong(_))) => {
                 return Err(DatastoreError::Join { urls: peer_urls.join(","), source }.into());
             }
-            // The log loop has named the cause.
+            // The log loop has already logged the cause.
             Err(Error::DatastoreUnavailable | Error::Stopped) => {}
             Err(error) => tracing::warn!(
                 %error,

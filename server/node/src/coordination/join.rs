@@ -38,7 +38,8 @@ const LIST_PAUSE: Duration = Duration::from_millis(100);
 /// When it cannot join, or has been a member already.
 pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Option<Joining>, FatalError> {
     if has_log(config) {
-        // Before the first write to a data dir that etcd wrote last.
+        // If etcd wrote the data directory last, these checks must come before the first write to it, so that
+        // etcd can still start on it after a refusal.
         let dry_run = DryRun::of(config);
         let members = tokio::task::spawn_blocking(move || dry_run.refuse_early()).await??.unwrap_or_default();
         return refuse_older(client, &members).await.map(|()| None);

@@ -8,15 +8,15 @@ use crate::{cluster_view::ClusterView, database::Database};
 use oxetcd_gotext::version::{major_minor, patch};
 use std::{collections::HashSet, time::Duration};
 
-/// For each minor version, the first patch release that gives every entry our verdict.
+/// For each minor version, the first patch release that accepts and refuses the same entries as oxetcd.
 const STRICT_SINCE: [((u64, u64), u64); 2] = [((3, 5), 30), ((3, 6), 11)];
-/// Interval between looks at whether authentication is on.
+/// The interval between checks of whether authentication is enabled.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
-/// Interval between questions to the peers, any of which may restart with another release.
+/// The interval between version requests to the peers, any of which may restart with another release.
 const ASK_INTERVAL: Duration = Duration::from_secs(30);
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Never returns. Warns once of each such peer and release that it finds while authentication is on.
+/// Warns once about each such peer and release while authentication is enabled. Never returns.
 pub(crate) async fn watch(database: &Database, cluster: &ClusterView) {
     let mut reported = HashSet::new();
     loop {

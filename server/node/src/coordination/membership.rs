@@ -54,7 +54,8 @@ pub(crate) async fn add(
     Ok((member, members))
 }
 
-/// Adds a learner under the id that it has chosen. That needs only the present quorum.
+/// Adds a learner under the id that it has chosen. A learner does not change the quorum, so the checks of
+/// `--strict-reconfig-check` are skipped.
 ///
 /// # Errors
 /// When it may not be added.
@@ -244,7 +245,8 @@ fn quorum(of: usize) -> usize {
     of / 2 + 1
 }
 
-/// How many of `members` this one has been connected to for a while, itself included.
+/// Counts the `members` that have been connected for [`HEALTHY_AFTER`]. This member counts if it is among
+/// them.
 fn healthy(cluster: &ClusterView, members: &[Member]) -> usize {
     let me = cluster.member_id();
     let long = |since: Instant| since.elapsed() > Timer::PeerHealthy.cap(HEALTHY_AFTER);

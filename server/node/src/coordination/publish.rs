@@ -63,7 +63,8 @@ pub(crate) async fn publish(
     Ok(())
 }
 
-/// A peer that answers may still be unable to vote, so a start can have ignored `--force-new-cluster` although it was meant.
+/// Tells the operator how to insist on `--force-new-cluster` if it was ignored and there is still no leader.
+/// Startup ignores a repeated flag if enough peers answer, but a peer that answers may be unable to vote.
 fn advise_on_ignored_flag(database: &Database, log: &LogClient, cluster: &ClusterView) {
     let Some(dir) = database.dir().filter(|_| cluster.voters().len() > 1) else { return };
     if log.progress().leader == 0 && Marker::Forced.exists(dir) {

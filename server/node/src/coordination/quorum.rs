@@ -57,7 +57,8 @@ async fn has_quorum(client: &PeerClient, ids: Ids, voters: &[Member], limit: Dur
     oxetcd_gate::boot::has_quorum(can_vote.into_iter().filter(|can| *can).count(), voters.len())
 }
 
-/// Whether `voter` answers and remembers this member. One whose raft loop has hung for `limit` counts as silent, like a frozen one.
+/// Whether `voter` answers and remembers this member. A voter whose raft loop has hung for `limit` cannot
+/// vote, even though it answers.
 async fn can_vote(client: &PeerClient, ids: Ids, voter: &Member, limit: Duration) -> bool {
     let request = PeerRequest::post(MEMBER_REPORT, "application/json", "").within(LIST_TIMEOUT);
     let (lists, report) = tokio::join!(
@@ -76,7 +77,8 @@ pub(crate) fn blocking_probe(client: PeerClient, limit: Duration) -> impl Fn(Ids
         let client = client.clone();
         let (sender, receiver) = mpsc::channel();
         runtime.spawn(async move { sender.send(has_quorum(&client, ids, &voters, limit).await) });
-        // No answer means that the start was cancelled, which must not pass for a lost quorum.
+        // No answer means that startup was cancelled. That must not count as a lost quorum, which would force
+        // a new cluster.
         receiver.recv().unwrap_or(true)
     }
 }

@@ -1,8 +1,8 @@
 //! Which server versions are compatible within one cluster.
 //!
-//! Every member reads the log, so it must hold nothing that one of them cannot read: etcd 3.4 and older crash, again at
-//! each start, on the requests with which newer members publish their names. A member that finds such a peer refuses to
-//! take part, before it has changed anything.
+//! Every member reads the log, so it must hold nothing that one of them cannot read: etcd 3.4 and older
+//! crash, again at each startup, on the requests with which newer members publish their names. A member that
+//! finds such a peer refuses to take part, before it has changed anything.
 
 use crate::{
     FatalError, MembershipError,
@@ -35,8 +35,8 @@ pub(crate) struct Versions {
 }
 
 impl Versions {
-    /// Whether this program can be in one cluster with a member of these versions; `None` while its cluster has
-    /// no version.
+    /// Whether this binary can be in one cluster with a member of these versions; `None` while its cluster
+    /// has no version.
     fn compatible(&self) -> Option<bool> {
         let cluster = meta::version_parts(&self.cluster)?;
         let program = meta::version_parts(&self.server);

@@ -7,7 +7,7 @@ use std::{path::PathBuf, time::Duration};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DatastoreError {
-    /// The program was built without a client for the database.
+    /// The binary was built without a client for the database.
     #[error("--datastore-endpoint needs a build with the cargo feature \"postgres\"")]
     NotBuilt,
     /// The data directory belongs to a raft member.
@@ -43,7 +43,8 @@ pub enum DatastoreError {
 }
 
 impl DatastoreError {
-    /// Ends the reason of a halt that is newer than a member's flag. Stored in databases, so it must not change.
+    /// The suffix of a halt's reason if a member already had `--force-new-cluster` when the cluster was
+    /// halted. The flag does not lift such a halt. The text is stored in databases, so it must not change.
     pub(crate) const FORCED_SUFFIX: &str = " [a member already had --force-new-cluster]";
 
     /// Whether `--force-new-cluster` lifts the halt with this reason.

@@ -36,7 +36,7 @@ impl<'a> Cluster<'a> {
         Ok(self.members())
     }
 
-    /// Adds a member, and returns it beside the list.
+    /// Adds a member. Returns that member and the new member list.
     pub async fn add(
         self,
         context: &Context,

@@ -72,7 +72,8 @@ impl Deferred {
     }
 }
 
-/// Reads the records of a write's response again, so that they can be dropped while it waits for memory. Holds back compactions.
+/// A handle that can read the records of a write's response again. A response that waits for memory can
+/// therefore drop its records. Compactions wait while this handle exists.
 pub struct Reread(Arc<Applied>);
 
 struct Applied {

@@ -10,7 +10,7 @@ use oxetcd_machine::Machine;
 use oxetcd_mvcc::Error as StoreError;
 use std::{collections::VecDeque, sync::Arc};
 
-/// A response of up to so many small parts is read at once.
+/// A response that fits into this many small parts is read in one go.
 const WHOLE_PARTS: usize = 4;
 /// Long records raise the size of a small part up to this.
 const MAX_PART_BYTES: usize = 1 << 20;
@@ -36,7 +36,8 @@ enum Source {
     Spool(Spool),
 }
 
-/// Reads the beginning of `segments`, which are of `machine`'s store. Blocks.
+/// Reads the beginning of `segments` from the store of `machine`, and blocks meanwhile. Returns the encoded
+/// beginning, and the remainder if there is one.
 pub(super) fn begin(
     reads: &Arc<ReadPath>,
     client: Client,
@@ -53,7 +54,7 @@ pub(super) fn begin(
     Ok((buffers, remainder))
 }
 
-/// The most that [`begin`] reads of records that are up to `longest_len` bytes long.
+/// The most bytes that [`begin`] reads if no record is longer than `longest_len`.
 pub(super) fn beginning_bytes(reads: &ReadPath, longest_len: usize) -> usize {
     WHOLE_PARTS * longest_len.min(MAX_PART_BYTES).max(reads.admission().memory.min_part_bytes())
 }

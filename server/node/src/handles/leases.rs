@@ -129,7 +129,8 @@ impl Leases<'_> {
             found => self.with_keys(found?, &client).await?,
         };
         if request.keys {
-            // Since the first check, keys may have been attached, and auth enabled. The leader may also be ahead of us.
+            // Since the first check, keys may have been attached, and auth enabled. The leader may also know
+            // keys that this member has not applied. So the keys in the response are checked again.
             let reader =
                 if caller.is_some() { caller.clone() } else { context.require_user(self.authorizer).await? };
             if !response.keys.is_empty() {
@@ -193,8 +194,9 @@ impl Leases<'_> {
 
     /// How long a follower is kept waiting for a forwarded request, before it is told to try again.
     ///
-    /// A confirmation of the leader can wait for four syncs, each of which can take an election timeout without causing an
-    /// election. The whole request timeout would be too long: an official follower turns to a successor only after our answer.
+    /// The leader's confirmation by a quorum can wait for four syncs, each of which can take an election
+    /// timeout without causing an election. The whole request timeout would be too long, because a follower
+    /// that runs etcd tries a new leader only after this member has responded.
     #[doc(hidden)]
     pub fn forwarded_timeout(self) -> Duration {
         (4 * self.log.leadership().election).max(Duration::from_secs(1))

@@ -184,7 +184,8 @@ impl Maintenance<'_> {
         self.database.machine().store().bump_revision()
     }
 
-    /// Whether this member tells its hash to a peer's integrity gate, or else to a leader's periodic check.
+    /// Whether this member answers a request for its hash. The request is from a peer's integrity gate if
+    /// `is_for_gate`, and otherwise from a leader's periodic check.
     #[doc(hidden)]
     pub fn tells_hash(&self, is_for_gate: bool) -> bool {
         self.integrity.tells_hash(is_for_gate)

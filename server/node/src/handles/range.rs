@@ -48,7 +48,8 @@ impl EncodedRange {
     }
 }
 
-/// Reads a range here if that takes little work, and otherwise on a background thread when it is `client`'s turn.
+/// Reads a range on the async worker if that takes little work, and otherwise on a background thread when it
+/// is `client`'s turn.
 pub(super) async fn execute(
     reads: &Arc<ReadPath>,
     request: &RangeRequest,

@@ -1,8 +1,9 @@
 //! The read path: barrier, permission check, read, second permission check, metrics.
 //!
 //! Whether a read is long is found by trying it. Every read starts on the async worker with the
-//! [`inline_budget`]. If that runs out, it is dropped and repeated [in the background](in_background).
-//! A read that would wait for the disk is first tried as a [small read](as_small_read), which waits for no long one.
+//! [`inline_budget`]. If that runs out, it is dropped and repeated [in the background](in_background). A read
+//! that would wait for the disk is first tried as a [small read](as_small_read), which has its own threads
+//! and so never queues behind a long read.
 
 use crate::{
     Error,
@@ -31,9 +32,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The work of a read that is not long: a fraction of a millisecond.
+/// The most records that a read may visit before it counts as long. They take a fraction of a millisecond.
 const SHORT_RECORDS: usize = 1000;
-/// The most records of a small read: a tenth of a second on a spinning disk.
+/// The most records that a small read may fetch from the disk. They take a tenth of a second on a spinning
+/// disk.
 pub(super) const SMALL_RECORDS: usize = 16;
 
 /// The budget of a read that is not long.
@@ -133,7 +135,7 @@ pub(super) async fn in_background<T: Send + 'static>(
     in_turn(reads, reads.admission().thread_for(client).await, work).await
 }
 
-/// As [`in_background`], for a caller that has its turn.
+/// As [`in_background`], for a caller that already holds a [`Turn`], the permit to use a thread.
 pub(super) async fn in_turn<T: Send + 'static>(
     reads: &Arc<ReadPath>,
     turn: Turn,

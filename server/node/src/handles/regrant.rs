@@ -1,4 +1,5 @@
-//! Words the commands that replace a role's permission, for a grant that cannot do so alone.
+//! Builds the `etcdctl` commands that replace a role's permission. They are suggested when a grant is refused
+//! because the role would keep a right that the grant omits.
 
 use oxetcd_api::{
     authpb::{Permission, permission::Type},
@@ -15,7 +16,7 @@ pub(super) fn advice(role: &str, grant: &Permission) -> String {
     format!("revoke it, and then grant again{}", commands.unwrap_or_default())
 }
 
-/// `None` if the permission cannot be typed.
+/// Returns the commands, or `None` if the permission cannot be written on a command line.
 fn commands(role: &str, grant: &Permission) -> Option<String> {
     let kind = Type::try_from(grant.perm_type).ok()?.as_str_name().to_lowercase();
     let (flag, keys): (_, Vec<&[u8]>) = match (&grant.key[..], &grant.range_end[..]) {

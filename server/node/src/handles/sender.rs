@@ -48,7 +48,8 @@ impl RangeRemainder {
                 sent = sending.run(self, suffix) => drop(sender.send(sent.map_err(convert)).await),
             }
         };
-        // The end of the channel alone would pass for the end of the response.
+        // A panic must send an error. Otherwise the receiver would take the closed channel for a complete
+        // response.
         tasks::job("range", work, async move { drop(failed.send(Err(convert(Error::Panicked))).await) });
         receiver
     }

@@ -61,7 +61,7 @@ pub(super) fn stream(export: OpenView) -> Result<SnapshotStream, Error> {
 
 fn stream_with_timeout(export: OpenView, timeout: Duration) -> Result<SnapshotStream, Error> {
     let (sender, blocks) = mpsc::channel(QUEUE_CHUNKS / BLOCK_CHUNKS);
-    // Only a thread that reaches its end replaces this.
+    // The thread overwrites this error when it finishes, so the error remains only after a panic.
     let failure = Arc::new(Mutex::new(Some(Error::Panicked)));
     let (runtime, reported) = (Handle::current(), Arc::clone(&failure));
     background::with_low_priority("snapshot", move || {
@@ -69,7 +69,7 @@ fn stream_with_timeout(export: OpenView, timeout: Duration) -> Result<SnapshotSt
         let sent = send(&export, &client);
         drop(export);
         *reported.lock() = sent.err().map(|error| {
-            // The writer of the format words the stream's errors as a file's.
+            // The bbolt writer wraps the stream's errors as file errors, so the underlying cause is logged.
             let cause = std::error::Error::source(&error).unwrap_or(&error);
             tracing::warn!(error = %cause, "failed to send the snapshot");
             Error::Snapshot(Box::new(error))

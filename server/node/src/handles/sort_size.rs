@@ -1,5 +1,5 @@
-//! The memory that the sorts of a request will take, so that its call can reserve that before it runs. A write is measured before
-//! it is proposed, and so is never refused once it is committed.
+//! Estimates the memory that a request's sorts will take, so that the call can reserve that memory before it
+//! runs. A write is measured before it is proposed, and so is never refused once it is committed.
 
 use super::{Keys, ReadPath, large_range, read};
 use crate::{

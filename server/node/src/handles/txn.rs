@@ -50,7 +50,8 @@ pub(super) enum Form {
     PreviousValues,
 }
 
-/// Serves a transaction that only reads: here if that takes little work, and otherwise when it is `client`'s turn.
+/// Serves a transaction that only reads: on the async worker if that takes little work, and otherwise on a
+/// background thread when it is `client`'s turn.
 pub(super) async fn read(
     reads: &Arc<ReadPath>,
     request: &TxnRequest,

@@ -99,7 +99,7 @@ impl Users<'_> {
         context: &Context,
         request: pb::AuthRoleGrantPermissionRequest,
     ) -> Result<pb::AuthRoleGrantPermissionResponse, Error> {
-        // Refused before it is proposed, because official members would apply the entry.
+        // Refused before it is proposed, because members that run etcd would apply the entry.
         if let Some(grant) = request.perm.as_ref().filter(|grant| grant.perm_type != Type::Readwrite as i32) {
             context.read_barrier(self.authorizer).await?;
             if self.authorizer.machine().auth().would_keep_right(&request.name, grant) {
@@ -152,7 +152,8 @@ impl Users<'_> {
         name: &str,
         password: &str,
     ) -> Result<pb::AuthenticateResponse, Error> {
-        // clientv3 logs in before it reopens a stream of renewals, so a long hold could cost a lease.
+        // clientv3 logs in before it reopens a stream of renewals. A degraded member therefore redirects a
+        // login after the shortest wait, since a longer wait could let a lease expire.
         let anonymous = Context::default().with_retries(context.retries != Retries::Never);
         anonymous.read_barrier(self.authorizer).await?;
         let logins = self.authorizer.logins();

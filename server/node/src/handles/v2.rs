@@ -78,7 +78,8 @@ impl V2<'_> {
         }
         let is_first = self.check_first_write(&request).await?;
         let proposal = self.log.submit_v2(request, None)?;
-        // Before the response: the entry may commit although the client has gone, or its request times out.
+        // The warning does not wait for the response, because the entry may commit even if the client
+        // disconnects or the request times out.
         if is_first {
             tracing::warn!(
                 "proposed the cluster's first v2 write; etcd 3.6 and later crash on a log that holds one, so they can no \
@@ -91,7 +92,8 @@ impl V2<'_> {
         }
     }
 
-    /// Returns whether `request` would be the first v2 write in the raft log, and fails in its place if it would fail then.
+    /// Returns whether `request` would be the first v2 write in the raft log. If that first write would fail
+    /// when applied, returns its error now, so that it never enters the log.
     ///
     /// etcd 3.6 and later crash on any v2 entry, also one that changed nothing. A failed write is only a read, so a read
     /// barrier makes its answer linearizable.

@@ -1,9 +1,9 @@
 //! Checks that every member can apply v2 log entries.
 //!
-//! etcd 3.6 and later crash on such an entry, so the other members are queried before the first write; for one that is
-//! down, its last response counts. While the store has visible content, no query is needed: the others send nothing to a
-//! member without v2 support (see `oxetcd_peer::PeerHost::has_v2`). Once the store is empty again, such a member may
-//! have joined, which its request headers reveal.
+//! etcd 3.6 and later crash on such an entry, so the other members are queried before the first write; for a
+//! member that is down, its last response counts. While the store has visible content, no query is needed:
+//! the others send nothing to a member without v2 support (see `oxetcd_peer::PeerHost::has_v2`). Once the
+//! store is empty again, such a member may have joined, which its request headers reveal.
 
 use crate::{
     Error,

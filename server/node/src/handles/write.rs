@@ -69,7 +69,8 @@ pub(super) async fn write(
         match redirection.interrupt(context.retries, &mut proposal).await {
             Ok(response) => break response,
             Err(error) if log.waiters().withdraw(proposal.id) => break Err(error),
-            // It was sent, so a repetition could apply it twice. It may yet return to the queue.
+            // The proposal has been sent, so the client's retry could apply it twice. The call keeps waiting,
+            // and tries again to withdraw the proposal, which may return to the queue.
             Err(_) => {}
         }
     };

@@ -30,7 +30,7 @@ pub(crate) struct Health {
     began: Instant,
     disk: Mutex<DiskMonitor>,
     priority: i64,
-    /// The term in which this member last got a `move-leader`.
+    /// The term in which this member last received a `move-leader` request.
     moved_in: AtomicU64,
     stopping: CancellationToken,
     /// Set by the raft loop, and cleared by the monitor that checks it.
@@ -114,11 +114,12 @@ impl Health {
         self.disk.lock().is_demoted(self.began.elapsed())
     }
 
+    /// Records that an operator has chosen the leader, which then stays for a while even if its disk is slow.
     pub(crate) fn pin_leader(&self) {
         self.disk.lock().pin_leader(self.began.elapsed());
     }
 
-    /// Notes a `move-leader` that this member has got as the leader of `term`.
+    /// Records a `move-leader` request that this member has received as the leader of `term`.
     pub(crate) fn request_move(&self, term: u64) {
         self.moved_in.store(term, Ordering::SeqCst);
         self.pin_leader();

@@ -1,7 +1,8 @@
 //! Sends the clients of a member that cannot serve them to their next endpoint: see `docs/design/sick-members.md`.
 //!
-//! A call is *redirected* by failing it with [`Error::Withdrawn`], which its client repeats. So it must have had no effect, and
-//! must never have one later.
+//! A call is *redirected* by failing it with [`Error::Withdrawn`], which its client repeats. So the call must
+//! have had no effect, and must never have one later. Before it is redirected, a call waits briefly for this
+//! member to recover; that wait is its *hold*.
 
 use crate::Error;
 use oxetcd_transport::server::Remote;
@@ -15,19 +16,20 @@ use tokio::{sync::Notify, time::Instant};
 /// A call is held for this fraction of its remaining time. Its attempts then outlast a deadline of two minutes.
 const HOLDS_PER_DEADLINE: u32 = 20;
 
-/// A connection is turned away this many times in a row with a watcher that asks for no stored history. A client with a
-/// healthy endpoint seldom picks this member as often.
+/// How many times in a row a connection is redirected when it creates a watcher that needs no stored history.
+/// A client that has a healthy endpoint seldom picks this member that often.
 const WATCH_REFUSALS: u32 = 4;
 
 /// What a caller does about [`Error::Withdrawn`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Retries {
-    /// It would fail, so it is never redirected.
+    /// The caller would report the error, so its call is never redirected.
     Never,
-    /// It repeats the call, and should move on soon: it has no limit of attempts, or a lease may depend on it.
+    /// The caller repeats the call, and is redirected after the shortest hold. Either its attempts are
+    /// unlimited, or a lease may depend on the call.
     Promptly,
-    /// It repeats the call a limited number of times with hardly a pause, as clientv3 does 100 times. It would wait for this
-    /// many milliseconds.
+    /// The caller repeats the call a limited number of times with hardly a pause, as clientv3 does 100 times.
+    /// `remaining_ms` is the time until its deadline.
     Limited { remaining_ms: u32 },
 }
 
@@ -68,7 +70,8 @@ impl Redirection {
         self.election / 4
     }
 
-    /// How long a call waits for a recovery first. Without that, an outage of all members would use up its attempts at once.
+    /// How long a call waits for a recovery first. Without this wait, an outage of all members would use up
+    /// the client's attempts at once.
     fn hold(&self, retries: Retries) -> Duration {
         let Retries::Limited { remaining_ms } = retries else { return self.shortest_hold() };
         let share = Duration::from_millis(remaining_ms.into()) / HOLDS_PER_DEADLINE;

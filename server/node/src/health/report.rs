@@ -1,4 +1,5 @@
-//! What a member tells the others outside raft. Neither end waits for a disk or a raft loop.
+//! The status reports that members exchange outside raft. Neither the sender nor the receiver waits for a
+//! disk or a raft loop.
 
 use super::Health;
 use crate::peer::{PeerRequest, routes::MEMBER_REPORT};
@@ -54,7 +55,8 @@ impl Health {
         self.cluster.members().iter().any(|member| member.is_learner && !member.client_urls.is_empty())
     }
 
-    /// Whether this member and every other voter say that they have a leader. All callers within a hold share one survey.
+    /// Whether this member and every other voter say that they have a leader. The result is cached for a
+    /// quarter of an election timeout, so that concurrent callers share one survey.
     pub(crate) async fn do_all_have_leader(&self) -> bool {
         if self.log.progress().leader == 0 {
             return false;
@@ -70,7 +72,8 @@ impl Health {
         result
     }
 
-    /// `None` from an official member, an earlier release, another process at the member's URL, or none.
+    /// Fetches the report of member `id`. Returns `None` if that member does not respond, if it runs etcd or
+    /// an earlier release, or if another process answers at its URL.
     pub(crate) async fn report_of(&self, id: u64) -> Option<MemberReport> {
         let request =
             PeerRequest::post(MEMBER_REPORT, "application/json", "").within(self.log.leadership().election);

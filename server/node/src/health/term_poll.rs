@@ -1,15 +1,17 @@
-//! Confirms a leader for its leases without the raft loops, whose answers wait behind the syncs of slow disks.
+//! Confirms this member's leadership for lease requests. It bypasses the raft loops, whose responses wait
+//! behind the syncs of slow disks.
 //!
-//! The leader asks the voters for their terms. A member publishes a new term before it votes or acknowledges anything in it. So if
-//! a majority still has the leader's term, no successor had been elected when the poll began. That is all that a round of raft's
-//! heartbeats proves, but unlike heartbeats a poll does not keep a hung leader in office.
+//! The leader asks the voters for their terms. A member publishes a new term before it votes or acknowledges
+//! anything in it. So if a majority still has the leader's term, no successor had been elected when the poll
+//! began. That is all that a round of raft's heartbeats proves, but unlike heartbeats a poll does not reset
+//! the followers' election timers, so a hung leader is still replaced.
 
 use super::Health;
 use futures::{StreamExt, stream::FuturesUnordered};
 use std::{future::ready, time::Instant};
 use tokio::sync::Mutex;
 
-/// The latest poll. The lock is held during a poll, so that all who wait share the next.
+/// The latest poll. The lock is held during a poll, so that all callers that wait for it share the next poll.
 #[derive(Default)]
 pub(super) struct TermPoll(Mutex<Option<Outcome>>);
 

@@ -78,12 +78,14 @@ impl MemoryBudget {
         self.total_bytes / 2
     }
 
-    /// For requests until they are answered, and responses until they have left. Watch streams have as much again.
+    /// The memory for requests until they are answered, and for responses until they are sent. Watch streams
+    /// have a separate allowance of the same size.
     pub(crate) fn connections_bytes(self) -> usize {
         self.total_bytes / 2
     }
 
-    /// For the scattered records that one large read fetches together. Larger parts take fewer passes over the engine.
+    /// The memory for the scattered records that one large read fetches together. Larger parts take fewer
+    /// passes over the engine.
     pub(crate) fn part_bytes(self) -> usize {
         (self.total_bytes / 32).clamp(16 << 20, 64 << 20)
     }
@@ -98,7 +100,8 @@ impl MemoryBudget {
         (self.total_bytes / (4 * self.part_bytes())).clamp(4, 32)
     }
 
-    /// For entries from the leader that are not applied yet. They take the place of the requests that the leader holds.
+    /// The memory for entries from the leader that are not applied yet. It equals the share for connections,
+    /// which holds the same writes as requests on the leader.
     pub(crate) fn follower_backlog_bytes(self) -> usize {
         self.connections_bytes()
     }
@@ -109,17 +112,17 @@ impl MemoryBudget {
         self.total_bytes * (DEFAULT_DIVISOR as usize - 1)
     }
 
-    /// For applied changes that the engine does not have yet.
+    /// The memory for applied changes that the engine does not have yet.
     pub(crate) fn write_buffer_bytes(self) -> usize {
         Limit::WriteBufferBytes.cap((self.total_bytes / 4).min(MAX_WRITE_BUFFER_BYTES))
     }
 
-    /// For events that watch streams have not sent yet.
+    /// The memory for events that watch streams have not sent yet.
     pub(crate) fn events_bytes(self) -> usize {
         (self.total_bytes / 8).min(MAX_EVENTS_BYTES)
     }
 
-    /// For applied entries that followers may need. Older ones are read from the WAL.
+    /// The memory for applied entries that followers may need. Older ones are read from the WAL.
     pub(crate) fn log_bytes(self) -> usize {
         Limit::LogMemoryBytes.cap(self.total_bytes / 8)
     }

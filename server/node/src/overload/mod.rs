@@ -1,4 +1,5 @@
-//! A member's instances of the resources of [`oxetcd_admission`], which has the rules, and their sizes.
+//! A member's admission control: its memory budget, and its queues for threads. [`oxetcd_admission`] has the
+//! rules, and this module creates and sizes the resources.
 
 pub(crate) mod background;
 mod client;

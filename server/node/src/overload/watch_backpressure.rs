@@ -78,7 +78,7 @@ impl StreamLag {
     /// Records that a lookup begins while the stream is `lag` revisions behind the store. Returns whether
     /// earlier lookups have caused that lag, so that this lookup may delay writes.
     pub(crate) fn begin_lookup(&self, lag: i64) -> bool {
-        // Whatever the stream has gained pays off its client's share first.
+        // When the stream catches up, the lag that is attributed to its client shrinks first.
         let due_to_lookups = self.due_to_lookups.load(Ordering::Relaxed).min(lag);
         self.due_to_lookups.store(due_to_lookups, Ordering::Relaxed);
         let due_to_client = lag - due_to_lookups;

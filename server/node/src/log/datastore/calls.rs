@@ -1,4 +1,6 @@
-//! Runs the replica's calls to the database, and tracks whether it works.
+//! Runs the replica's calls to the external database, and tracks whether the database is available.
+//!
+//! Calls run in two *lanes*, one for reads and one for writes. Each lane has at most one call in progress.
 
 use crate::{DatastoreError, FatalError};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
@@ -41,8 +43,8 @@ struct LaneState {
 }
 
 impl Calls {
-    /// A small call is abandoned after `timeout`. A large one is left to the store, which sees whether it makes progress: its
-    /// repetition would take just as long.
+    /// Creates the runner. A small call is abandoned after `timeout`. A large call has no timeout here,
+    /// because a retry would take just as long; the store itself checks that the call makes progress.
     pub(crate) fn new(store: Arc<dyn LogStore>, metrics: Arc<Metrics>, timeout: Duration) -> Self {
         Calls {
             store,

@@ -209,8 +209,8 @@ impl Worker {
         if std::mem::replace(&mut self.term, term) != term {
             self.parts.sink.report(Event::Term(term));
         }
-        // Has the engine probe for room for the largest unconfirmed batch. On a full disk, each term ends
-        // with a batch that does not fit, while heartbeats and reads still succeed.
+        // The engine checks whether the database has room for the largest unconfirmed batch. On a full disk,
+        // each term ends with a batch that does not fit, while heartbeats and reads still succeed.
         self.parts.engine.probe_space(std::mem::take(&mut self.parts.calls.unconfirmed_bytes));
         self.leader = leader;
         self.parts.sink.report(Event::Leader { leader, term });
@@ -236,8 +236,8 @@ impl Worker {
         }
     }
 
-    /// Removes the members that have stopped, or the member list would grow with every replaced pod. One that was added
-    /// by hand and has never started stays.
+    /// Removes the members that have stopped, or the member list would grow with every replaced pod. A member
+    /// that an operator has added, and that has never started, is kept.
     fn evict(&mut self) {
         let Some((_, followers)) = self.parts.replica.followers() else { return };
         for FollowerStatus { id, silence, .. } in followers {

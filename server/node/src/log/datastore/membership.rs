@@ -1,7 +1,7 @@
 //! Membership changes in the log, and the identity of a member that has no disk.
 //!
-//! A change is stored as the learner limit of its proposer (four bytes, big-endian), followed by etcd's encoding. Every
-//! member therefore decides it alike.
+//! A change is stored as the learner limit of its proposer (four bytes, big-endian), followed by etcd's
+//! encoding. All members therefore reach the same verdict, even if their own limits differ.
 
 use crate::{
     ConfChangeError, FatalError,
@@ -21,7 +21,8 @@ pub(super) fn encode(id: u64, change: MemberChange, max_learners: usize) -> Entr
     Entry::Change(data.into())
 }
 
-/// The id under which the member with these peer URLs claims old rows of the database.
+/// The id under which the member with these peer URLs registers as a reader, so that the database keeps the
+/// old rows that it still needs.
 pub(crate) fn reader_id(peer_urls: &[String]) -> u64 {
     oxetcd_datadir::member_id(peer_urls, "reader")
 }
@@ -52,7 +53,7 @@ impl Membership {
         known.map(|member| member.id).or_else(|| ids.find(is_unused)).unwrap_or_default()
     }
 
-    /// Validates the committed change at `index`, and makes it if it is valid.
+    /// Validates the committed change at `index`, and applies it to this member list if it is valid.
     pub(crate) fn decide(&mut self, index: u64, mut data: Bytes) -> Result<DecidedChange, FatalError> {
         let cut_short = |_| FatalError::ConfChange { index, source: ConfChangeError::Truncated };
         let max_learners = data.try_get_u32().map_err(cut_short)? as usize;

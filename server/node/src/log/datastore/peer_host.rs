@@ -1,5 +1,6 @@
-//! Carries the protocol's messages over etcd's peer transport, as raft messages of two types. `log_term`, `index` and
-//! `reject` hold the seal.
+//! Carries the protocol's messages over etcd's peer transport, as raft messages of two types. The fields
+//! `log_term`, `index` and `reject` hold the [`Seal`]: the sessions under which the sender and the recipient
+//! are registered in the database. The seal exposes a peer that runs on a copy of the database.
 
 use super::{Mail, Mailbox};
 use crate::log::raft::MemberHost;

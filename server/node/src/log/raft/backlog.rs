@@ -4,13 +4,15 @@ use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// The most that must be applied before appends are taken again. Writes wait that long if their quorum needs this member.
+/// The most bytes that a follower must apply before it accepts appends again. Writes wait that long if their
+/// quorum needs this member.
 const MAX_DRAIN_BYTES: usize = 64 << 20;
 
 /// Decides when a follower [sheds](oxetcd_consensus::node::shed) appends.
 ///
-/// It begins above the limit, and ends only when a quarter of the limit is free. At each end the leader resends a whole window,
-/// which would be shed again if there were room for just one append.
+/// Shedding drops the entries of an append. It begins when the backlog exceeds the limit, and ends only when
+/// a quarter of the limit, or [`MAX_DRAIN_BYTES`], is free. The leader then resends a whole window of
+/// appends, which would be shed again if there were room for only one.
 pub(crate) struct BacklogLimit {
     limit_bytes: usize,
     resume_bytes: usize,

@@ -27,7 +27,7 @@ pub(crate) enum Mail {
     Reads,
     /// The streams of this peer have ended, and it refuses connections.
     Refused(u64),
-    /// This peer, which is no known member, has tried to connect.
+    /// This peer, which is not a known member, has tried to connect.
     DialedBy(u64),
     /// A request for raft's state.
     Status(Box<dyn FnOnce(Status) + Send>),
@@ -51,7 +51,8 @@ impl Mail {
                 Some((message.entries.len(), message.entries.iter().map(|entry| entry.data().len()).sum()))
             }
             Mail::Input(Input::ConfChange(_)) | Mail::Stop => Some((0, 0)),
-            // A dead leader's append that came later would pass for a sign of life.
+            // This must not overtake the dead leader's last appends, which would then look like a sign of
+            // life.
             Mail::Refused(_) => Some((0, 0)),
             _ => None,
         }

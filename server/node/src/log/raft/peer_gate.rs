@@ -1,6 +1,6 @@
 //! Puts the integrity gate ([`Gate`]) between the transport and the raft loop.
 //!
-//! It runs on the transport's tasks, so a stall of the raft loop does not pass for a silence of the peers.
+//! It runs on the transport's tasks, so a stall of the raft loop is not mistaken for a silence of the peers.
 
 use super::inbox::{Inbox, Input};
 use oxetcd_config::Config;

@@ -28,7 +28,7 @@ pub(crate) struct MemberHost {
     pub(crate) sink: Weak<dyn Sink>,
     /// The raft loop. It ends before the transport only when the member stops.
     pub(crate) inbox: Inbox,
-    /// The way of raft messages into the inbox; `None` with another log.
+    /// The integrity gate, through which raft messages reach the inbox; `None` on an external database.
     pub(crate) gate: Option<Arc<PeerGate>>,
     /// This member's id.
     pub(crate) id: u64,

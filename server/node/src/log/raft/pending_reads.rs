@@ -1,19 +1,20 @@
 //! The reads that wait for a read index. They stay outside the raft loop, so that they can time out while it waits for the disk.
 //!
-//! Reads are numbered in the order of their arrival, and the replica gets one number for each batch. An index that is new enough
-//! for one read is so for all earlier ones, so reads always leave from the front.
+//! Reads are numbered in the order of their arrival, and the replica gets one number for each batch. A read
+//! index that is recent enough for one read also serves all earlier reads, so reads always leave from the
+//! front of the queue.
 
 use crate::log::Read;
 use parking_lot::Mutex;
 use std::{collections::VecDeque, time::Instant};
 
-/// All reads that had arrived at some moment, by their count.
+/// Identifies a batch by the total number of reads that had arrived when the batch ended.
 #[derive(Clone, Copy)]
 pub(crate) struct ReadsUpTo(u64);
 
 #[derive(Default)]
 struct Queue {
-    /// With the times of their arrival.
+    /// The waiting reads, each with the time of its arrival.
     reads: VecDeque<(Instant, Read)>,
     /// The number of reads that have left.
     taken: u64,

@@ -1,4 +1,5 @@
-//! Whether old files can be removed. A failure costs only disk space, so the member keeps running and tries again.
+//! Tracks whether the removal of old files is failing. A failure costs only disk space, so the member keeps
+//! running and tries again.
 
 use std::{
     fmt::Display,

@@ -51,7 +51,8 @@ pub(crate) struct RaftLoop {
     pub(crate) max_snapshots: usize,
     pub(crate) snapshot_purge: PurgeStatus,
     pub(crate) max_learners: usize,
-    /// Whether [`Refusal::UnlistedPeer`] is stored. It is cleared when this member has listened, and has a leader.
+    /// Whether [`Refusal::UnlistedPeer`] is stored. The refusal is cleared once this member has listened for
+    /// unlisted peers without hearing any, and has a leader.
     pub(crate) has_met_unlisted_peer: bool,
 }
 

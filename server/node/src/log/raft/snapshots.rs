@@ -1,4 +1,5 @@
-//! Raft's snapshots, made on the commit loop's thread. The engine itself is a snapshot's content, so its file is small.
+//! Takes raft's snapshots, on the commit loop's thread. A snapshot's file is small, because the keys stay in
+//! the engine.
 
 use super::{
     PurgeStatus,
@@ -24,7 +25,8 @@ use std::{
     time::Instant,
 };
 
-/// A snapshot is also due after this much log, which bounds the WAL's files and what a start reads. It is about two segments.
+/// A snapshot is also due after this much log, which bounds the WAL's files and what startup reads. It is
+/// about two segments.
 const INTERVAL_BYTES: u64 = 128 << 20;
 
 /// Saves snapshots so that the write-ahead log can be truncated, and offers them to raft for lagging members.

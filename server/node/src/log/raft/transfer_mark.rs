@@ -1,7 +1,9 @@
-//! Tells the successor of a leader whether an operator has chosen it, in which case it stays despite a slow disk.
+//! Tells the successor of a leader whether an operator has chosen it, in which case it keeps the leadership
+//! even if its disk is slow.
 //!
-//! The mark is in the context of `MsgTimeoutNow`, which raft does not use. It is on *automatic* transfers, so that a
-//! `move-leader` counts at an official member or an earlier release too.
+//! The mark is in the context of `MsgTimeoutNow`, which raft does not use. etcd and earlier releases set no
+//! mark. So the *automatic* transfers are the marked ones, and a `move-leader` that such a member has served
+//! still counts as an operator's choice.
 
 use crate::log::Sink;
 use bytes::Bytes;
