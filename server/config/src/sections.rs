@@ -3,7 +3,7 @@
 use crate::{
     file_error::{FileError, Problem},
     file_text::decoded,
-    yaml::{self, Budget, Entry, Located, Node, Yaml},
+    yaml::{self, Budget, Entry, Located, Yaml, YamlNode},
 };
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ fn sections(text: &str) -> Result<BTreeMap<String, Section>, Located<Problem>> {
     Ok(sections)
 }
 
-fn entries<'a>(node: &'a Node, expected: &str) -> Result<&'a [Entry], Located<Problem>> {
+fn entries<'a>(node: &'a YamlNode, expected: &str) -> Result<&'a [Entry], Located<Problem>> {
     let Yaml::Map(entries) = &node.yaml else { return Err(invalid(node.line, expected.to_owned())) };
     match entries.iter().find(|entry| entry.is_repeated) {
         Some(entry) => Err(invalid(entry.line, format!("{} is given twice", entry.key))),
