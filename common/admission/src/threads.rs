@@ -41,6 +41,11 @@ impl Threads {
         permit.granted().await;
         Turn { threads: self.clone(), ticket, permit, since: Instant::now() }
     }
+
+    /// Whether any read waits for a turn, including one that has yielded its turn.
+    pub fn has_waiters(&self) -> bool {
+        self.running.has_waiters()
+    }
 }
 
 impl Turn {

@@ -85,8 +85,11 @@ impl Admission {
     }
 
     /// Delays a new write of keys from `remote` while a watch stream holds writes back.
+    ///
+    /// Holds have no effect while long reads queue for threads. A lookup then spends its time waiting for
+    /// other clients' lists, and the writers must not wait for those too.
     pub(crate) async fn wait_for_watchers(&self, remote: Remote) {
-        if self.watch_backpressure.is_held() {
+        if self.watch_backpressure.is_held() && !self.threads.has_waiters() {
             self.reporter.waited_for_watchers(remote);
             // Boxed to keep the future of every write small.
             Box::pin(self.watch_backpressure.wait()).await;
@@ -112,5 +115,34 @@ impl Admission {
             self.connections.set_event_bytes(hub.upgrade().map_or(0, |hub| hub.memory_bytes()));
             self.connections.close_stalled();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[tokio::test]
+    async fn hold_delays_no_write_while_long_reads_queue() {
+        let budget = MemoryBudget::new(Some(16 << 20));
+        let admission = Admission::new(budget, &Metrics::new(Default::default()));
+        let is_write_delayed = || admission.wait_for_watchers(Remote::Unix).now_or_never().is_none();
+        let lister = Client::named("lister", Remote::Unix);
+        let mut turns = Vec::new();
+        for _ in 0..budget.threads() {
+            turns.push(admission.thread_for(&lister).await);
+        }
+        let _hold = admission.watch_backpressure.hold();
+        assert!(is_write_delayed());
+
+        let watcher = Client::named("watch", Remote::Unix);
+        let mut lookup = Box::pin(admission.thread_for(&watcher));
+        assert!(lookup.as_mut().now_or_never().is_none());
+        assert!(!is_write_delayed());
+
+        turns.pop();
+        let _turn = lookup.await;
+        assert!(is_write_delayed());
     }
 }

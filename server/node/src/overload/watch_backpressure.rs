@@ -12,6 +12,7 @@
 //!   the wait shorter, not longer.
 //! * A hold never spans a wait for a client, and [`StreamLag`] denies holds to a stream that is behind
 //!   because of its client or because it replays history.
+//! * Writes ignore all holds while long reads queue for threads, so they never wait for a queue of lists.
 //! * Reads, leases, raft and the apply loop never wait. Neither do writes that enter at another member.
 
 use std::{
@@ -89,6 +90,12 @@ impl StreamLag {
     pub(crate) fn end_lookup(&self, revisions: i64) {
         self.due_to_lookups.fetch_add(revisions, Ordering::Relaxed);
     }
+
+    /// Attributes the whole lag to the client. Call it for each new watcher, which may ask for old events:
+    /// the lookups for earlier watchers have not caused that lag.
+    pub(crate) fn reset(&self) {
+        self.due_to_lookups.store(0, Ordering::Relaxed);
+    }
 }
 
 #[cfg(test)]
@@ -142,6 +149,16 @@ mod tests {
     #[test]
     fn replay_of_old_history_holds_no_writes() {
         assert_eq!(first_hold(&simulate(10_000, 700, 100)), None);
+    }
+
+    #[test]
+    fn repeated_replays_on_one_stream_hold_no_writes() {
+        let stream = StreamLag::default();
+        for _ in 0..100 {
+            stream.reset();
+            assert!(!stream.begin_lookup(1000));
+            stream.end_lookup(100);
+        }
     }
 
     #[tokio::test]

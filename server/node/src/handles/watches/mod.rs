@@ -27,7 +27,7 @@ use futures::{Stream, StreamExt, TryStreamExt};
 use later::Message;
 use meter::{MessageKind, WatchMeter};
 use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
-use oxetcd_watch::{Frame, Frames, Header, Hub, QueueLimit, ReplyQueue, WatchReply};
+use oxetcd_watch::{Frame, Frames, Header, Hub, QueueLimit, ReplyBody, ReplyQueue, WatchReply};
 use permissions::Permissions;
 use previous::{Lookups, PendingLookup};
 use prost::Message as _;
@@ -276,6 +276,9 @@ impl WatchStream {
             }
             allowed
         });
+        if batch.iter().any(|reply| matches!(reply.body, ReplyBody::Created)) {
+            self.lookups.lag.reset();
+        }
         self.replies = batch.into();
     }
 }

@@ -70,7 +70,8 @@ pub(super) struct Lookups {
     events_since_yield: usize,
     /// How many of the next events the last [prefetch](Lookup::prefetches) has covered.
     prefetched: usize,
-    lag: Arc<StreamLag>,
+    /// Decides whether a lookup may delay writes.
+    pub(super) lag: Arc<StreamLag>,
 }
 
 impl Lookups {
@@ -209,6 +210,7 @@ impl Lookup {
         messages
     }
 
+    /// Whether so many events wait that the stream's lag is not only due to writes of other keys.
     fn has_backlog(&self) -> bool {
         self.sets.iter().map(EventSet::len).sum::<usize>() >= BACKLOG_EVENTS
             || self.sets.iter().map(EventSet::size_bytes).sum::<usize>() >= BACKLOG_BYTES
