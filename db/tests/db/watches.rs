@@ -3,7 +3,8 @@
 use crate::hooked::Hooked;
 use futures::StreamExt;
 use oxetcd_db::{
-    Db, DeleteRangeRequest, Error, Memory, PutRequest, TxnRequest, WatchCreateRequest, block_on, concurrency::Kv,
+    Db, DeleteRangeRequest, Error, Memory, PutRequest, TxnRequest, WatchCreateRequest, block_on,
+    concurrency::Kv,
 };
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
