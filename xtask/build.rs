@@ -1,4 +1,4 @@
-//! Generates what the `generated` folders should hold, for `cargo xtask protos` to copy and for a test to compare.
+//! Generates what the `generated` directories should hold, for `cargo xtask protos` to copy and for a test to compare.
 //!
 //! As dependencies of a build script, the generators compile without optimisation.
 
@@ -16,7 +16,7 @@ fn main() -> Result {
     let out = PathBuf::from(env::var("OUT_DIR")?);
     // The file of a package that no longer exists must not survive from an earlier build.
     fs::remove_dir_all(&out)?;
-    let create = |folder| fs::create_dir_all(out.join(folder)).map(|()| out.join(folder));
+    let create = |directory| fs::create_dir_all(out.join(directory)).map(|()| out.join(directory));
     messages(&create("api/generated")?)?;
     services(&create("api/grpc/generated")?)?;
     raft_messages(&create("consensus/generated")?)

@@ -3,7 +3,7 @@
 use oxetcd_db::{Bolt, Db, PutRequest, Result, TxnRequest};
 use std::{env, path::Path, process::Command};
 
-/// Makes the test the child, which has a small file system at this folder.
+/// Makes the test the child, which has a small file system at this directory.
 const CHILD_DIR: &str = "OXETCD_SMALL_DISK";
 
 fn fill_compact_and_write(dir: &Path) -> Result<()> {

@@ -6,7 +6,7 @@ use oxetcd_storage_sled::Sled;
 use oxetcd_testkit::Process;
 use std::{env, path::Path, process::Command, thread};
 
-/// Makes a test the child, which writes to this folder.
+/// Makes a test the child, which writes to this directory.
 const CHILD_DIR: &str = "OXETCD_KILLS_DIR";
 
 fn report(witness: &str, revision: i64, value: &[u8]) {

@@ -65,21 +65,21 @@ fn write_workspace(metadata: &Metadata, dir: &Path) -> Result<()> {
     command::run(cargo.args(packaged.clone().flat_map(|package| ["-p", &package.name])))?;
     let (mut members, mut patches) = (vec!["readmes"], String::new());
     for Package { name, version, publish, .. } in packaged {
-        let (archive, folder) =
+        let (archive, directory) =
             (metadata.target_directory.join(format!("package/{name}-{version}.crate")), dir.join(name));
-        fs::create_dir(&folder)?;
+        fs::create_dir(&directory)?;
         // `-m`: the archives have a fixed modification time, with which cargo would consider an earlier build fresh.
         command::output_of(
-            Command::new("tar").args(["--strip-components=1", "-xzmf"]).arg(archive).current_dir(&folder),
+            Command::new("tar").args(["--strip-components=1", "-xzmf"]).arg(archive).current_dir(&directory),
         )?;
         members.push(name);
         if publish.is_none() {
             for file in ["README.md", "LICENSE"] {
-                ensure!(folder.join(file).exists(), "the package {name} has no {file}");
+                ensure!(directory.join(file).exists(), "the package {name} has no {file}");
             }
             for tests in ["tests", "benches"] {
                 ensure!(
-                    !folder.join(tests).exists(),
+                    !directory.join(tests).exists(),
                     "the package {name} has {tests}/, which needs the repository"
                 );
             }

@@ -15,19 +15,21 @@ pub(crate) fn run() -> Result<()> {
     FOLDERS.into_iter().try_for_each(replace)
 }
 
-fn replace(folder: &str) -> Result<()> {
-    let current = files_in(&Path::new(CURRENT).join(folder))
-        .with_context(|| format!("cannot read {CURRENT}/{folder}"))?;
-    let folder = paths::root().join(folder);
-    fs::remove_dir_all(&folder)
-        .and_then(|()| fs::create_dir(&folder))
-        .and_then(|()| current.iter().try_for_each(|(name, content)| fs::write(folder.join(name), content)))
-        .with_context(|| format!("cannot write {}", folder.display()))
+fn replace(directory: &str) -> Result<()> {
+    let current = files_in(&Path::new(CURRENT).join(directory))
+        .with_context(|| format!("cannot read {CURRENT}/{directory}"))?;
+    let directory = paths::root().join(directory);
+    fs::remove_dir_all(&directory)
+        .and_then(|()| fs::create_dir(&directory))
+        .and_then(|()| {
+            current.iter().try_for_each(|(name, content)| fs::write(directory.join(name), content))
+        })
+        .with_context(|| format!("cannot write {}", directory.display()))
 }
 
-fn files_in(folder: &Path) -> io::Result<BTreeMap<OsString, Vec<u8>>> {
+fn files_in(directory: &Path) -> io::Result<BTreeMap<OsString, Vec<u8>>> {
     let read = |entry: fs::DirEntry| Ok((entry.file_name(), fs::read(entry.path())?));
-    fs::read_dir(folder)?.map(|entry| read(entry?)).collect()
+    fs::read_dir(directory)?.map(|entry| read(entry?)).collect()
 }
 
 #[cfg(test)]
@@ -36,14 +38,14 @@ mod tests {
 
     #[test]
     fn generated_code_is_current() {
-        for folder in FOLDERS {
-            let committed = files_in(&paths::root().join(folder)).unwrap();
-            let current = files_in(&Path::new(CURRENT).join(folder)).unwrap();
+        for directory in FOLDERS {
+            let committed = files_in(&paths::root().join(directory)).unwrap();
+            let current = files_in(&Path::new(CURRENT).join(directory)).unwrap();
             let stale = committed
                 .keys()
                 .chain(current.keys())
                 .find(|name| committed.get(*name) != current.get(*name));
-            assert_eq!(stale, None, "{folder} is out of date: run `cargo xtask protos`");
+            assert_eq!(stale, None, "{directory} is out of date: run `cargo xtask protos`");
         }
     }
 }

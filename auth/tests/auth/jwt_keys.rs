@@ -4,7 +4,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use oxetcd_auth::{Caller, Jwt, JwtError, JwtOptions};
 use std::{fs, process::Command};
 
-/// A folder of key files.
+/// A directory of key files.
 struct Keys(tempfile::TempDir);
 
 impl Keys {

@@ -1,4 +1,4 @@
-//! Folders, and Kubernetes' objects as YAML.
+//! Directories, and Kubernetes' objects as YAML.
 //!
 //! covers: etcdctl ls --consistency --recursive -r --rev --separator
 //! covers: etcdctl get --decode
@@ -94,7 +94,8 @@ fn ls_counts_across_pages_without_reading_large_folders() {
     let store = Store::start(&[]);
     let sizes: BTreeMap<_, _> =
         (0..60).map(|at| (format!("/{at:02}/"), if at == 30 { 5000 } else { at % 13 + 2 })).collect();
-    let keys = sizes.iter().flat_map(|(folder, size)| (0..*size).map(move |at| format!("{folder}{at:0100}")));
+    let keys =
+        sizes.iter().flat_map(|(directory, size)| (0..*size).map(move |at| format!("{directory}{at:0100}")));
     store.file(keys.map(|key| line(key, "")).collect::<String>());
     store.ok("import f");
     let sent = || {
@@ -106,7 +107,7 @@ fn ls_counts_across_pages_without_reading_large_folders() {
     let before = sent();
     assert_eq!(
         store.ok("ls /"),
-        sizes.iter().map(|(folder, size)| format!("{folder}\t{size} keys\n")).collect::<String>()
+        sizes.iter().map(|(directory, size)| format!("{directory}\t{size} keys\n")).collect::<String>()
     );
     let bytes = sent() - before;
     assert_eq!(store.ok("ls / --recursive").lines().count(), sizes.values().sum::<usize>());

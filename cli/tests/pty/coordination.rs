@@ -134,11 +134,11 @@ fn lost_lock_is_reported_at_once_and_the_command_finishes() {
 
 #[test]
 fn lock_and_elect_wait_for_a_member_beyond_the_command_timeout() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
+    let directory = tempfile::tempdir().expect("a folder can be made");
     let address = format!("127.0.0.1:{}", oxetcd_testkit::free_port());
     let open = |words: &[&str]| {
         let args = [&["--command-timeout=1ms", "--endpoints", &address], words].concat();
-        Terminal::run(ETCDCTL, &args, folder.path(), &[])
+        Terminal::run(ETCDCTL, &args, directory.path(), &[])
     };
     let (mut lock, mut elect) = (open(&["lock", "m"]), open(&["elect", "e", "proposal"]));
     assert_eq!(open(&["get", "k"]).wait().code(), Some(1), "other commands give up");

@@ -22,7 +22,7 @@ fn script(shell: &str) -> String {
     String::from_utf8(output.stdout).expect("scripts are text")
 }
 
-/// A shell on a terminal, in a folder of its own.
+/// A shell on a terminal, in a directory of its own.
 fn open(shell: &str, args: &[&str], folder: &TempDir) -> Terminal {
     let home = folder.path().to_str().expect("a path is text");
     let environment =

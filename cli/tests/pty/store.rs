@@ -64,7 +64,7 @@ impl Store {
             .revision
     }
 
-    /// etcdctl with the words of `line`, in the member's folder.
+    /// etcdctl with the words of `line`, in the member's directory.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(ETCDCTL);
         command.args(["--command-timeout=100s", "--endpoints", self.server.endpoint()]).args(line.split(' '));
@@ -95,7 +95,7 @@ impl Store {
         assert!(self.keys("") == before, "{line} changed keys");
     }
 
-    /// Writes the file `f` in the member's folder.
+    /// Writes the file `f` in the member's directory.
     pub(crate) fn file(&self, text: impl AsRef<[u8]>) {
         std::fs::write(self.server.dir.path().join("f"), text).expect("a file");
     }

@@ -37,14 +37,14 @@ impl Terminal {
         Terminal::run(ETCDCTL, &args, server.dir.path(), environment)
     }
 
-    /// Any program, in this folder and with these variables added to its environment. `TERM` is not inherited.
-    pub(crate) fn run(program: &str, args: &[&str], folder: &Path, environment: &[(&str, &str)]) -> Self {
+    /// Any program, in this directory and with these variables added to its environment. `TERM` is not inherited.
+    pub(crate) fn run(program: &str, args: &[&str], directory: &Path, environment: &[(&str, &str)]) -> Self {
         super::signals::restore_interrupt();
         let (pty, pts) = open().expect("a pseudo-terminal can be had");
         pty.resize(Size::new(24, 120)).expect("it can be resized");
         let child = Command::new(program)
             .args(args)
-            .current_dir(folder)
+            .current_dir(directory)
             .env_remove("NO_COLOR")
             .env_remove("TERM")
             .envs(environment.iter().copied())

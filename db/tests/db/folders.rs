@@ -1,4 +1,4 @@
-//! Engines in folders that hold more than their own files.
+//! Engines in directories that hold more than their own files.
 
 use crate::Outcome;
 use oxetcd_db::{Bolt, Db, Engine, storage};
@@ -34,11 +34,11 @@ struct Folder(&'static str, TempDir);
 
 impl Folder {
     fn new(engine: &'static str) -> Outcome<Self> {
-        let folder = Folder(engine, tempfile::tempdir()?);
-        Db::open_dyn(folder.open()?)?.put("key", "old")?;
-        copy(&folder.generation("1"), &folder.generation("old"))?;
-        Db::open_dyn(folder.open()?)?.put("key", "new")?;
-        Ok(folder)
+        let directory = Folder(engine, tempfile::tempdir()?);
+        Db::open_dyn(directory.open()?)?.put("key", "old")?;
+        copy(&directory.generation("1"), &directory.generation("old"))?;
+        Db::open_dyn(directory.open()?)?.put("key", "new")?;
+        Ok(directory)
     }
 
     fn open(&self) -> storage::Result<Arc<dyn Engine>> {
@@ -76,10 +76,10 @@ fn files_of_another_engine_block_creation_but_not_opening() -> Outcome {
 
 #[test]
 fn copies_and_stray_files_are_neither_opened_nor_removed() -> Outcome {
-    for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
+    for directory in [Folder::new("lmdb")?, Folder::new("sled")?] {
         let copies =
-            ["0", "01", "+1", "2", "20260101", "18446744073709551615"].map(|name| folder.generation(name));
-        copies.iter().try_for_each(|path| copy(&folder.generation("old"), path))?;
+            ["0", "01", "+1", "2", "20260101", "18446744073709551615"].map(|name| directory.generation(name));
+        copies.iter().try_for_each(|path| copy(&directory.generation("old"), path))?;
         let files = [
             "db.7",
             "db.7.tmp",
@@ -90,13 +90,13 @@ fn copies_and_stray_files_are_neither_opened_nor_removed() -> Outcome {
             "db.2.tmp/notes",
             "data.8.mdb/notes",
         ]
-        .map(|name| folder.1.path().join(name));
+        .map(|name| directory.1.path().join(name));
         for path in &files {
             fs::create_dir_all(path.parent().unwrap())?;
             fs::write(path, "mine")?;
         }
-        assert!(folder.open()?.defragment().is_err(), "a copy has the next generation's name");
-        assert_eq!(folder.revision()?, 3);
+        assert!(directory.open()?.defragment().is_err(), "a copy has the next generation's name");
+        assert_eq!(directory.revision()?, 3);
         copies.iter().chain(&files).for_each(|path| assert!(path.exists(), "{path:?}"));
     }
     Ok(())
@@ -104,70 +104,70 @@ fn copies_and_stray_files_are_neither_opened_nor_removed() -> Outcome {
 
 #[test]
 fn only_previous_generation_is_removed() -> Outcome {
-    for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
-        let [old, first] = ["old", "1"].map(|name| folder.generation(name));
-        folder.open()?.defragment()?;
+    for directory in [Folder::new("lmdb")?, Folder::new("sled")?] {
+        let [old, first] = ["old", "1"].map(|name| directory.generation(name));
+        directory.open()?.defragment()?;
         copy(&old, &first)?;
         // As after a crash at the end of that defragmentation.
-        storage::generations::mark_replacing(&folder.generation("2"))?;
-        assert!(folder.revision()? == 3 && !first.exists());
+        storage::generations::mark_replacing(&directory.generation("2"))?;
+        assert!(directory.revision()? == 3 && !first.exists());
         copy(&old, &first)?;
-        assert!(folder.revision().is_err(), "the marker counts only once");
-        fs::rename(&first, folder.generation("kept"))?;
-        folder.open()?.defragment()?;
+        assert!(directory.revision().is_err(), "the marker counts only once");
+        fs::rename(&first, directory.generation("kept"))?;
+        directory.open()?.defragment()?;
         copy(&old, &first)?;
-        assert!(folder.revision().unwrap_err().to_string().contains("cannot tell which"));
-        fs::rename(first, folder.generation("20260101"))?;
-        assert_eq!(folder.revision()?, 3);
-        fs::rename(folder.generation("3"), folder.generation("aside"))?;
-        assert_eq!(folder.revision()?, 2, "a backup by itself opens");
+        assert!(directory.revision().unwrap_err().to_string().contains("cannot tell which"));
+        fs::rename(first, directory.generation("20260101"))?;
+        assert_eq!(directory.revision()?, 3);
+        fs::rename(directory.generation("3"), directory.generation("aside"))?;
+        assert_eq!(directory.revision()?, 2, "a backup by itself opens");
     }
     Ok(())
 }
 
 #[test]
 fn a_backup_under_its_original_name_does_not_replace_the_live_database() -> Outcome {
-    for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
-        let [old, first, second, backup] = ["old", "1", "2", "backup"].map(|name| folder.generation(name));
-        folder.open()?.defragment()?;
+    for directory in [Folder::new("lmdb")?, Folder::new("sled")?] {
+        let [old, first, second, backup] = ["old", "1", "2", "backup"].map(|name| directory.generation(name));
+        directory.open()?.defragment()?;
         fs::rename(&second, &backup)?;
         fs::rename(old, first)?;
-        Db::open_dyn(folder.open()?)?.put("key", "live")?;
+        Db::open_dyn(directory.open()?)?.put("key", "live")?;
         fs::rename(&backup, &second)?;
-        assert!(folder.revision().unwrap_err().to_string().contains("cannot tell which"));
+        assert!(directory.revision().unwrap_err().to_string().contains("cannot tell which"));
         fs::rename(second, backup)?;
-        assert_eq!(Db::open_dyn(folder.open()?)?.value("key")?, Some("live".into()));
+        assert_eq!(Db::open_dyn(directory.open()?)?.value("key")?, Some("live".into()));
     }
     Ok(())
 }
 
 #[test]
 fn generations_of_earlier_releases_are_never_removed() -> Outcome {
-    let folder = Folder::new("sled")?;
-    let [old, first, second, dated] = ["old", "1", "2", "20260101"].map(|name| folder.generation(name));
+    let directory = Folder::new("sled")?;
+    let [old, first, second, dated] = ["old", "1", "2", "20260101"].map(|name| directory.generation(name));
     [&old, &first].iter().try_for_each(|path| fs::remove_file(path.join("generation")))?;
     File::open(old.join("journal"))?.set_modified(SystemTime::UNIX_EPOCH)?;
     for name in [&dated, &second] {
         fs::rename(&old, name)?;
-        assert!(folder.revision().unwrap_err().to_string().contains("cannot tell which"));
+        assert!(directory.revision().unwrap_err().to_string().contains("cannot tell which"));
         fs::rename(name, &old)?;
     }
     // As after a crash at the end of a defragmentation.
     fs::rename(&first, &second)?;
     fs::rename(&old, &first)?;
     fs::write(second.join("journal.bak"), "mine")?;
-    assert!(folder.revision()? == 3 && first.exists() && second.join("journal.bak").exists());
+    assert!(directory.revision()? == 3 && first.exists() && second.join("journal.bak").exists());
     Ok(())
 }
 
 #[test]
 fn sled_recovers_from_a_crash_while_a_reader_holds_an_early_generation() -> Outcome {
-    let folder = Folder::new("sled")?;
-    let engine = folder.open()?;
+    let directory = Folder::new("sled")?;
+    let engine = directory.open()?;
     let _reader = engine.checkpoint()?;
     engine.defragment().and_then(|()| engine.defragment())?;
     let crashed = Folder("sled", tempfile::tempdir()?);
-    copy(folder.1.path(), crashed.1.path())?;
+    copy(directory.1.path(), crashed.1.path())?;
     assert!(crashed.revision()? == 3 && !crashed.generation("1").exists());
     Ok(())
 }
@@ -194,12 +194,12 @@ fn no_database_is_created_beside_one_that_cannot_be_read() -> Outcome {
 
 #[test]
 fn a_backup_is_not_opened_in_place_of_a_generation_that_cannot_be_read() -> Outcome {
-    for folder in [Folder::new("lmdb")?, Folder::new("sled")?] {
-        let [old, first, live] = ["old", "1", "5"].map(|name| folder.generation(name));
+    for directory in [Folder::new("lmdb")?, Folder::new("sled")?] {
+        let [old, first, live] = ["old", "1", "5"].map(|name| directory.generation(name));
         fs::remove_file(&first).or_else(|_| fs::remove_dir_all(&first))?;
         fs::rename(old, first)?;
-        make_unreadable(&if folder.0 == "lmdb" { live } else { live.join("generation") })?;
-        assert!(folder.open().is_err(), "{}", folder.0);
+        make_unreadable(&if directory.0 == "lmdb" { live } else { live.join("generation") })?;
+        assert!(directory.open().is_err(), "{}", directory.0);
     }
     Ok(())
 }

@@ -45,9 +45,9 @@ fn run(path: &Path, between: Between) {
 }
 
 fn run_all(between: Between) {
-    let folder = env::var_os("SCRIPTS").unwrap_or_else(|| "tests/scripts".into());
+    let directory = env::var_os("SCRIPTS").unwrap_or_else(|| "tests/scripts".into());
     let mut count = 0;
-    for entry in fs::read_dir(folder).expect("the folder of scripts") {
+    for entry in fs::read_dir(directory).expect("the folder of scripts") {
         let path = entry.expect("the folder of scripts").path();
         run(&path, between);
         count += 1;

@@ -39,7 +39,7 @@ impl AutopilotMetrics {
         for action in ACTIONS {
             actions.with_label_values(&[action]);
         }
-        let help = "1 if autopilot could not replace a member: for want of `peer_auth`, or of a place under `max_learners`.";
+        let help = "1 if autopilot could not replace a member: for lack of `peer_auth`, or of a place under `max_learners`.";
         let blocked = to.gauges("oxetcd_autopilot_blocked", help, &["reason"]);
         let help = "1 while this member waits for a cluster, or as the leader holds a change back; the log says why.";
         AutopilotMetrics {

@@ -66,14 +66,15 @@ async fn cve_2021_28235_no_password_in_log_or_files() {
     assert_eq!(hashes, 3, "two users, one of them twice");
 }
 
-/// All files below a folder: names and contents.
-fn files(folder: &std::path::Path) -> Vec<(String, Vec<u8>)> {
-    let (mut folders, mut found) = (vec![folder.to_owned()], Vec::new());
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path())
+/// All files below a directory: names and contents.
+fn files(directory: &std::path::Path) -> Vec<(String, Vec<u8>)> {
+    let (mut directories, mut found) = (vec![directory.to_owned()], Vec::new());
+    while let Some(directory) = directories.pop() {
+        for entry in
+            std::fs::read_dir(directory).expect("a folder").map(|entry| entry.expect("an entry").path())
         {
             match entry.is_dir() {
-                true => folders.push(entry),
+                true => directories.push(entry),
                 false => found.push((entry.display().to_string(), std::fs::read(&entry).expect("a file"))),
             }
         }

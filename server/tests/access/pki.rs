@@ -1,4 +1,4 @@
-//! Authorities and certificates in a folder that goes with the test.
+//! Authorities and certificates in a directory that goes with the test.
 
 use oxetcd_tls::{Authority, Subject, TlsOptions};
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 /// Serial number of the certificate `revoked`.
 pub const REVOKED: u64 = 0xbad;
 
-/// A folder with `ca.crt`, `other-ca.crt`, `crl.pem`, and certificates of several kinds: `NAME.crt`, `NAME.key`.
+/// A directory with `ca.crt`, `other-ca.crt`, `crl.pem`, and certificates of several kinds: `NAME.crt`, `NAME.key`.
 pub struct Pki {
     pub dir: tempfile::TempDir,
     pub ca: Authority,
@@ -132,7 +132,7 @@ pub fn strs(flags: &[String]) -> Vec<&str> {
     flags.iter().map(String::as_str).collect()
 }
 
-/// A folder below the test's own.
+/// A directory below the test's own.
 pub fn data_dir(pki: &Pki) -> PathBuf {
     let dir: &Path = pki.dir.path();
     dir.join("data")

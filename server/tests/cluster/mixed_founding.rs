@@ -40,8 +40,10 @@ async fn found(programs: [&Path; 3], is_late: bool) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs official releases: cargo xtask mixed --only founding"]
 async fn founders_start_in_every_order_external() {
-    let folders = std::env::var_os("OXETCD_FOUNDERS").expect("OXETCD_FOUNDERS lists the releases' folders");
-    let releases: Vec<PathBuf> = std::env::split_paths(&folders).map(|folder| folder.join("etcd")).collect();
+    let directories =
+        std::env::var_os("OXETCD_FOUNDERS").expect("OXETCD_FOUNDERS lists the releases' folders");
+    let releases: Vec<PathBuf> =
+        std::env::split_paths(&directories).map(|directory| directory.join("etcd")).collect();
     // Bit n says that the nth founder is ours. The short form has one late member of each kind.
     let orders: Vec<(u8, bool)> = match std::env::var_os("OXETCD_ALL_ORDERS") {
         Some(_) => (1..7).flat_map(|order| [(order, false), (order, true)]).collect(),

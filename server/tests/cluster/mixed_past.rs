@@ -1,7 +1,7 @@
 //! Data dirs with a random past, each step of it by the official programs or by ours: all members must hold the keys of a
 //! model, hash alike and raise no alarm.
 //!
-//! `cargo xtask mixed --only past` sets `OXETCD_CURRENT` (the folder of etcd 3.7), `OXETCD_PREVIOUS` (3.6, which then
+//! `cargo xtask mixed --only past` sets `OXETCD_CURRENT` (the directory of etcd 3.7), `OXETCD_PREVIOUS` (3.6, which then
 //! completes downgrades), `OXETCD_SEED` and `OXETCD_PASTS`.
 
 use crate::cluster::{
@@ -48,7 +48,7 @@ fn flags(is_ours: bool) -> [&'static str; 4] {
 }
 
 fn server_in(variable: &str) -> Option<PathBuf> {
-    env::var_os(variable).map(|folder| PathBuf::from(folder).join("etcd"))
+    env::var_os(variable).map(|directory| PathBuf::from(directory).join("etcd"))
 }
 
 impl Past {

@@ -103,16 +103,16 @@ async fn member_survives_repeated_kills_during_snapshot_transfer() {
     assert!(rubbish.is_empty(), "left behind: {rubbish:?}");
 }
 
-/// Files and folders whose names say that they were never finished.
+/// Files and directories whose names say that they were never finished.
 fn temporary_files(dir: &Path) -> Vec<PathBuf> {
     let entries =
         fs::read_dir(dir).expect("a folder can be read").map(|entry| entry.expect("an entry").path());
-    let (folders, files): (Vec<PathBuf>, Vec<PathBuf>) = entries.partition(|path| path.is_dir());
-    let below: Vec<PathBuf> = folders.iter().flat_map(|folder| temporary_files(folder)).collect();
+    let (directories, files): (Vec<PathBuf>, Vec<PathBuf>) = entries.partition(|path| path.is_dir());
+    let below: Vec<PathBuf> = directories.iter().flat_map(|directory| temporary_files(directory)).collect();
     let unfinished =
         |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().contains("tmp"));
     // The WAL's preallocated next segment has a temporary name too.
     let of_the_log = |path: &PathBuf| path.parent().is_some_and(|parent| parent.ends_with("wal"));
-    let all = folders.into_iter().chain(files).filter(|path| unfinished(path) && !of_the_log(path));
+    let all = directories.into_iter().chain(files).filter(|path| unfinished(path) && !of_the_log(path));
     all.chain(below).collect()
 }

@@ -5,9 +5,9 @@ use oxetcd_server::check_config::run;
 use std::{fs, path::PathBuf};
 
 fn files() -> Vec<PathBuf> {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/operator/mistakes");
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/operator/mistakes");
     let mut files: Vec<PathBuf> =
-        fs::read_dir(folder).expect("the folder is there").flatten().map(|entry| entry.path()).collect();
+        fs::read_dir(directory).expect("the folder is there").flatten().map(|entry| entry.path()).collect();
     files.sort();
     files
 }

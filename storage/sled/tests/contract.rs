@@ -136,7 +136,7 @@ fn a_database_of_format_1_gets_a_journal() {
     assert_eq!(open_after_crash(dir.path()).expect("it opens"), model);
 }
 
-/// sled writes until it is closed, and waits for ever if its folder is gone by then.
+/// sled writes until it is closed, and waits for ever if its directory is gone by then.
 #[test]
 fn a_replaced_database_keeps_its_folder_until_sled_has_closed_it() {
     let try_lock = |file: &File| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok();

@@ -65,7 +65,7 @@ rejoin() { replace 2; }
 
 has_refused_twice() { [ "$(grep -rl refused.unlisted-peer n1/var/log/pods | wc -l)" -ge 2 ]; }
 
-# The first node's manifest lists only itself, so without its data it could found an empty cluster.
+# The first node's manifest lists only itself, so without its data it could bootstrap an empty cluster.
 lose_first_disk() {
     node crash 1
     rm -r n1/var/lib/etcd/member

@@ -127,9 +127,9 @@ fn claimed(table: &Table, line: &str) -> Result<BTreeSet<Item>> {
 }
 
 /// Collects the text after `covers:` in the comments under a directory.
-fn covers(folder: &Path) -> Result<Vec<String>> {
+fn covers(directory: &Path) -> Result<Vec<String>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
+    for entry in fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))? {
         let path = entry?.path();
         if path.is_dir() {
             found.extend(covers(&path)?);

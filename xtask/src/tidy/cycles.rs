@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// For each top-level module, those that it uses, each with one file that does so.
 type Graph<'a> = BTreeMap<&'a str, BTreeMap<&'a str, &'a str>>;
 
-/// Checks the crates in `folders`.
-pub(super) fn check(folders: &[&str], sources: &Sources) -> Vec<String> {
+/// Checks the crates in `directories`.
+pub(super) fn check(directories: &[&str], sources: &Sources) -> Vec<String> {
     let mut violations = Vec::new();
-    for folder in folders {
+    for directory in directories {
         for root in ["lib.rs", "main.rs"] {
-            let graph = graph(&format!("{folder}/src/{root}"), sources, &mut violations);
-            violations.extend(cycles(&graph).iter().map(|cycle| describe(folder, cycle, &graph)));
+            let graph = graph(&format!("{directory}/src/{root}"), sources, &mut violations);
+            violations.extend(cycles(&graph).iter().map(|cycle| describe(directory, cycle, &graph)));
         }
     }
     violations
@@ -101,10 +101,10 @@ fn shortest_path<'a>(graph: &Graph<'a>, from: &'a str, to: &str) -> Option<Vec<&
     }
 }
 
-fn describe(folder: &str, cycle: &[&str], graph: &Graph<'_>) -> String {
+fn describe(directory: &str, cycle: &[&str], graph: &Graph<'_>) -> String {
     let edges = cycle.iter().zip(cycle.iter().cycle().skip(1));
     let edges: Vec<_> = edges.map(|(from, to)| format!("{from} -> {to} ({})", graph[from][to])).collect();
-    format!("{folder}: import cycle: {}", edges.join(", "))
+    format!("{directory}: import cycle: {}", edges.join(", "))
 }
 
 #[cfg(test)]

@@ -62,8 +62,9 @@ impl Marks {
 
 /// The marks that the items of `file` inherit from its module and the enclosing ones.
 fn marks_of(file: &str, sources: &Sources) -> Marks {
-    let (folder, name) = file.trim_end_matches(".rs").rsplit_once('/').unwrap_or_default();
-    let parent = if folder.ends_with("/src") { format!("{folder}/lib.rs") } else { format!("{folder}.rs") };
+    let (directory, name) = file.trim_end_matches(".rs").rsplit_once('/').unwrap_or_default();
+    let parent =
+        if directory.ends_with("/src") { format!("{directory}/lib.rs") } else { format!("{directory}.rs") };
     let declaration =
         sources.get(&parent).iter().flat_map(|parent| &parent.syntax.items).find_map(|item| match item {
             Item::Mod(module) if module.ident == name => Some(&module.attrs[..]),

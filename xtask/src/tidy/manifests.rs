@@ -10,7 +10,7 @@ use std::{fs, path::Path};
 pub(crate) struct Crate {
     /// Its directory, relative to the root.
     pub(crate) folder: String,
-    /// Folders of the workspace's crates that it uses, tests included.
+    /// Directories of the workspace's crates that it uses, tests included.
     pub(crate) ours: Vec<String>,
     /// Third-party dependencies, without dev-dependencies.
     pub(crate) others: Vec<String>,

@@ -29,7 +29,7 @@ fn files(root: &Path) -> Result<Vec<String>> {
     let arguments = ["ls-files", "--cached", "--others", "--exclude-standard", "--deduplicate", "--", "*.rs"];
     let text = crate::command::output_of(Command::new("git").args(arguments).current_dir(root))?;
     let written =
-        text.lines().filter(|file| !crate::protos::FOLDERS.iter().any(|folder| is_below(file, folder)));
+        text.lines().filter(|file| !crate::protos::FOLDERS.iter().any(|directory| is_below(file, directory)));
     // A file that was deleted but not yet committed is still listed.
     Ok(written.filter(|file| root.join(file).exists()).map(str::to_owned).collect())
 }
@@ -53,8 +53,8 @@ pub(super) fn parse(files: impl IntoIterator<Item = (String, String)>) -> Result
     files.into_iter().map(parse).collect()
 }
 
-pub(super) fn is_below(file: &str, folder: &str) -> bool {
-    file.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
+pub(super) fn is_below(file: &str, directory: &str) -> bool {
+    file.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/'))
 }
 
 pub(super) fn is_deprecated_layer(file: &str) -> bool {
@@ -63,7 +63,7 @@ pub(super) fn is_deprecated_layer(file: &str) -> bool {
 
 /// The modules that `mod` declarations reach from the crate root `root`, without test modules.
 pub(super) fn modules<'a>(root: &str, sources: &'a Sources) -> Vec<Module<'a>> {
-    let folder = root.rsplit_once('/').map_or("", |(folder, _)| folder);
+    let directory = root.rsplit_once('/').map_or("", |(directory, _)| directory);
     let mut found = Vec::new();
     let mut queue = VecDeque::from_iter(sources.get(root).map(|source| (Vec::new(), source)));
     while let Some((parent, source)) = queue.pop_front() {
@@ -72,7 +72,7 @@ pub(super) fn modules<'a>(root: &str, sources: &'a Sources) -> Vec<Module<'a>> {
             if module.contains(&"tests") {
                 continue;
             }
-            let file = |end: &str| sources.get_key_value(&format!("{folder}/{}{end}", module.join("/")));
+            let file = |end: &str| sources.get_key_value(&format!("{directory}/{}{end}", module.join("/")));
             let file = file(".rs").or_else(|| file("/mod.rs"));
             queue.extend(file.map(|(_, source)| (module.clone(), source)));
             found.push((module, file));

@@ -68,9 +68,9 @@ fn stored_objects_decode_to_kubectl_output() {
 #[test]
 #[ignore = "needs Go: run `cargo xtask kube`"]
 fn the_samples_of_kubernetes_decode_to_their_json_external() {
-    let folder = std::env::var("OXETCD_KUBE_SAMPLES").expect("the folder of the samples");
+    let directory = std::env::var("OXETCD_KUBE_SAMPLES").expect("the folder of the samples");
     let mut count = 0;
-    for path in std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path()) {
+    for path in std::fs::read_dir(directory).expect("a folder").map(|entry| entry.expect("an entry").path()) {
         if path.extension().is_none_or(|extension| extension != "pb") {
             continue;
         }

@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 const KEYS: [&str; 8] = ["rsa1024", "rsa2048", "rsa2560", "rsa8192", "p256", "p384", "p521", "ed25519"];
 const PSS: &str = "-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest";
 
-/// A folder with the keys, `ca.crt` and `leaf.crt`.
+/// A directory with the keys, `ca.crt` and `leaf.crt`.
 struct Pki(tempfile::TempDir);
 
 impl Pki {

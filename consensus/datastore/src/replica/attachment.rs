@@ -9,7 +9,7 @@
 //!
 //! | The peers | The detached leader |
 //! |---|---|
-//! | One is attached. | Hands over to that peer. |
+//! | One is attached. | Transfers the leadership to that peer. |
 //! | None is known to be attached, but one is silent. | Resigns, because the silent peer may be attached. |
 //! | All are detached. | Stays. The fault is the database's, and an election would only interrupt what still works. |
 

@@ -4,11 +4,11 @@
 //! counter 1 data1 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
 //! ```
 //!
-//! Each command gets a line in reply. The program ends with its input, after it has handed over its leadership.
+//! Each command gets a line in reply. The program ends with its input, after it has transferred its leadership.
 //!
 //! At every later start, put `--restart` before the id. A member that has lost its directory then fails instead of starting empty.
 //!
-//! To replace member 1, start a member with a new id. Every command line keeps the founders' addresses, and from now on adds that
+//! To replace member 1, start a member with a new id. Every command line keeps the initial members' addresses, and from now on adds that
 //! of the new member:
 //!
 //! ```sh

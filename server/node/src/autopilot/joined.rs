@@ -34,7 +34,7 @@ pub(crate) async fn joined(
     }
     if cluster.members().len() > 1 && initial_members(config).is_ok_and(|all| all == [&*config.member.name]) {
         tracing::warn!(
-            "this member is its own only founder, and could found a second cluster if it lost its data: list the other \
+            "this member is the only initial member that it lists, and could bootstrap a second cluster if it lost its data: list the other \
              members in --initial-cluster, and set --initial-cluster-state=existing"
         );
     }

@@ -171,9 +171,12 @@ impl WaitingRoom {
         }
         self.files.save(&record)?;
         match record.seat.is_some_and(|seat| seat.is_founder) {
-            true => {
-                record_action(&self.metrics, "found", own.id, "this member is a founder of a new cluster")
-            }
+            true => record_action(
+                &self.metrics,
+                "found",
+                own.id,
+                "this member is an initial member of a new cluster",
+            ),
             false => record_action(&self.metrics, "join", own.id, "the cluster lists this member"),
         }
         Ok(())

@@ -79,7 +79,7 @@ pub enum MembershipError {
     Replaced { id: u64 },
     #[error(
         "member {id:x} has lost acknowledged log entries, so it must not vote: its data dir lists no other voter, but another \
-         member of its cluster has addressed it. If you have restored it, stop all old members, and start it again. To found a \
+         member of its cluster has addressed it. If you have restored it, stop all old members, and start it again. To bootstrap a \
          new cluster instead, stop all old members and delete {}, or use a new data dir and another --initial-cluster-token. \
          Otherwise replace it. {}",
         marker_path(Marker::UnlistedPeer), replace_member(*id)
@@ -115,7 +115,7 @@ pub enum DataLoss {
     )]
     Truncated { last: u64, acknowledged: u64, leader: u64 },
     #[error(
-        "an earlier start has learned that it has served clients before, and now no peer answers (to found a new, empty cluster, \
+        "an earlier start has learned that it has served clients before, and now no peer answers (to bootstrap a new, empty cluster, \
          delete {})",
         marker_path(Marker::Wiped)
     )]

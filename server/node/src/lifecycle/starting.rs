@@ -65,7 +65,7 @@ impl PreparedNode {
         self.waiting_room.clone()
     }
 
-    /// Waits until autopilot has founded or joined a cluster, if it must. If the data directory changes meanwhile, there may be
+    /// Waits until autopilot has bootstrapped or joined a cluster, if it must. If the data directory changes meanwhile, there may be
     /// another [`PreparedNode::waiting_room`] afterwards.
     ///
     /// # Errors

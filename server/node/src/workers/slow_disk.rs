@@ -113,7 +113,7 @@ impl LeadershipTransfer {
     }
 
     pub(super) async fn transfer_to(&self, to: u64, reason: &str) {
-        tracing::warn!(to = format!("{to:x}"), reason, "handing over the leadership because of a slow disk");
+        tracing::warn!(to = format!("{to:x}"), reason, "transferring the leadership because of a slow disk");
         if let Err(error) = transfer(&self.log, to, self.log.limits().request_timeout).await {
             return tracing::warn!(%error, "leadership transfer failed");
         }

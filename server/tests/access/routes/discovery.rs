@@ -11,7 +11,7 @@ use super::{
 use crate::support::Server;
 use std::{collections::BTreeSet, path::Path};
 
-/// Source folders, and the paths below which their routers match strings.
+/// Source directories, and the paths below which their routers match strings.
 const SOURCES: [(&str, &[&str]); 7] = [
     ("server/src/http", &["/", "/livez/", "/readyz/"]),
     ("server/src", &[]),

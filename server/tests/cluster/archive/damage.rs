@@ -118,14 +118,14 @@ async fn a_deleted_base_shows_in_the_metrics_of_an_idle_member_and_is_replaced()
 #[tokio::test]
 #[ignore = "full tier"]
 async fn emptied_objects_count_as_lost_also_if_the_member_was_stopped_meanwhile() {
-    for (folder, is_stopped) in [("/base/", false), ("/log/", false), ("/base/", true)] {
+    for (directory, is_stopped) in [("/base/", false), ("/log/", false), ("/base/", true)] {
         let archive = Archive::new();
         let mut server = archive.start("data", &[]);
         until("the base is archived", || metric(&server, AGE) == 0.0).await;
         put(&server.url(), "2").await;
         until("all is archived", || metric(&server, AGE) == 0.0).await;
         let empty =
-            || fs::write(archive.path("objects").join(&archive.objects(folder)[0]), "").expect("emptied");
+            || fs::write(archive.path("objects").join(&archive.objects(directory)[0]), "").expect("emptied");
         if is_stopped {
             stop(server);
             empty();

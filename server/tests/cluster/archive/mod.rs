@@ -37,7 +37,7 @@ use tempfile::TempDir;
 const AGE: &str = "oxetcd_archive_age_seconds";
 const FAILURES: &str = "oxetcd_archive_failures_total";
 
-/// A test's archive, and a folder for its files.
+/// A test's archive, and a directory for its files.
 struct Archive {
     dir: TempDir,
     url: String,
@@ -45,7 +45,7 @@ struct Archive {
 }
 
 impl Archive {
-    /// An archive in a folder. Members reach it by a symbolic link, which [`Archive::set_available`] can break.
+    /// An archive in a directory. Members reach it by a symbolic link, which [`Archive::set_available`] can break.
     fn new() -> Archive {
         let dir = TempDir::with_prefix("oxetcd-archive-").expect("a folder");
         let url = format!("file://{}", dir.path().join("objects").display());
@@ -133,7 +133,7 @@ impl Archive {
         Ok(String::from_utf8_lossy(&kvs[0].value).into_owned())
     }
 
-    /// The names of the objects in a folder that contain `part`, sorted.
+    /// The names of the objects in a directory that contain `part`, sorted.
     fn objects(&self, part: &str) -> Vec<String> {
         let root = self.path("objects");
         let name = |path: PathBuf| path.strip_prefix(&root).expect("below it").display().to_string();
@@ -144,8 +144,8 @@ impl Archive {
     }
 }
 
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 

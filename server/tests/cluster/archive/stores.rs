@@ -62,8 +62,8 @@ impl Bucket {
         let (mut text, now) = (String::new(), jiff::Timestamp::now());
         for (count, (name, content)) in found.enumerate() {
             if query.contains_key("delimiter") {
-                let folder = name[prefix.len()..].split('/').next().unwrap_or_default();
-                text += &format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>");
+                let directory = name[prefix.len()..].split('/').next().unwrap_or_default();
+                text += &format!("<CommonPrefixes><Prefix>{prefix}{directory}/</Prefix></CommonPrefixes>");
             } else if count == PAGE {
                 text += &format!(
                     "<NextContinuationToken>{}</NextContinuationToken>",

@@ -42,12 +42,12 @@ pub(super) async fn the_quota_fills(program: &Path, metric: &str) {
     report.assert_shows("quota", "critical", "m0 uses ");
     assert_eq!(report.lines("quota", "remedy").contains(" defrag "), !metric.contains("in_use"));
     let (remedy, files) = (report.lines("quota", "remedy"), TempDir::new().expect("a folder"));
-    let folder = files.path().display();
-    shell(&format!("cd '{folder}'\n{remedy}")).await;
+    let directory = files.path().display();
+    shell(&format!("cd '{directory}'\n{remedy}")).await;
     doctor.after(&["quota"]).finds(&[]).await;
     let saved = fs::read_dir(files.path()).expect("listed").flatten().next().expect("a snapshot").path();
     let history = fs::read(&saved).expect("read");
-    shell(&format!("cd '{folder}'; set +e\n{remedy}true")).await;
+    shell(&format!("cd '{directory}'; set +e\n{remedy}true")).await;
     assert!(fs::read(&saved).expect("read") == history, "a second paste has replaced the history");
 
     let value = "v".repeat(100_000);

@@ -9,7 +9,7 @@ use oxetcd_grpc::etcdserverpb::lease_client::LeaseClient;
 use oxetcd_testkit::http::http;
 use std::iter::repeat_n;
 
-const HANDOVER: &str = "handing over the leadership because of a slow disk";
+const HANDOVER: &str = "transferring the leadership because of a slow disk";
 /// These take at least nine seconds on a slow disk, and a hand-over is due after six.
 const PUTS: usize = 18;
 

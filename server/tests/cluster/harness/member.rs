@@ -46,7 +46,7 @@ impl DerefMut for Member {
 }
 
 impl Member {
-    /// A member that has never run, with a folder of its own below `dir`.
+    /// A member that has never run, with a directory of its own below `dir`.
     pub(crate) async fn new(index: Index, dir: &Path, program: &Path, network: &Network) -> Member {
         let proxy = Proxy::start(index, network.clone()).await;
         let mut inner = oxetcd_testkit::Member::new(program, &format!("m{index}"), dir);

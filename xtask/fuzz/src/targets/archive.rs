@@ -1,4 +1,4 @@
-//! An archive in a folder, which is listed, verified and restored.
+//! An archive in a directory, which is listed, verified and restored.
 //!
 //! The input is its objects, each a name, a line end, the content and [`END`]. A name lacks its checksum, which is computed here.
 //! Content is compressed here too, unless it is already.
@@ -55,7 +55,7 @@ fn unpack(mut input: &[u8], dir: &Path) {
         let name = parts.next().and_then(|name| str::from_utf8(name).ok());
         // The name must stay inside `dir`.
         let name = name.filter(|name| name.starts_with('v') && !name.contains('.'));
-        let (Some((folder, stem)), Some(content)) =
+        let (Some((directory, stem)), Some(content)) =
             (name.and_then(|name| name.rsplit_once('/')), parts.next())
         else {
             continue;
@@ -67,9 +67,9 @@ fn unpack(mut input: &[u8], dir: &Path) {
         let sha = digest(&SHA256, &[stem.as_bytes(), &stored].concat());
         let sum =
             sums.entry(stem).or_insert(u128::from_be_bytes(*sha.as_ref().first_chunk().expect("32 bytes")));
-        let folder = dir.join(folder);
+        let directory = dir.join(directory);
         // The file system refuses some names.
-        let _ = fs::create_dir_all(&folder)
-            .and_then(|()| fs::write(folder.join(format!("{stem}-{sum:032x}.zst")), stored));
+        let _ = fs::create_dir_all(&directory)
+            .and_then(|()| fs::write(directory.join(format!("{stem}-{sum:032x}.zst")), stored));
     }
 }

@@ -64,9 +64,9 @@ impl Releases {
     }
 
     /// Adds those of 3.4, a late 3.5 and 3.6 that have a directory.
-    pub(crate) fn with(mut self, folders: [Option<PathBuf>; 3]) -> Self {
-        let releases = [Release::V34, Release::Late35, Release::V36].into_iter().zip(folders);
-        self.0.extend(releases.filter_map(|(release, folder)| Some((release, folder?.join("etcd")))));
+    pub(crate) fn with(mut self, directories: [Option<PathBuf>; 3]) -> Self {
+        let releases = [Release::V34, Release::Late35, Release::V36].into_iter().zip(directories);
+        self.0.extend(releases.filter_map(|(release, directory)| Some((release, directory?.join("etcd")))));
         self
     }
 

@@ -122,8 +122,9 @@ mod tests {
         const LARGEST_BYTES: usize = 1 << 20;
         let record = |number: u8| vec![number; [0, 1, 1000, LARGEST_BYTES][usize::from(number % 4)]];
         let dir = tempfile::tempdir().unwrap();
-        for (folder, max_file_bytes) in [("", FILE_BYTES), ("", 2 << 20), ("", 0), ("missing", FILE_BYTES)] {
-            let backlog = Backlog::new(dir.path().join(folder));
+        for (directory, max_file_bytes) in [("", FILE_BYTES), ("", 2 << 20), ("", 0), ("missing", FILE_BYTES)]
+        {
+            let backlog = Backlog::new(dir.path().join(directory));
             backlog.records.borrow_mut().max_file_bytes = max_file_bytes;
             let produce = async {
                 for number in 0..80 {
@@ -149,7 +150,7 @@ mod tests {
                 assert_eq!(backlog.pop().await.unwrap(), None);
             };
             tokio::join!(produce, consume);
-            let has_room = folder.is_empty() && max_file_bytes == FILE_BYTES;
+            let has_room = directory.is_empty() && max_file_bytes == FILE_BYTES;
             assert_eq!(backlog.records.borrow().has_warned, !has_room);
         }
     }
