@@ -256,7 +256,8 @@ fn healthy(cluster: &ClusterView, members: &[Member]) -> usize {
 
 fn may_add(cluster: &ClusterView, is_learner: bool) -> Result<(), Error> {
     let voters = voters(cluster);
-    let (started, after) = (started(&voters), voters.len() + 1);
+    let started = started(&voters);
+    let after = voters.len() + 1;
     // A single member may always add a second: that is how a cluster is rebuilt after quorum loss.
     let alone = started == 1 && after == 2;
     if !is_learner && !alone && started < quorum(after) {
@@ -281,7 +282,7 @@ fn may_remove(cluster: &ClusterView, id: u64) -> Result<(), Error> {
     if id != cluster.member_id() && cluster.connected_since(id).is_none() {
         return Ok(());
     }
-    if healthy(cluster, &voters) - 1 < quorum(voters.len() - 1) {
+    if healthy(cluster, &voters).saturating_sub(1) < quorum(voters.len().saturating_sub(1)) {
         return refused("removing a member", Error::Unhealthy);
     }
     Ok(())
