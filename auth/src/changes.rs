@@ -244,7 +244,8 @@ impl AuthEditor<'_> {
             return Err(AuthError::InvalidManagement);
         }
         self.auth.change(self.storage, |state, storage| {
-            let (name, role) = (role, state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?);
+            let name = role;
+            let role = state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
             state.rights.role_changed(name);
             let has = &mut role.key_permission;
             let at = has.partition_point(|has| has.key < permission.key);
@@ -266,7 +267,8 @@ impl AuthEditor<'_> {
     /// When there is no such role, or it has no such permission.
     pub fn revoke_permission(&mut self, role: &str, key: &[u8], range_end: &[u8]) -> Result {
         self.auth.change(self.storage, |state, storage| {
-            let (name, role) = (role, state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?);
+            let name = role;
+            let role = state.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
             let before = role.key_permission.len();
             role.key_permission.retain(|has| has.key != key || has.range_end != range_end);
             if role.key_permission.len() == before {

@@ -49,7 +49,9 @@ impl RightsIndex {
         let mut index = RightsIndex { revision, ..RightsIndex::default() };
         for (name, user) in users {
             index.add_user(name);
-            user.roles.iter().for_each(|role| index.grant_role(name, role));
+            for role in &user.roles {
+                index.grant_role(name, role);
+            }
         }
         index
     }
@@ -79,7 +81,9 @@ impl RightsIndex {
     }
 
     pub(crate) fn remove_user(&mut self, name: &str, roles: &[String]) {
-        roles.iter().for_each(|role| self.revoke_role(name, role));
+        for role in roles {
+            self.revoke_role(name, role);
+        }
         self.by_user.remove(name);
     }
 

@@ -70,7 +70,9 @@ fn arguments_address() -> Option<u64> {
 /// The byte ranges of the passwords in `line`, a list of NUL-terminated arguments.
 fn ranges(line: &[u8]) -> Vec<Range<usize>> {
     let mut found = Vec::new();
-    let (mut start, mut before, mut words): (usize, &[u8], Vec<&[u8]>) = (0, b"", Vec::new());
+    let mut start: usize = 0;
+    let mut before: &[u8] = b"";
+    let mut words: Vec<&[u8]> = Vec::new();
     for argument in line.split(|byte| *byte == 0) {
         let end = start + argument.len();
         let equals = argument.iter().position(|byte| *byte == b'=');

@@ -94,7 +94,8 @@ impl Client {
             self.pick().await?;
             self.inner.pending_watches.wait_until_confirmed().await;
         }
-        let (mut pause, mut renewals) = (FIRST_PAUSE, 0);
+        let mut pause = FIRST_PAUSE;
+        let mut renewals = 0;
         loop {
             let started = Instant::now();
             let add_metadata = |message: &mut Request<Q>| self.add_metadata(message);
@@ -130,7 +131,8 @@ impl Client {
         F: Fn(Channel, Request<Q>) -> Fut,
         Fut: Future<Output = Result<Response<A>, Status>>,
     {
-        let (mut pause, mut attempt) = (FIRST_PAUSE, 0);
+        let mut pause = FIRST_PAUSE;
+        let mut attempt = 0;
         let mut learners = Excluded::default();
         let mut learner_error = None;
         let mut refusals = Refusals::default();

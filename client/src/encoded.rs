@@ -53,7 +53,8 @@ impl Client {
             let uri =
                 PathAndQuery::try_from(path).map_err(|error| Status::invalid_argument(error.to_string()))?;
             self.check_size(path, request.0.wire_bytes())?;
-            let (uri, limit) = (&uri, self.inner.config.max_receive_bytes);
+            let uri = &uri;
+            let limit = self.inner.config.max_receive_bytes;
             let limit = limit.min(self.options.max_receive_bytes.unwrap_or(limit));
             self.unary(path, retry, request, |channel, request| async move {
                 let mut grpc = Grpc::new(channel).max_decoding_message_size(limit);

@@ -31,7 +31,8 @@ impl Client {
     /// When the member cannot be reached, or does not speak HTTP there.
     pub async fn http_get(&self, endpoint: &str, path: &str) -> io::Result<Bytes> {
         let request = || Request::get(path).body(Bytes::new()).map_err(failed);
-        let (endpoint, tls) = (Endpoint::parse(endpoint), self.inner.config.tls.as_ref());
+        let endpoint = Endpoint::parse(endpoint);
+        let tls = self.inner.config.tls.as_ref();
         let response = match http_exchange(&endpoint, tls, request()?).await {
             Err(error) if endpoint.is_encrypted(tls.is_some()) => {
                 exchange(&endpoint, tls, request()?, false).await.map_err(|_| error)

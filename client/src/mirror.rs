@@ -48,7 +48,8 @@ impl Syncer {
         prefix: impl Into<Bytes>,
         mut revision: i64,
     ) -> Result<Self, Error> {
-        let (keys, prefix) = (keys.into(), prefix.into());
+        let keys = keys.into();
+        let prefix = prefix.into();
         let all = RangeRequest::prefix(prefix.clone());
         if revision <= 0 {
             // A key within the prefix: the user may lack permission for others.

@@ -103,7 +103,9 @@ impl Registry {
     async fn read(&self) -> Result<(Instances, i64), Error> {
         let found = self.keys.range(RangeRequest { serializable: true, ..RangeRequest::prefix("") }).await?;
         let mut instances = Instances::new();
-        found.kvs.iter().for_each(|kv| apply(&mut instances, EventType::Put, kv));
+        for kv in &found.kvs {
+            apply(&mut instances, EventType::Put, kv);
+        }
         Ok((instances, found.header.unwrap_or_default().revision))
     }
 }
@@ -128,7 +130,9 @@ impl Follower {
                 Some(update) => {
                     update.error.map_or(Ok(()), Err)?;
                     for event in &update.response.events {
-                        event.kv.iter().for_each(|kv| apply(&mut self.instances, event.r#type(), kv));
+                        if let Some(kv) = &event.kv {
+                            apply(&mut self.instances, event.r#type(), kv);
+                        }
                     }
                     if !update.response.events.is_empty() {
                         return Ok(&self.instances);

@@ -43,7 +43,8 @@ pub async fn kv(store: &impl Kv) {
 /// # Panics
 /// When the store breaks a rule.
 pub async fn leases(store: &impl Leases) {
-    let (key, other) = ("contract/leased", "contract/unleased");
+    let key = "contract/leased";
+    let other = "contract/unleased";
     let lease = store.grant(60).await.expect("grant");
     assert!(store.keep_alive(lease).next().await.is_some(), "a live lease is renewed");
     let put = PutRequest::new(key, "").with_lease(lease);
@@ -98,7 +99,8 @@ async fn revisions(store: &impl Kv) {
 }
 
 async fn ranges(store: &impl Kv) {
-    let (queue, mut created) = (ops::queue(b"contract/line"), Vec::new());
+    let queue = ops::queue(b"contract/line");
+    let mut created = Vec::new();
     for name in ["/b", "/a", "/c", "0", "/b"] {
         created.push(write(store, PutRequest::new(format!("contract/line{name}"), name)).await);
     }
@@ -179,7 +181,8 @@ async fn watches(store: &impl Kv) {
         [(EventType::Put, start_revision), (EventType::Delete, deleted), (EventType::Put, last)]
     };
     let reader = async {
-        let (mut seen, mut kv) = (Vec::new(), KeyValue::default());
+        let mut seen = Vec::new();
+        let mut kv = KeyValue::default();
         while kv.value != "last" && seen.len() < 3 {
             for event in watch.next().await.expect("a watch stays open").expect("watch").events {
                 kv = event.kv.clone().unwrap_or_default();

@@ -41,7 +41,8 @@ impl<K: Kv> Election<K> {
     pub async fn campaign(&mut self, value: impl Into<Bytes>) -> Result<(), Error<K::Error>> {
         let queue_key = self.session.queue_key(&self.queue);
         let joined = Claim::join(queue_key, &self.queue, Some(value.into())).await?;
-        let (key, rev) = (joined.claim.key().clone(), joined.claim.revision());
+        let key = joined.claim.key().clone();
+        let rev = joined.claim.revision();
         // A new key proves that the key of an earlier leadership was deleted, so that leadership is lost.
         self.leading.take_if(|leader| leader.rev != rev);
         if !joined.is_first {
@@ -52,7 +53,8 @@ impl<K: Kv> Election<K> {
             return Err(Error::SessionExpired);
         }
         joined.claim.keep();
-        let (name, lease) = (self.name.clone(), self.session.lease());
+        let name = self.name.clone();
+        let lease = self.session.lease();
         (self.leading, self.header) = (Some(LeaderKey { name, key, rev, lease }), Some(joined.header));
         Ok(())
     }

@@ -77,7 +77,8 @@ impl<K: Kv> Mutex<K> {
             self.held = None;
             return Err(Error::SessionExpired);
         }
-        let (key, revision) = (claim.key().clone(), claim.revision());
+        let key = claim.key().clone();
+        let revision = claim.revision();
         claim.keep();
         self.held = Some(Held { key, revision, header, released: false });
         Ok(())

@@ -216,7 +216,8 @@ mod tests {
 
     /// Two claims give up: one created the key at revision 3, one touched it at 5, and their responses arrive in reverse.
     fn to_delete(before_second: i64) -> Option<KeyRevision> {
-        let (ownership, key) = (Ownership::default(), Bytes::from("lock/1"));
+        let ownership = Ownership::default();
+        let key = Bytes::from("lock/1");
         ownership.begin_claim(&key);
         ownership.begin_claim(&key);
         ownership.record_claim(
@@ -237,7 +238,8 @@ mod tests {
 
     #[test]
     fn a_late_response_about_a_deleted_key_does_not_protect_its_successor() {
-        let (ownership, key) = (Ownership::default(), Bytes::from("lock/1"));
+        let ownership = Ownership::default();
+        let key = Bytes::from("lock/1");
         let successor = KeyRevision { created: 7, modified: 7 };
         ownership.begin_claim(&key);
         ownership.begin_claim(&key);

@@ -142,7 +142,9 @@ impl Committed {
         match found {
             Ok(found) => Ok(found.map(|(batches, next)| {
                 let wanted = batches.into_iter().take_while(|batch| batch.revision <= to_rev);
-                wanted.flat_map(|batch| batch.events).for_each(visit);
+                for event in wanted.flat_map(|batch| batch.events) {
+                    visit(event);
+                }
                 next.min(to_rev + 1)
             })),
             Err(Error::Compacted) => Err(HistoryError::Compacted(compacted)),
@@ -214,7 +216,8 @@ mod tests {
     impl Subject for Committed {
         fn write(&self, changes: &[Change]) {
             let write = |store: &Store| {
-                let (step, mut leases) = (store.buffer().begin(), NoLeases);
+                let step = store.buffer().begin();
+                let mut leases = NoLeases;
                 let mut txn = store.begin(&step, &mut leases);
                 for (key, value) in changes {
                     match value {

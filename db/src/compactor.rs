@@ -42,7 +42,9 @@ impl Compactor {
     pub(crate) fn new(retention: Retention, interrupted: Option<Compaction>) -> Self {
         let mut compactor =
             Compactor { retention, scheduled: VecDeque::new(), added_records: 0, owed_work: 0 };
-        interrupted.into_iter().for_each(|compaction| compactor.push(compaction));
+        if let Some(compaction) = interrupted {
+            compactor.push(compaction);
+        }
         compactor
     }
 

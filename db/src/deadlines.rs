@@ -46,7 +46,9 @@ impl Deadlines {
         // Discard lease checkpoints written by an etcd member: `Db`'s renewals do not clear them, so they may be stale.
         book.clear_checkpoints_in(&mut NoStore);
         book.promote(0, 0);
-        remaining_ms.iter().for_each(|(id, remaining_ms)| book.resume(0, *id, *remaining_ms));
+        for (id, remaining_ms) in remaining_ms {
+            book.resume(0, *id, *remaining_ms);
+        }
         Deadlines {
             committed,
             book: Mutex::new(book),

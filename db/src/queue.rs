@@ -135,7 +135,9 @@ impl Queue {
         _ = self.committed.stop_on_panic::<()>(|| {
             loop {
                 self.wait_for_group()?;
-                self.commit_group()?.into_iter().for_each(|reply| reply());
+                for reply in self.commit_group()? {
+                    reply();
+                }
             }
         });
         // Dropped outside the lock, because that wakes their callers.

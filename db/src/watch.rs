@@ -90,11 +90,14 @@ impl Iterator for Watch {
 
 /// Creates a watcher. Its stream ends after an error, or after the response that reports a compaction.
 pub(crate) fn responses(shared: &Shared, request: &WatchCreateRequest) -> Result<Responses> {
-    let (committed, queue) = (shared.committed.clone(), Arc::new(ReplyQueue::new(QueueLimit::default())));
+    let committed = shared.committed.clone();
+    let queue = Arc::new(ReplyQueue::new(QueueLimit::default()));
     committed.check()?;
     let watcher = shared.hub.open(queue.clone());
     watcher.create_watcher(request).ok_or(Error::InvalidWatch)?;
-    let (mut stopped, mut taken, mut has_ended) = (committed.stopped(), Vec::new(), false);
+    let mut stopped = committed.stopped();
+    let mut taken = Vec::new();
+    let mut has_ended = false;
     let mut unread: Option<Parts> = None;
     let next = move |context: &mut std::task::Context<'_>| {
         while !has_ended {
@@ -144,7 +147,8 @@ fn response_of(reply: WatchReply, committed: &Committed) -> Result<Option<WatchR
         ReplyBody::Events(events) => {
             for (event, previous) in events.iter() {
                 let kind = if event.kind == EventKind::Put { EventType::Put } else { EventType::Delete };
-                let (kv, prev_kv) = (Some(decode(&event.kv)?), previous.map(decode).transpose()?);
+                let kv = Some(decode(&event.kv)?);
+                let prev_kv = previous.map(decode).transpose()?;
                 response.events.push(Event { r#type: kind.into(), kv, prev_kv });
             }
         }

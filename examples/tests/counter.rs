@@ -81,7 +81,9 @@ impl Cluster {
     fn kill(&mut self, id: u64) {
         self.running.remove(&id);
         // Another test may get its port.
-        self.running.values_mut().for_each(|other| _ = other.ask(&format!("peer {id} {NO_PORT}")));
+        for other in self.running.values_mut() {
+            _ = other.ask(&format!("peer {id} {NO_PORT}"));
+        }
     }
 
     fn number(&mut self, id: u64, command: &str) -> Option<u64> {
@@ -106,15 +108,21 @@ impl Cluster {
 fn the_counter_survives_kills_and_catches_up_by_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::default();
-    (1..=3).for_each(|id| cluster.start(dir.path(), id));
-    (1..=3).for_each(|id| cluster.check(id, "add 1", 1));
+    for id in 1..=3 {
+        cluster.start(dir.path(), id);
+    }
+    for id in 1..=3 {
+        cluster.check(id, "add 1", 1);
+    }
 
     // Should an election be running, any member will do.
     let leader = cluster.number(3, "leader").unwrap().max(1);
     cluster.kill(leader);
     let survivor = leader % 3 + 1;
     cluster.check(survivor, "get", 0);
-    (0..45).for_each(|_| cluster.check(survivor, "add 1", 1));
+    for _ in 0..45 {
+        cluster.check(survivor, "add 1", 1);
+    }
     let mut restarted = Process::start(dir.path(), leader);
     let own_restores = restarted.ask("restores").parse().unwrap();
     cluster.connect(leader, restarted);
@@ -123,8 +131,12 @@ fn the_counter_survives_kills_and_catches_up_by_a_snapshot() {
 
     cluster.check(leader, "add 1", 1);
     cluster.running.clear();
-    (1..=3).for_each(|id| cluster.start(dir.path(), id));
-    (1..=3).for_each(|id| cluster.check(id, "get", 0));
+    for id in 1..=3 {
+        cluster.start(dir.path(), id);
+    }
+    for id in 1..=3 {
+        cluster.check(id, "get", 0);
+    }
 }
 
 #[test]
@@ -203,7 +215,9 @@ impl LoadedCluster {
 
     fn kill(&mut self, id: u64) {
         self.running.remove(&id);
-        self.running.keys().for_each(|other| _ = self.ask(*other, &format!("peer {id} {NO_PORT}")));
+        for other in self.running.keys() {
+            _ = self.ask(*other, &format!("peer {id} {NO_PORT}"));
+        }
     }
 
     /// Kills and restarts the leader that `asked` knows, or else `asked` itself.
@@ -234,7 +248,9 @@ fn all_members_are_replaced_under_load_and_kills() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let mut cluster = LoadedCluster::default();
-    (1..=3).for_each(|id| cluster.start(dir, id));
+    for id in 1..=3 {
+        cluster.start(dir, id);
+    }
     for (old, new) in [(1, 4), (2, 5), (3, 6)] {
         let asked = old + 1;
         cluster.change(asked, &format!("learner {new}"));
@@ -251,15 +267,21 @@ fn all_members_are_replaced_under_load_and_kills() {
     }
     assert_eq!(cluster.running[&3].replies.recv_timeout(PATIENCE), Err(mpsc::RecvTimeoutError::Disconnected));
     cluster.running.clear();
-    cluster.clients.into_iter().for_each(|client| client.join().unwrap());
+    for client in cluster.clients {
+        client.join().unwrap();
+    }
 
     let Ledger { sent, mut totals } = std::mem::take(&mut *cluster.ledger.lock().unwrap());
     println!("{} of {sent} additions were acknowledged", totals.len());
     totals.sort_unstable();
     assert_eq!(totals.windows(2).find(|pair| pair[0] == pair[1]), None);
     let mut cluster = Cluster { seen: *totals.last().unwrap(), sent, ..Cluster::default() };
-    (4..=6).for_each(|id| cluster.start(dir, id));
-    (4..=6).for_each(|id| cluster.check(id, "get", 0));
+    for id in 4..=6 {
+        cluster.start(dir, id);
+    }
+    for id in 4..=6 {
+        cluster.check(id, "get", 0);
+    }
     for process in cluster.running.values_mut() {
         assert!(process.ask("members").starts_with("voters {4, 5, 6}, learners {},"));
     }

@@ -51,7 +51,9 @@ fn million(criterion: &mut Criterion) {
                     break;
                 }
                 let step = buffer.begin();
-                over.iter().for_each(|id| _ = black_box(book.revoke(&step, *id)));
+                for id in &over {
+                    _ = black_box(book.revoke(&step, *id));
+                }
             }
             assert!(book.is_empty());
             (buffer, book)

@@ -85,7 +85,8 @@ impl LeaseBook {
         for StoredLease { id, ttl_s, remaining_s } in stored {
             leases.insert(id, Lease::new(ttl_s.max(config.min_ttl_s).max(1), remaining_s));
         }
-        let (expiry, checkpoints) = (Schedule::default(), Schedule::default());
+        let expiry = Schedule::default();
+        let checkpoints = Schedule::default();
         LeaseBook { config, leases, primary: false, expiry, checkpoints, attached: Attached::default() }
     }
 

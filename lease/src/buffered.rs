@@ -35,7 +35,8 @@ impl LeaseBook {
     /// # Errors
     /// When the table cannot be read, or holds an invalid record.
     pub fn open(buffer: &Buffer, config: LeaseConfig) -> oxetcd_storage::Result<Self> {
-        let (mut leases, mut damaged) = (Vec::new(), None);
+        let mut leases = Vec::new();
+        let mut damaged = None;
         buffer.scan(Table::Lease, &[], None, &mut |key, value| match read(key, value) {
             Some(lease) => {
                 leases.push(lease);

@@ -91,7 +91,8 @@ impl LeaseBook {
             // The revocation may already be in the log, so a renewal could not keep its promise.
             return Err(LeaseError::Expired);
         }
-        let (ttl_s, ttl_ms) = (lease.ttl_s, lease.ttl_ms());
+        let ttl_s = lease.ttl_s;
+        let ttl_ms = lease.ttl_ms();
         // A checkpoint that is still in flight counts too: it may commit after this renewal, and would then
         // shorten the lease under the next primary.
         let clear_checkpoint = lease.remaining_s != 0 || lease.checkpoint_requested_ms != 0;

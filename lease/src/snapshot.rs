@@ -20,7 +20,8 @@ pub struct LeaseSnapshot {
 impl LeaseSnapshot {
     /// All leases, ordered by deadline and then by id. `pause` is called between batches.
     pub fn ids(&self, pause: &dyn Fn()) -> Vec<LeaseId> {
-        let (mut step, mut order) = (batched(pause), Vec::with_capacity(self.leases.len()));
+        let mut step = batched(pause);
+        let mut order = Vec::with_capacity(self.leases.len());
         order.extend(self.leases.iter().map(|(id, lease)| (lease.deadline_ms, *id)).inspect(|_| step()));
         order.sort_unstable_by(|a, b| {
             step();
@@ -71,11 +72,13 @@ impl LeaseKeys {
 
 /// Sorts by one digit at a time. Each key is read once per digit, where every comparison of whole keys would miss the cache.
 pub(crate) fn sorted<'a>(nodes: &'a KeyNodes, list: List, pause: &dyn Fn()) -> Vec<&'a [u8]> {
-    let (mut step, mut keys) = (batched(pause), Vec::with_capacity(list.len as usize));
+    let mut step = batched(pause);
+    let mut keys = Vec::with_capacity(list.len as usize);
     keys.extend(nodes.keys_from(list.head).map(|key| (0, key)).inspect(|_| step()));
     let mut unsorted = vec![(0..keys.len(), list.prefix_len as usize)];
     while let Some((run, offset)) = unsorted.pop() {
-        let (mut start, run) = (run.start, &mut keys[run]);
+        let mut start = run.start;
+        let run = &mut keys[run];
         for (cached, key) in run.iter_mut() {
             step();
             *cached = digit(&key[offset..]);
@@ -100,7 +103,8 @@ pub(crate) fn sorted<'a>(nodes: &'a KeyNodes, list: List, pause: &dyn Fn()) -> V
 
 /// Packs a sort digit: up to `DIGIT_BYTES` of `rest`, padded with zeros, then one byte for how many were taken.
 fn digit(rest: &[u8]) -> u64 {
-    let (mut digit, len) = ([0; DIGIT_BYTES + 1], rest.len().min(DIGIT_BYTES));
+    let mut digit = [0; DIGIT_BYTES + 1];
+    let len = rest.len().min(DIGIT_BYTES);
     digit[..len].copy_from_slice(&rest[..len]);
     digit[DIGIT_BYTES] = len as u8;
     u64::from_be_bytes(digit)

@@ -211,7 +211,8 @@ impl Store {
         }
         let shared = &*self.shared;
         let pin = shared.pins.pin_oldest();
-        let (compacted, current) = (pin.revision(), shared.current());
+        let compacted = pin.revision();
+        let current = shared.current();
         if revision > current {
             return Err(Error::FutureRevision);
         }

@@ -16,7 +16,8 @@ pub(crate) fn announce(config: &Config) {
 }
 
 fn member(line: Notice, config: &Config) -> Notice {
-    let (member, raft) = (&config.member, &config.raft);
+    let member = &config.member;
+    let raft = &config.raft;
     let member_dir = member.data_dir.join("member");
     let log_dir = member.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
     let line = match &config.datastore().endpoint {
@@ -45,7 +46,8 @@ fn member(line: Notice, config: &Config) -> Notice {
 }
 
 fn addresses(line: Notice, config: &Config) -> Notice {
-    let (cluster, listen) = (&config.cluster, &config.listen);
+    let cluster = &config.cluster;
+    let listen = &config.listen;
     line.with("initial-advertise-peer-urls", urls(&cluster.advertise_peer))
         .with("listen-peer-urls", urls(&listen.peer))
         .with("advertise-client-urls", urls(&cluster.advertise_client))
@@ -75,7 +77,8 @@ fn cluster(line: Notice, config: &Config) -> Notice {
 }
 
 fn requests(line: Notice, config: &Config) -> Notice {
-    let (storage, limits) = (&config.storage, &config.limits);
+    let storage = &config.storage;
+    let limits = &config.limits;
     let quota = storage.quota_bytes.map_or(-1, u64::cast_signed);
     let gates = config.features.list().filter(|(gate, on)| *on != gate.default);
     let gates: Vec<String> = gates.map(|(gate, on)| format!("{}={on}", gate.name)).collect();

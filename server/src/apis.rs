@@ -45,7 +45,8 @@ impl Apis {
         closing: &CancellationToken,
     ) -> Self {
         let grpc = grpc::Services::for_node(member.clone(), closing.clone(), audit.clone());
-        let (listen, grpc) = (&config.listen, Arc::new(grpc));
+        let listen = &config.listen;
+        let grpc = Arc::new(grpc);
         let gateway = gateway::Route::new(member, &grpc).filter(|_| listen.grpc_gateway);
         Apis {
             console: gateway.is_some() && config.extensions().console(),
@@ -97,7 +98,8 @@ impl Apis {
 
     /// Serves a request that is not gRPC.
     pub(crate) async fn plain(self: Arc<Self>, request: Request<Drained>, remote: Remote) -> Response<Body> {
-        let (path, access) = (request.uri().path(), &self.http.access);
+        let path = request.uri().path();
+        let access = &self.http.access;
         if let Some(refusal) = access.client_refusal(&request) {
             return refusal.into_response();
         }
@@ -117,7 +119,8 @@ impl Apis {
         {
             return refusal.into_response();
         }
-        let (origin, adapt) = (access.origin(request.headers()), browser::adapter(&request));
+        let origin = access.origin(request.headers());
+        let adapt = browser::adapter(&request);
         let mut response = if request.method() == Method::OPTIONS {
             // A browser's preflight.
             Text::ok("").with_type("").into_response()

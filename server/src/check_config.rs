@@ -112,7 +112,8 @@ impl Findings {
         locate: Option<Locate<'_>>,
         is_online: bool,
     ) -> Result<(Option<Config>, Self), Exit> {
-        let (mut findings, mut notices) = (Findings::default(), Vec::new());
+        let mut findings = Findings::default();
+        let mut notices = Vec::new();
         let parsed = Config::parse_relocated(command, env, &mut notices, locate).map(|(config, _)| config);
         match &parsed {
             Ok(config) => {
@@ -291,7 +292,8 @@ enum PathError {
 /// Finds the bind errors that can be detected without opening a socket. [`check_tls`] covers the certificates
 /// of the other listeners.
 fn check_listeners(config: &Config) -> Result<(), BindError> {
-    let (listen, peer_tls) = (&config.listen, &config.security.peer);
+    let listen = &config.listen;
+    let peer_tls = &config.security.peer;
     if let Some(url) = listen.peer.iter().find(|url| url.is_tls())
         && peer_tls.options.is_empty()
         && !peer_tls.auto_tls

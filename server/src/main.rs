@@ -65,7 +65,8 @@ fn main() -> ExitCode {
             Err(check_move::run(&args[2..], &config::environment()))
         }
         None => Config::load_styled(&args, &config::environment()).map(|(config, style)| {
-            let (log, notices) = (config.log.clone(), config.notices.clone());
+            let log = config.log.clone();
+            let notices = config.notices.clone();
             // A member brings its own worker threads.
             log_and_run(&log, style, &notices, Builder::new_current_thread(), member(config))
         }),

@@ -204,7 +204,8 @@ impl Member {
         let listeners = listeners.into_iter().map(|listener| (listener, speaks));
         for (listener, speaks) in listeners.chain(http_listeners.into_iter().map(|http| (http, Speaks::Http)))
         {
-            let (address, traffic) = (listener.address(), speaks.traffic());
+            let address = listener.address();
+            let traffic = speaks.traffic();
             if listener.tls.is_some() {
                 tracing::info!(address, traffic, "serving client traffic securely");
             }
@@ -218,7 +219,8 @@ impl Member {
             if speaks != Speaks::Grpc {
                 apis.announce_console(&listener);
             }
-            let (memory, renewals) = (self.node.memory().clone(), self.runtime.renewals.clone());
+            let memory = self.node.memory().clone();
+            let renewals = self.runtime.renewals.clone();
             let port = Arc::new(Port { apis: apis.clone(), speaks, memory, renewals });
             let serving = serve(listener, port, limits, self.closing.clone());
             self.servers.spawn(self.running.essential("client-listener", serving));
@@ -333,7 +335,8 @@ mod tests {
             "--listen-peer-urls=http://127.0.0.1:0".to_owned(),
         ])?;
         let member = Member::launch_in(MemberRuntime::new(1)?, config, None).await?;
-        let ((occupied, is_occupied), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
+        let (occupied, is_occupied) = mpsc::channel();
+        let (release, released) = mpsc::channel::<()>();
         member.runtime.handle.spawn(async move { occupied.send(()).map(|()| released.recv()) });
         is_occupied.recv()?;
         let peer = member.addresses().peer[0].to_string();

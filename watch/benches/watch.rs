@@ -63,7 +63,9 @@ impl History for OneKey {
         visit: &mut dyn FnMut(Event),
     ) -> Result<i64, HistoryError> {
         let end = to_rev.min(from_rev + limit.revisions as i64 - 1);
-        (from_rev..=end).flat_map(|revision| batch("key-00000", revision).events).for_each(visit);
+        for event in (from_rev..=end).flat_map(|revision| batch("key-00000", revision).events) {
+            visit(event);
+        }
         Ok(end + 1)
     }
 

@@ -52,7 +52,8 @@ impl Budget {
 
     /// The bytes that one stream may hold; `None` while only its sink limits it.
     pub(crate) fn share_bytes(&self) -> Option<usize> {
-        let (used, limit) = (self.used_bytes(), self.limit_bytes.load(Ordering::Relaxed));
+        let used = self.used_bytes();
+        let limit = self.limit_bytes.load(Ordering::Relaxed);
         (used >= limit / 2).then(|| (limit.saturating_sub(used) / SHARES).max(MIN_SHARE_BYTES))
     }
 }

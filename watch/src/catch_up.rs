@@ -66,7 +66,11 @@ impl Hub {
                 .look_up(&mut participants, to, pause)
                 .and_then(|()| self.scan(&mut participants, to, pause));
             for step in participants.chunks_mut(LOCK_STEP) {
-                self.locked(|state| step.iter_mut().for_each(|participant| state.release(participant)));
+                self.locked(|state| {
+                    for participant in step.iter_mut() {
+                        state.release(participant);
+                    }
+                });
             }
             // Frees the gap without the lock.
             drop(self.locked(|state| state.gap.take()));
@@ -132,7 +136,11 @@ impl Hub {
         for mut group in groups {
             // Earlier groups may have filled the sinks.
             for step in group.chunks_mut(LOCK_STEP) {
-                self.locked(|state| step.iter_mut().for_each(|participant| state.block_if_full(participant)));
+                self.locked(|state| {
+                    for participant in step.iter_mut() {
+                        state.block_if_full(participant);
+                    }
+                });
             }
             self.serve(&mut group, to, Access::Index, pause)?;
         }
@@ -176,7 +184,9 @@ impl Hub {
                 .map(|participant| &mut **participant)
                 .collect();
             if !self.pass(&mut covered, from, to, access, pause)? {
-                participants.iter_mut().for_each(|participant| participant.needs_scan = true);
+                for participant in participants.iter_mut() {
+                    participant.needs_scan = true;
+                }
                 break;
             }
         }
@@ -194,7 +204,8 @@ impl Hub {
         pause: &dyn Fn(usize),
     ) -> Result<bool, HistoryError> {
         let mut matcher = Matcher::new(participants);
-        let (range, mut present) = (matcher.range().clone(), participants.len());
+        let range = matcher.range().clone();
+        let mut present = participants.len();
         let mut outcome = Ok(true);
         for _ in 0..participants.len().div_ceil(WATCHERS_PER_READ) {
             let limit = self.read_limit();
@@ -228,7 +239,9 @@ impl Hub {
                 break;
             }
         }
-        participants.iter_mut().for_each(|participant| participant.advance(from));
+        for participant in participants.iter_mut() {
+            participant.advance(from);
+        }
         if let Err(error) = &outcome
             && error.is_lost()
         {

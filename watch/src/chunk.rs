@@ -124,7 +124,9 @@ impl EventSet {
         let (events, previous): (Vec<_>, Vec<_>) = part.into_iter().unzip();
         let picks = Picks::Some((0..).take(events.len()).collect());
         let chunk = Chunk::new(events, &self.chunk.budget);
-        previous.into_iter().enumerate().for_each(|(at, record)| chunk.set_previous(at, record));
+        for (at, record) in previous.into_iter().enumerate() {
+            chunk.set_previous(at, record);
+        }
         let own = EventSet::new(Arc::new(chunk), picks);
         EventSet { previous: self.previous, fragment: self.fragment, is_continued, ..own }
     }

@@ -130,7 +130,8 @@ impl Frames {
 
     fn take_rest(&mut self) -> Option<Frame> {
         let reply = self.reply.take()?;
-        let (part, more) = (self.next_event..reply.event_count(), reply.is_fragment());
+        let part = self.next_event..reply.event_count();
+        let more = reply.is_fragment();
         Some(Frame { header: self.header, reply, part, more })
     }
 }

@@ -22,7 +22,8 @@ pub(crate) struct Matcher {
 impl Matcher {
     /// `participants` is not empty.
     pub(crate) fn new(participants: &[&mut Participant]) -> Self {
-        let (mut index, mut range) = (Index::new(), participants[0].range.clone());
+        let mut index = Index::new();
+        let mut range = participants[0].range.clone();
         for (at, participant) in participants.iter().enumerate() {
             index.insert(&participant.range, at);
             if participant.range != range {
@@ -42,7 +43,8 @@ impl Matcher {
         if !revisions.contains(&event.revision.main) {
             return;
         }
-        let (at, before) = (self.events.len() as u32, self.matches.len());
+        let at = self.events.len() as u32;
+        let before = self.matches.len();
         self.index.matching(&event.key, &mut |group| self.matches.push((group, at)));
         if self.matches.len() > before {
             self.events.push(event);

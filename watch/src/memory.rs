@@ -67,7 +67,8 @@ impl MemoryHistory {
     pub fn write(&self, changes: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) -> Option<EventBatch> {
         let changes = Vec::from_iter(changes);
         let mut stored = self.events.write();
-        let (revision, mut events) = (self.current_revision() + 1, Vec::new());
+        let revision = self.current_revision() + 1;
+        let mut events = Vec::new();
         for (key, value) in changes {
             let last = stored.by_key.get(&key).and_then(VecDeque::back);
             let old = last.filter(|last| last.kind == EventKind::Put).and_then(|last| last.key_value().ok());
@@ -140,7 +141,9 @@ impl History for MemoryHistory {
         let from = |events: &VecDeque<Event>| events.partition_point(|event| event.revision.main < from_rev);
         let events = events.into_iter().flat_map(|events| events.range(from(events)..));
         let wanted = events.take_while(|event| event.revision.main <= to_rev);
-        let (mut last, mut revisions, mut size_bytes) = (0, 0, 0);
+        let mut last = 0;
+        let mut revisions = 0;
+        let mut size_bytes = 0;
         for event in wanted.filter(|event| range.contains(&event.key)) {
             if event.revision.main != last {
                 if revisions > 0 && (revisions >= limit.revisions || size_bytes >= limit.size_bytes) {

@@ -54,7 +54,9 @@ impl Parts {
 /// Reads the part that begins at position `from`.
 fn read_part(events: &EventSet, from: usize, history: &dyn History) -> Result<EventSet, HistoryError> {
     let mut part = Vec::new();
-    let (mut part_bytes, mut revision_bytes, mut revision) = (0, 0, 0);
+    let mut part_bytes = 0;
+    let mut revision_bytes = 0;
+    let mut revision = 0;
     for (at, (event, _)) in (from..).zip(events.iter_from(from)) {
         if event.revision.main != revision {
             if part_bytes >= PART_BYTES {

@@ -23,7 +23,9 @@ impl State {
             return;
         }
         if let Some(gap) = &mut self.gap {
-            events.iter().for_each(|event| gap.record(event));
+            for event in &events {
+                gap.record(event);
+            }
         }
         let matches = self.matches(&events);
         self.current = revision;

@@ -121,8 +121,8 @@ fn has_events(history: &dyn History, group: &[Creation]) -> Result<Vec<bool>, Hi
     let revision = group[0].resume.revision;
     let mut found = vec![false; group.len()];
     // All keys, so that the limit ends the read after this one revision.
-    let (all, limit) =
-        (KeyRange::From(Bytes::from_static(&[0])), ReadLimit { revisions: 1, size_bytes: usize::MAX });
+    let all = KeyRange::From(Bytes::from_static(&[0]));
+    let limit = ReadLimit { revisions: 1, size_bytes: usize::MAX };
     history.events(&all, revision, revision, limit, &mut |event| {
         for (Creation { options, .. }, found) in group.iter().zip(&mut found) {
             *found |= options.range.contains(&event.key) && options.filter.passes(&event);

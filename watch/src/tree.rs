@@ -75,7 +75,8 @@ impl IntervalTree {
     /// Splits the subtree at `at` into the nodes before and after `pivot`.
     fn split(&mut self, at: usize, pivot: usize) -> (usize, usize) {
         let Some(node) = self.nodes.get(at) else { return (NIL, NIL) };
-        let (left, right) = (node.left, node.right);
+        let left = node.left;
+        let right = node.right;
         let new = &self.nodes[pivot];
         if order(&node.start, &node.end, &new.start, &new.end) == Ordering::Less {
             let (inner, after) = self.split(right, pivot);
@@ -113,7 +114,8 @@ impl IntervalTree {
 
     fn remove_below(&mut self, at: usize, start: &[u8], end: &End) -> usize {
         let Some(node) = self.nodes.get(at) else { return NIL };
-        let (left, right) = (node.left, node.right);
+        let left = node.left;
+        let right = node.right;
         match order(start, end, &node.start, &node.end) {
             Ordering::Equal => {
                 self.nodes.remove(at);

@@ -95,8 +95,8 @@ pub(crate) fn benches() -> Result<()> {
 /// and members fail too. `cargo test` runs the latter for a few seconds. Then users contend through the Lock and Election services.
 pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
     let with_users_s = seconds.div_ceil(4);
-    let (test, seconds) =
-        (if postgres { "contend::on_postgres" } else { "contend::contend" }, seconds.to_string());
+    let test = if postgres { "contend::on_postgres" } else { "contend::contend" };
+    let seconds = seconds.to_string();
     for faults in ["clients", "all"] {
         let settings = [("OXETCD_CONTEND_S", seconds.as_str()), ("OXETCD_CONTEND_FAULTS", faults)];
         Tests::Regular.run(build::test("client")?.args([test, "--nocapture"]).envs(settings))?;

@@ -123,7 +123,8 @@ fn migrate_histories(options: &Options, early_3_5: &Path) -> Result<()> {
     };
     let others = [options.oldest.clone(), built(&options.late_3_5)?, built(&options.previous)?];
     let releases = past::Releases::new(early_3_5, &official::current()?, ours).with(others);
-    let (first, count) = (u64::from(options.seed), u64::from(options.pasts).max(options.jobs as u64));
+    let first = u64::from(options.seed);
+    let count = u64::from(options.pasts).max(options.jobs as u64);
     past::run(&releases, first..first + count, options.jobs, options.only == "dry-runs")
 }
 

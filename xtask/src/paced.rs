@@ -72,13 +72,15 @@ where
     F: Future<Output = Result<(), Status>> + Send + 'static,
 {
     let waits = Arc::new(Mutex::new(Waits::default()));
-    let (start, mut tasks) = (Instant::now(), JoinSet::new());
+    let start = Instant::now();
+    let mut tasks = JoinSet::new();
     for number in (0..).take_while(|number| more(*number)) {
         let due = start + Duration::from_secs(1) * number as u32 / per_s;
         tokio::time::sleep_until(due.into()).await;
         // Freeing all finished tasks at the end would delay the last requests.
         while tasks.try_join_next().is_some() {}
-        let (answer, waits) = (send(number), waits.clone());
+        let answer = send(number);
+        let waits = waits.clone();
         tasks.spawn(async move {
             let answer = answer.await;
             let wait = due.elapsed();

@@ -63,10 +63,11 @@ fn write_workspace(metadata: &Metadata, dir: &Path) -> Result<()> {
     let mut cargo =
         command::cargo(&["package", "--quiet", "--no-verify", "--allow-dirty", "--exclude-lockfile"]);
     command::run(cargo.args(packaged.clone().flat_map(|package| ["-p", &package.name])))?;
-    let (mut members, mut patches) = (vec!["readmes"], String::new());
+    let mut members = vec!["readmes"];
+    let mut patches = String::new();
     for Package { name, version, publish, .. } in packaged {
-        let (archive, directory) =
-            (metadata.target_directory.join(format!("package/{name}-{version}.crate")), dir.join(name));
+        let archive = metadata.target_directory.join(format!("package/{name}-{version}.crate"));
+        let directory = dir.join(name);
         fs::create_dir(&directory)?;
         // `-m`: the archives have a fixed modification time, with which cargo would consider an earlier build fresh.
         command::output_of(

@@ -81,7 +81,8 @@ impl Relay {
         let mut far = socket()?.connect(server).await?;
         near.set_nodelay(true)?;
         far.set_nodelay(true)?;
-        let (near, far) = (near.split(), far.split());
+        let near = near.split();
+        let far = far.split();
         let (up, down) = tokio::join!(self.carry(0, near.0, far.1), self.carry(1, far.0, near.1));
         up.and(down)
     }

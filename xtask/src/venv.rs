@@ -6,7 +6,8 @@ use std::{fs, path::Path, process::Command};
 
 /// Makes `home` a virtual environment with these packages from PyPI, unless it is one already.
 pub(crate) fn install(home: &Path, packages: &[&str]) -> Result<()> {
-    let (installed, list) = (home.join("installed"), packages.join(" "));
+    let installed = home.join("installed");
+    let list = packages.join(" ");
     if fs::read_to_string(&installed).is_ok_and(|found| found == list) {
         return Ok(());
     }

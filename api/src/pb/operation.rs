@@ -207,11 +207,9 @@ fn decode<T: Txn>(txn: T, encoded: Bytes) -> Result<T, DecodeError> {
     loop {
         if let Some((tag, mut operation, mut rest)) = level.open.take() {
             if rest.is_empty() {
-                level
-                    .txn
-                    .operations(tag)
-                    .into_iter()
-                    .for_each(|list| list.push(std::mem::take(&mut operation)));
+                if let Some(list) = level.txn.operations(tag) {
+                    list.push(std::mem::take(&mut operation));
+                }
                 continue;
             }
             let (field, wire) = decode_key(&mut rest)?;

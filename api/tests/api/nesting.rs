@@ -52,7 +52,8 @@ fn responses_decode_to_the_nesting_limit() {
 /// Protobuf decodes concatenated messages as one merged message.
 #[test]
 fn concatenated_messages_are_merged() {
-    let (first, second) = (nested(3), nested(2));
+    let first = nested(3);
+    let second = nested(2);
     let parts = [op(first.clone()).encode_to_vec(), op(second.clone()).encode_to_vec()].concat();
     let mut both = first;
     both.success.extend(second.success);

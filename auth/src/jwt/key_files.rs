@@ -28,7 +28,8 @@ pub(super) fn der(file: &[u8]) -> Result<Vec<u8>, JwtError> {
 
 /// Removes blank lines, except directly after a header. The PEM parser treats all text before a blank line as headers.
 fn without_blank_lines(file: &[u8]) -> Vec<u8> {
-    let (mut kept, mut follows_header) = (Vec::with_capacity(file.len()), false);
+    let mut kept = Vec::with_capacity(file.len());
+    let mut follows_header = false;
     for line in file.split_inclusive(|byte| *byte == b'\n') {
         if follows_header || !line.trim_ascii().is_empty() {
             kept.extend_from_slice(line);

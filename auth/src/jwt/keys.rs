@@ -58,7 +58,8 @@ impl Keys {
             private_file.map(|file| pair(scheme, &key_files::der(file)?).ok_or_else(|| unfit("private")));
         let given = public_file
             .map(|file| public(scheme, &key_files::public_der(file)?).ok_or_else(|| unfit("public")));
-        let (pair, given) = (pair.transpose()?, given.transpose()?);
+        let pair = pair.transpose()?;
+        let given = given.transpose()?;
         let Some((signer, verifier)) = pair else {
             return Ok(Keys { signer: None, verifier: given.ok_or(JwtError::Missing)? });
         };
@@ -128,7 +129,8 @@ fn pair(scheme: Scheme, der: &[u8]) -> Option<(Signer, Verifier)> {
         }
         Scheme::P256 => {
             let key = p256::SecretKey::from_der(der).ok()?;
-            let (secret, point) = (key.to_bytes(), key.public_key().to_sec1_point(false));
+            let secret = key.to_bytes();
+            let point = key.public_key().to_sec1_point(false);
             ecdsa(
                 &signature::ECDSA_P256_SHA256_FIXED_SIGNING,
                 &signature::ECDSA_P256_SHA256_FIXED,
@@ -138,7 +140,8 @@ fn pair(scheme: Scheme, der: &[u8]) -> Option<(Signer, Verifier)> {
         }
         Scheme::P384 => {
             let key = p384::SecretKey::from_der(der).ok()?;
-            let (secret, point) = (key.to_bytes(), key.public_key().to_sec1_point(false));
+            let secret = key.to_bytes();
+            let point = key.public_key().to_sec1_point(false);
             ecdsa(
                 &signature::ECDSA_P384_SHA384_FIXED_SIGNING,
                 &signature::ECDSA_P384_SHA384_FIXED,

@@ -77,7 +77,8 @@ impl Jwt {
             return None;
         }
         let json = |part: &str| serde_json::from_slice::<Value>(&BASE64.decode(part).ok()?).ok();
-        let (header, claims) = (json(header)?, json(claims)?);
+        let header = json(header)?;
+        let claims = json(claims)?;
         if header["alg"] != self.method.name {
             return None;
         }

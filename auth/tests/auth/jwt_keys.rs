@@ -32,7 +32,8 @@ impl Keys {
     }
 
     fn jwt(&self, method: &str, private: &str, public: &str) -> Result<Jwt, JwtError> {
-        let (private_key, public_key) = (Some(self.read(private)), Some(self.read(public)));
+        let private_key = Some(self.read(private));
+        let public_key = Some(self.read(public));
         Jwt::new(&JwtOptions { method: method.parse()?, private_key, public_key, ttl_s: 10 })
     }
 

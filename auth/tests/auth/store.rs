@@ -80,9 +80,9 @@ impl Model {
             Change::RoleDelete(name) => {
                 let gone = !(self.enabled && name == 0) && self.roles.remove(NAMES[name]).is_some();
                 if gone {
-                    self.users.values_mut().for_each(|roles| {
+                    for roles in self.users.values_mut() {
                         roles.remove(NAMES[name]);
-                    });
+                    }
                 }
                 gone
             }

@@ -149,6 +149,8 @@ fn token_count_is_bounded_at_any_ttl() {
     assert_eq!(tokens.user(&token(1), 300_000), None, "long not used");
     // All at the same moment.
     let tokens = SimpleTokens::new(1);
-    (0..200_000).for_each(|login| tokens.assign(token(login), "alice", 0));
+    for login in 0..200_000 {
+        tokens.assign(token(login), "alice", 0);
+    }
     assert!(tokens.len() <= 1 << 17);
 }

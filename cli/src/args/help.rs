@@ -26,7 +26,8 @@ pub fn help_text(path: &[&'static Command]) -> String {
 
 /// The usage text that follows a flag error.
 pub fn usage_text(path: &[&'static Command]) -> String {
-    let (command, name) = (path[path.len() - 1], full_name(path));
+    let command = path[path.len() - 1];
+    let name = full_name(path);
     let mut text = "Usage:".to_owned();
     if command.run.is_some() {
         let space = if command.usage.is_empty() { "" } else { " " };

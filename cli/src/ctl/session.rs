@@ -195,7 +195,8 @@ impl Session {
     /// A client for a command that makes many calls, each with the command timeout. Unless flags set limits, only the server
     /// limits requests, and responses that would take much memory fail, so that the caller asks for less.
     pub(crate) async fn connect_for_batches(&self) -> Result<Client, Failure> {
-        let (mut config, default) = (self.config.clone(), Config::new(self.endpoints.clone()));
+        let mut config = self.config.clone();
+        let default = Config::new(self.endpoints.clone());
         config.max_receive_bytes = self.batch_response_bytes();
         if config.max_send_bytes == default.max_send_bytes {
             config.max_send_bytes = default.max_receive_bytes;
@@ -273,7 +274,8 @@ fn style(matches: &Matches) -> Result<Style, Failure> {
 
 fn limits(matches: &Matches, config: &mut Config) -> Result<(), Failure> {
     let bytes = |flag| usize::try_from(matches.int(flag)).unwrap_or(0);
-    let (send, receive) = (bytes(&global::MAX_REQUEST_BYTES), bytes(&global::MAX_RECV_BYTES));
+    let send = bytes(&global::MAX_REQUEST_BYTES);
+    let receive = bytes(&global::MAX_RECV_BYTES);
     if receive > 0 && send > receive {
         let message = format!(
             "gRPC message recv limit ({receive} bytes) must be greater than send limit ({send} bytes)"
@@ -339,7 +341,8 @@ fn credentials(matches: &Matches, prompt: Prompt<'_>) -> Result<Option<Credentia
         let bytes = String::from_utf8(matches.bytes(flag));
         bytes.map_err(|_| Failure::new(exit::BAD_ARGS, format!("--{} is not UTF-8", flag.name)))
     };
-    let (user, given) = (text(&global::USER)?, text(&global::PASSWORD)?);
+    let user = text(&global::USER)?;
+    let given = text(&global::PASSWORD)?;
     if user.is_empty() {
         return Ok(None);
     }

@@ -93,7 +93,8 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     if matches.is_set(&DATASTORE) || matches.is_set(&PASSWORD_FILE) {
         return to_datastore(matches).await;
     }
-    let (name, token) = (matches.text(&NAME), matches.text(&INITIAL_CLUSTER_TOKEN));
+    let name = matches.text(&NAME);
+    let token = matches.text(&INITIAL_CLUSTER_TOKEN);
     let (me, members) = members(&matches.text(&INITIAL_CLUSTER), &name, &matches.text(&PEER_URLS), &token)?;
     let data_dir = matches.path(&DATA_DIR).unwrap_or_else(|| PathBuf::from(format!("{name}.etcd")));
     let wal_dir = matches.path(&WAL_DIR);
@@ -120,7 +121,8 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         tracing::info!("marking revision compacted");
     }
     for member in &restore.members {
-        let (id, urls) = (format!("{:x}", member.id), &member.peer_urls);
+        let id = format!("{:x}", member.id);
+        let urls = &member.peer_urls;
         tracing::info!("added-peer-id" = id, "added-peer-peer-urls" = ?urls, "added member");
     }
     log_step("restored snapshot", &restore);
@@ -185,7 +187,8 @@ async fn to_datastore(matches: &Matches) -> Result<(), Failure> {
 
 fn log_step(what: &str, restore: &Restore) {
     let path = restore.snapshot.display().to_string();
-    let (data_dir, wal_dir) = (restore.data_dir.display().to_string(), restore.wal_dir.display().to_string());
+    let data_dir = restore.data_dir.display().to_string();
+    let wal_dir = restore.wal_dir.display().to_string();
     tracing::info!(path, wal_dir, data_dir, "{what}");
 }
 
@@ -228,7 +231,8 @@ mod tests {
 
     #[test]
     fn member_name_and_urls_must_match_initial_cluster() {
-        let (a, b) = ("http://127.0.0.1:1", "http://127.0.0.1:2");
+        let a = "http://127.0.0.1:1";
+        let b = "http://127.0.0.1:2";
         assert_eq!(check(&format!("m={a},n={b}"), "m", a), "");
         assert_eq!(check(&format!("m={b},m={a}"), "m", &format!("{a},{b}")), "");
         let unknown = "couldn't find local name \"x\" in the initial cluster configuration";

@@ -17,7 +17,8 @@ pub(super) async fn run(
     bump_revision: u64,
 ) -> Result<(), Failure> {
     let settings = Settings::parse(url, password_file).map_err(failed)?;
-    let (path, datastore) = (snapshot.display().to_string(), settings.to_string());
+    let path = snapshot.display().to_string();
+    let datastore = settings.to_string();
     tracing::info!(path, datastore, "restoring snapshot");
     // Once for the checksum, and once for the copy.
     let bar = progress::known_bytes(2 * stat(snapshot).map_err(failed)?.len());

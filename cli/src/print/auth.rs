@@ -180,7 +180,8 @@ impl Answer for RoleShown {
 }
 
 fn permission_line(page: &mut Page<'_>, permission: &Permission) {
-    let (key, end) = (&permission.key, &permission.range_end);
+    let key = &permission.key;
+    let end = &permission.range_end;
     page.bytes(b"\t");
     match &end[..] {
         [] => page.bytes(key),

@@ -41,7 +41,9 @@ impl Decoder {
 
     pub(crate) fn event(&mut self, event: &Event) {
         self.out.line(super::kv::event_name(event));
-        event.prev_kv.iter().chain(&event.kv).for_each(|kv| self.key_value(kv));
+        for kv in event.prev_kv.iter().chain(&event.kv) {
+            self.key_value(kv);
+        }
     }
 
     pub(crate) fn key_value(&mut self, kv: &KeyValue) {
@@ -56,7 +58,9 @@ impl Decoder {
         }
         match decoded {
             Ok(Decoded::Object(mut object)) => {
-                object.note().into_iter().for_each(|note| line!(page, "# {note}"));
+                if let Some(note) = object.note() {
+                    line!(page, "# {note}");
+                }
                 object.set_resource_version(kv.mod_revision);
                 page.bytes(object.to_yaml().as_bytes());
             }

@@ -62,12 +62,16 @@ pub(crate) fn padded_hex(id: i64) -> String {
 impl Answer for PutResponse {
     fn simple(&self, page: &mut Page<'_>) {
         page.bytes(b"OK\n");
-        self.prev_kv.iter().for_each(|kv| page.key_value(kv));
+        if let Some(kv) = &self.prev_kv {
+            page.key_value(kv);
+        }
     }
 
     fn fields(&self, page: &mut Page<'_>) -> Result<(), Unsupported> {
         page.header_fields(self.header.as_ref());
-        self.prev_kv.iter().for_each(|kv| page.key_value_fields("Prev", kv));
+        if let Some(kv) = &self.prev_kv {
+            page.key_value_fields("Prev", kv);
+        }
         Ok(())
     }
 
@@ -76,12 +80,16 @@ impl Answer for PutResponse {
 
 impl Answer for RangeResponse {
     fn simple(&self, page: &mut Page<'_>) {
-        self.kvs.iter().for_each(|kv| page.key_value(kv));
+        for kv in &self.kvs {
+            page.key_value(kv);
+        }
     }
 
     fn fields(&self, page: &mut Page<'_>) -> Result<(), Unsupported> {
         page.header_fields(self.header.as_ref());
-        self.kvs.iter().for_each(|kv| page.key_value_fields("", kv));
+        for kv in &self.kvs {
+            page.key_value_fields("", kv);
+        }
         line!(page, "\"More\" : {}", self.more);
         line!(page, "\"Count\" : {}", self.count);
         Ok(())
@@ -93,13 +101,17 @@ impl Answer for RangeResponse {
 impl Answer for DeleteRangeResponse {
     fn simple(&self, page: &mut Page<'_>) {
         line!(page, "{}", self.deleted);
-        self.prev_kvs.iter().for_each(|kv| page.key_value(kv));
+        for kv in &self.prev_kvs {
+            page.key_value(kv);
+        }
     }
 
     fn fields(&self, page: &mut Page<'_>) -> Result<(), Unsupported> {
         page.header_fields(self.header.as_ref());
         line!(page, "\"Deleted\" : {}", self.deleted);
-        self.prev_kvs.iter().for_each(|kv| page.key_value_fields("Prev", kv));
+        for kv in &self.prev_kvs {
+            page.key_value_fields("Prev", kv);
+        }
         Ok(())
     }
 
@@ -172,7 +184,9 @@ impl Answer for WatchShown<'_> {
     fn simple(&self, page: &mut Page<'_>) {
         for event in &self.0.events {
             line!(page, "{}", event_name(event));
-            event.prev_kv.iter().for_each(|kv| page.key_value(kv));
+            if let Some(kv) = &event.prev_kv {
+                page.key_value(kv);
+            }
             page.key_value(event.kv.as_ref().unwrap_or(&KeyValue::default()));
         }
     }
@@ -181,7 +195,9 @@ impl Answer for WatchShown<'_> {
         page.header_fields(self.0.header.as_ref());
         for event in &self.0.events {
             line!(page, "\"Type\" : {}", event_name(event));
-            event.prev_kv.iter().for_each(|kv| page.key_value_fields("Prev", kv));
+            if let Some(kv) = &event.prev_kv {
+                page.key_value_fields("Prev", kv);
+            }
             page.key_value_fields("", event.kv.as_ref().unwrap_or(&KeyValue::default()));
         }
         Ok(())

@@ -126,7 +126,8 @@ impl Answer for TimeToLive {
             line!(page, "lease {id} already expired");
             return;
         }
-        let (granted, left) = (response.granted_ttl, response.ttl);
+        let granted = response.granted_ttl;
+        let left = response.ttl;
         page.print(format_args!("lease {id} granted with TTL({granted}s), remaining({left}s)"));
         if self.keys {
             page.bytes(b", attached keys([");
@@ -176,7 +177,9 @@ impl Answer for LeaseLeasesResponse {
 
     fn fields(&self, page: &mut Page<'_>) -> Result<(), Unsupported> {
         page.header_fields(self.header.as_ref());
-        self.leases.iter().for_each(|lease| page.lease_field(lease.id));
+        for lease in &self.leases {
+            page.lease_field(lease.id);
+        }
         Ok(())
     }
 

@@ -16,7 +16,8 @@ fn header(revision: i64) -> Option<ResponseHeader> {
 }
 
 fn kv(key: &'static [u8], value: &'static [u8], lease: i64) -> KeyValue {
-    let (key, value) = (bytes::Bytes::from_static(key), bytes::Bytes::from_static(value));
+    let key = bytes::Bytes::from_static(key);
+    let value = bytes::Bytes::from_static(value);
     KeyValue { key, create_revision: 2, mod_revision: 5, version: 4, value, lease }
 }
 
@@ -26,7 +27,8 @@ fn odd() -> KeyValue {
 
 fn member(name: &str, is_learner: bool) -> Member {
     let urls = |port| vec![format!("http://127.0.0.1:{port}")];
-    let (peer_ur_ls, client_ur_ls) = (urls(2380), if name.is_empty() { Vec::new() } else { urls(2379) });
+    let peer_ur_ls = urls(2380);
+    let client_ur_ls = if name.is_empty() { Vec::new() } else { urls(2379) };
     Member { id: ID, name: name.into(), peer_ur_ls, client_ur_ls, is_learner }
 }
 
@@ -187,7 +189,8 @@ fn users_and_roles(text: &mut String) {
         &AuthUserListResponse { header: header(6), users: vec!["u".into(), "v".into()] },
     );
     let response = AuthUserGrantRoleResponse { header: header(6) };
-    let (user, role) = ("u".to_owned(), "r".to_owned());
+    let user = "u".to_owned();
+    let role = "r".to_owned();
     render(text, "user grant-role", &UserRole { user, role: role.clone(), done: "granted to", response });
     let response = AuthUserChangePasswordResponse { header: header(6) };
     render(text, "user passwd", &PasswordChanged { response });

@@ -55,7 +55,8 @@ impl Contents {
 
     /// Warnings about a file that is valid.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let (keys, flagged) = (self.keys, self.flagged_keys);
+        let keys = self.keys;
+        let flagged = self.flagged_keys;
         let edited = self.announced.filter(|announced| u64::try_from(*announced) != Ok(keys));
         // An export with the right count vouches for its text, which may well be base64, in any order of its lines.
         let is_vouched = self.headers > 0 && self.announced.is_some() && edited.is_none();

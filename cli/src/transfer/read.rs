@@ -124,7 +124,8 @@ impl Reader<'_, '_> {
         fields: &Fields,
         line: u64,
     ) -> Result<Value, A::Error> {
-        let (allowance, is_data) = (&self.position.allowance, DATA_FIELDS.contains(&name));
+        let allowance = &self.position.allowance;
+        let is_data = DATA_FIELDS.contains(&name);
         allowance.set(if is_data { self.max_value_bytes } else { MAX_OTHER_BYTES });
         let value = match name {
             "kvs" => return map.next_value_seed(ValueSeed(self, Place::Kvs)).map(|()| Value::Null),
@@ -195,7 +196,8 @@ impl<'de> Visitor<'de> for ValueSeed<'_, '_, '_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let ValueSeed(reader, place) = self;
-        let (line, mut fields) = (reader.position.line.get(), Fields::default());
+        let line = reader.position.line.get();
+        let mut fields = Fields::default();
         reader.open_line = Some(line);
         while let Some(name) = map.next_key::<String>()? {
             let value = reader.field(&mut map, &name, &fields, line)?;

@@ -21,7 +21,8 @@ pub(super) static CONVERT: Command = Command {
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     require(invocation, &[&BACKEND, &DATA_DIR])?;
-    let (dir, target) = (invocation.matches.text(&DATA_DIR), invocation.matches.text(&BACKEND));
+    let dir = invocation.matches.text(&DATA_DIR);
+    let target = invocation.matches.text(&BACKEND);
     refuse_corrupt(&Path::new(&dir).join("member/snap")).map_err(failed)?;
     let bar = progress::known_bytes(0);
     let done = modify(&dir, |dir| {

@@ -61,7 +61,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let lacks_checksum = if matches.bool(&SKIP_HASH_CHECK) { false } else { verify(path)? };
     let opened = open_store(path, wait(invocation));
     clock.finish_and_clear();
-    let (store, revision) = (opened.map_err(failed)?, matches.int(&REV));
+    let store = opened.map_err(failed)?;
+    let revision = matches.int(&REV);
     export(&store, prefix, revision, &invocation.out).map_err(failed)?;
     if lacks_checksum && data_dir.is_none() {
         errln!(

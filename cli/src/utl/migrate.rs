@@ -64,7 +64,8 @@ fn target(text: &str) -> Result<(u64, u64), VersionError> {
     let number = |part: &str| {
         u64::try_from(parse_int(part.as_bytes(), 10)?).map_err(|_| VersionError::Negative(text.to_owned()))
     };
-    let (major, minor) = (number(major)?, number(minor)?);
+    let major = number(major)?;
+    let minor = number(minor)?;
     if (major, minor) < OLDEST {
         return Err(VersionError::TooOld(major, minor));
     }

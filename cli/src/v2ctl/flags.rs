@@ -36,7 +36,8 @@ pub(super) static HELP: Flag = Flag::switch("help", "show help").short('h');
 
 /// Moves the flags of a command to the front, each with the following word unless it has `=value`.
 pub(super) fn reorder(flags: &[&'static Flag], args: &[Vec<u8>]) -> Vec<Vec<u8>> {
-    let (mut front, mut rest) = (Vec::new(), Vec::new());
+    let mut front = Vec::new();
+    let mut rest = Vec::new();
     let mut value_may_follow = false;
     for (at, arg) in args.iter().enumerate() {
         if value_may_follow && !arg.starts_with(b"-") {
@@ -92,7 +93,8 @@ pub(super) fn parse(flags: &[&'static Flag], args: &[Vec<u8>]) -> Result<Matches
             return Err(FlagError::Syntax(crate::hide::shown_argument(&String::from_utf8_lossy(arg))));
         }
         let mut parts = body.splitn(2, |byte| *byte == b'=');
-        let (name, value) = (parts.next().unwrap_or_default(), parts.next());
+        let name = parts.next().unwrap_or_default();
+        let value = parts.next();
         let shown = String::from_utf8_lossy(name);
         let flag = named(flags, name).ok_or_else(|| FlagError::Unknown(shown.to_string()))?;
         let value = match (value, flag.kind) {
@@ -117,7 +119,8 @@ fn parse_value(flag: &Flag, name: &str, text: &[u8]) -> Result<Value, FlagError>
         return Ok(Value::List(vec![text.to_vec()]));
     }
     flag.parse_value(text).map_err(|source| {
-        let (name, value) = (name.to_owned(), text.to_vec());
+        let name = name.to_owned();
+        let value = text.to_vec();
         match flag.kind {
             Kind::Bool => FlagError::Boolean { name, value },
             _ => FlagError::Value { name, value, source },

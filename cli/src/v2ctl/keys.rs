@@ -111,7 +111,8 @@ impl Keys<'_> {
         value: &str,
         options: &Write,
     ) -> Result<KeysResponse, RequestError> {
-        let (mut query, mut body) = (Vec::new(), Vec::new());
+        let mut query = Vec::new();
+        let mut body = Vec::new();
         if options.dir {
             query.push(("dir", "true".to_owned()));
         } else {
@@ -181,7 +182,9 @@ impl Keys<'_> {
                 // A quiet key's first index leaves the history. etcd's watch would go on, so this one does too.
                 Err(RequestError::Keys(error)) if index == 0 && error.is_index_cleared() && is_pinned() => {
                     errln!("Warning: a change since the last poll may have been missed ({error})");
-                    call.wait_index.iter().for_each(|index| index.set(0));
+                    if let Some(index) = &call.wait_index {
+                        index.set(0);
+                    }
                 }
                 done => return done,
             }

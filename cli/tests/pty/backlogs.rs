@@ -32,7 +32,9 @@ fn watch_runs_its_command_for_every_change_of_a_burst() {
     let watch = spawn(&server, &["watch", "k", "--rev=1", "--", "sh", "-c", script]);
     let seen = || fs::read_to_string(server.dir.path().join("seen")).unwrap_or_default();
     watch.wait_until(|| (!seen().is_empty()).then_some(())).unwrap();
-    (1..=10).for_each(|value| server.put("k", &value.to_string()));
+    for value in 1..=10 {
+        server.put("k", &value.to_string());
+    }
     fs::write(server.dir.path().join("go"), "").unwrap();
     let all: Vec<_> = (0..=10).map(|value| format!("\"{value}\"")).collect();
     watch.wait_until(|| (seen().lines().count() == all.len()).then_some(())).unwrap();
@@ -42,7 +44,8 @@ fn watch_runs_its_command_for_every_change_of_a_burst() {
 #[test]
 #[ignore = "full tier"]
 fn a_mirror_outlasts_an_outage_and_a_compaction() {
-    let (source, destination) = (Server::start(), Server::start());
+    let source = Server::start();
+    let destination = Server::start();
     let contents = |server: &Server| server.ctl(&["get", "--prefix", ""]).1;
     source.put("gone", "soon");
     let is_down = Arc::new(AtomicBool::new(false));
@@ -82,7 +85,8 @@ fn a_mirror_outlasts_an_outage_and_a_compaction() {
 #[test]
 #[ignore = "full tier"]
 fn a_mirror_repeats_a_write_whose_connection_breaks() {
-    let (source, destination) = (Server::start(), Server::start());
+    let source = Server::start();
+    let destination = Server::start();
     source.put("k", &"v".repeat(100_000));
     let mut is_first = true;
     let relay = Relay::start_on_thread(move |connection: Connection| {

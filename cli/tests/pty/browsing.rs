@@ -22,7 +22,8 @@ fn yaml(name: char, revision: i64) -> String {
 #[test]
 fn get_decodes_objects_and_leaves_other_values_alone() {
     let store = Store::start(&[]);
-    let (a, b) = (yaml('a', store.put("/p/a", pod('a'))), yaml('b', store.put("/p/b", pod('b'))));
+    let a = yaml('a', store.put("/p/a", pod('a')));
+    let b = yaml('b', store.put("/p/b", pod('b')));
     assert_eq!(store.ok("get --prefix /p/ --decode"), format!("/p/a\n{a}/p/b\n{b}"));
     assert_eq!(store.ok("get --prefix /p/ --decode --stream --print-value-only"), format!("{a}---\n{b}"));
     store.put("/q/cut", &pod('a')[..20]);

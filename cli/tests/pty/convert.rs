@@ -63,8 +63,8 @@ fn a_conversion_warns_of_the_quota_if_the_data_grew() {
         let said =
             succeeds(server.dir.path(), &format!("$UTL convert --backend {target} --data-dir data 2>&1"));
         let sizes = said.lines().find_map(|line| line.strip_prefix("In use: ")).expect("the sizes");
-        let (sizes, after): (Vec<u64>, _) =
-            (sizes.split(' ').filter_map(|word| word.parse().ok()).collect(), counted());
+        let sizes: Vec<u64> = sizes.split(' ').filter_map(|word| word.parse().ok()).collect();
+        let after = counted();
         assert!(
             sizes[0].abs_diff(before).max(sizes[1].abs_diff(after)) < 100_000,
             "{before}, {after}: {said}"
@@ -94,7 +94,8 @@ fn a_swap_without_space_leaves_the_member_on_its_engine() {
             attempts.push((300_000, format!("trap \"\" XFSZ; prlimit --fsize=4500000 {convert}"), stays));
         }
         if source == "bolt" {
-            let (etcd, any) = (oxetcd_testkit::server_program(), "http://127.0.0.1:0");
+            let etcd = oxetcd_testkit::server_program();
+            let any = "http://127.0.0.1:0";
             let urls =
                 format!("--listen-client-urls {any} --advertise-client-urls {any} --listen-peer-urls {any}");
             let start = format!("{} {urls} --data-dir data --backend {target}", etcd.display());

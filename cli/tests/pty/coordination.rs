@@ -140,7 +140,8 @@ fn lock_and_elect_wait_for_a_member_beyond_the_command_timeout() {
         let args = [&["--command-timeout=1ms", "--endpoints", &address], words].concat();
         Terminal::run(ETCDCTL, &args, directory.path(), &[])
     };
-    let (mut lock, mut elect) = (open(&["lock", "m"]), open(&["elect", "e", "proposal"]));
+    let mut lock = open(&["lock", "m"]);
+    let mut elect = open(&["elect", "e", "proposal"]);
     assert_eq!(open(&["get", "k"]).wait().code(), Some(1), "other commands give up");
     let _server = Server::start_with("http", &["--listen-client-urls", &format!("http://{address}")]);
     lock.expect("m/");

@@ -108,7 +108,8 @@ fn documented_kine_migration_keeps_keys_and_forces_relist() {
     let temporary = Server::start_with("http", &[]);
     ctl(&temporary, &["import", &export]);
     ctl(&temporary, &["snapshot", "save", &snapshot]);
-    let (url, bump) = (postgres.url(), postgres.sql("SELECT max(id) + 1000000 FROM kine"));
+    let url = postgres.url();
+    let bump = postgres.sql("SELECT max(id) + 1000000 FROM kine");
     assert!(restore(&snapshot, &url, &["--bump-revision", &bump, "--mark-compacted"]).0);
 
     let member = Server::start_with("http", &["--datastore-endpoint", &url]);

@@ -19,7 +19,8 @@ const ETCDUTL: &str = env!("CARGO_BIN_EXE_etcdutl");
 
 #[test]
 fn a_mirror_can_be_encrypted() {
-    let (server, destination) = (Server::start(), Server::start_encrypted());
+    let server = Server::start();
+    let destination = Server::start_encrypted();
     server.ctl(&["put", "a", "1"]);
     let address = format!("https://{}", destination.endpoint());
     let certificate = destination.certificate().to_string_lossy().into_owned();

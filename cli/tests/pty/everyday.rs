@@ -87,7 +87,8 @@ fn a_key_goes_with_its_lease() {
 #[test]
 fn a_member_starts_by_its_file_and_describes_itself() {
     let dir = tempfile::tempdir().unwrap();
-    let (member, file) = (Member::new(server_program(), "filed", dir.path()), dir.path().join("conf.yml"));
+    let member = Member::new(server_program(), "filed", dir.path());
+    let file = dir.path().join("conf.yml");
     let lines: Vec<_> = member.args().iter().map(|flag| flag[2..].replacen('=', ": ", 1)).collect();
     fs::write(&file, lines.join("\n")).unwrap();
     // The file overrides all flags.
@@ -103,7 +104,8 @@ fn a_member_starts_by_its_file_and_describes_itself() {
 #[test]
 fn a_full_member_raises_an_alarm_and_its_snapshot_restores() {
     let dir = tempfile::tempdir().unwrap();
-    let (member, file) = (start(dir.path(), &["--quota-backend-bytes=1800000"]), dir.path().join("value"));
+    let member = start(dir.path(), &["--quota-backend-bytes=1800000"]);
+    let file = dir.path().join("value");
     let put = |bytes| {
         fs::write(&file, "v".repeat(bytes)).unwrap();
         outcome(etcdctl(&member, "put large").stdin(fs::File::open(&file).unwrap()))
@@ -125,7 +127,8 @@ fn a_full_member_raises_an_alarm_and_its_snapshot_restores() {
 
 #[test]
 fn a_new_member_replaces_the_first() {
-    let (dir, flags) = (tempfile::tempdir().unwrap(), ["--strict-reconfig-check=false"]);
+    let dir = tempfile::tempdir().unwrap();
+    let flags = ["--strict-reconfig-check=false"];
     let one = start(dir.path(), &flags);
     let mut two = Member::new(server_program(), "two", dir.path()).with_flags(flags);
     let added = ctl(&one, &format!("member add two --learner --peer-urls=http://{}", free_address()));

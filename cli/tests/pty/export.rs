@@ -34,7 +34,9 @@ fn utl(store: &Store, line: &str) -> (bool, String) {
 #[test]
 #[ignore = "full tier"]
 fn arbitrary_keys_and_values_come_back_unchanged() {
-    let (source, target, case) = (Store::start(&[]), Store::start(&[]), Cell::new(0));
+    let source = Store::start(&[]);
+    let target = Store::start(&[]);
+    let case = Cell::new(0);
     let bytes = || {
         prop_oneof![
             vec(any::<u8>(), 0..20),
@@ -67,7 +69,8 @@ fn paged_export_reads_a_single_revision() {
     let before = store.ok("export /");
     assert_eq!(before.lines().count(), 162);
     let mut export = store.command("export / --max-recv-bytes=50000").spawn().expect("it starts");
-    let (mut output, mut text) = (BufReader::new(export.stdout.take().expect("a pipe")), String::new());
+    let mut output = BufReader::new(export.stdout.take().expect("a pipe"));
+    let mut text = String::new();
     // The export has started, and blocks on the full pipe.
     let header = in_time(move || output.read_line(&mut text).map(|_| (output, text)));
     let (mut output, mut text) = header.expect("the header");
@@ -85,7 +88,8 @@ fn a_deleted_folder_comes_back_from_history_or_a_snapshot() {
     store.put("/other", "");
     store.file(r#"{"key":"/app/leased","value":"","lease":"a","ttl":3600}"#);
     store.ok("import f");
-    let (revision, before) = (store.put("/app/b", b"\xff"), store.keys("/app/"));
+    let revision = store.put("/app/b", b"\xff");
+    let before = store.keys("/app/");
     assert!(store.command("snapshot save s.db").output_in_time().expect("it starts").status.success());
     let (_, from_snapshot) = utl(&store, "export s.db /app/");
     assert!(from_snapshot.contains(r#""lease":"000000000000000a","ttl":3600}"#), "{from_snapshot}");
@@ -143,7 +147,8 @@ fn a_member_without_a_quorum_exports_its_own_keys() {
         .command(&format!("export  --consistency s --endpoints {absent}"))
         .output_in_time()
         .expect("it starts");
-    let (text, warning) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let text = String::from_utf8_lossy(&output.stdout);
+    let warning = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.success() && warning.starts_with("Warning: leases are exported without"),
         "{warning}"

@@ -110,7 +110,8 @@ fn reading_tools_write_nothing() {
         ENGINES.into_iter().flat_map(|engine| [(engine, Server::kill as fn(&mut _)), (engine, Server::stop)])
     {
         let server = member(engine, end);
-        let (dir, data) = (server.dir.path(), server.dir.path().join("data"));
+        let dir = server.dir.path();
+        let data = server.dir.path().join("data");
         // A writer would clean this up.
         fs::create_dir(data.join("member/snap/sled.tmp")).expect("made");
         fs::create_dir(dir.join("tmp")).expect("made");
@@ -164,8 +165,10 @@ fn writing_tools_keep_owners_modes_and_links() {
 fn replaced_database_stays_intact_for_open_readers() {
     for (engine, line) in [("bolt", "defrag"), ("lmdb", "convert --backend bolt")] {
         let server = member(engine, Server::stop);
-        let (dir, path) = (server.dir.path(), server.dir.path().join("data/member/snap/db"));
-        let (before, mut held) = (fs::read(&path).expect("read"), File::open(&path).expect("opened"));
+        let dir = server.dir.path();
+        let path = server.dir.path().join("data/member/snap/db");
+        let before = fs::read(&path).expect("read");
+        let mut held = File::open(&path).expect("opened");
         fs::write(dir.join("other"), "kept").expect("written");
         symlink(dir.join("other"), path.with_file_name("tmp-db")).expect("linked");
         succeeds(dir, &format!("$UTL {line} --data-dir data"));

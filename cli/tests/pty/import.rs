@@ -155,7 +155,8 @@ fn a_leased_key_stays_leased_unless_the_user_says_otherwise() {
     assert!(store.ok("import f").contains("2 keys with a lease"));
     assert_eq!((store.lease_of("/l/a"), store.lease_of("/l/b")), (255, 255));
     assert!(store.ok("lease timetolive ff").contains("TTL(3600s)"));
-    let (revision, without_ttl) = (store.revision(), store.ok("get --prefix /l/ -w json"));
+    let revision = store.revision();
+    let without_ttl = store.ok("get --prefix /l/ -w json");
     assert!(store.ok("import f --prefix= --dest-prefix /s --leases skip").contains("2 keys skipped: leased"));
     assert!(store.ok("import f --prefix= --dest-prefix /d --leases drop").contains("2 keys made permanent"));
     assert_eq!((store.keys("/s").len(), store.lease_of("/d/l/a")), (0, 0));
@@ -218,8 +219,8 @@ fn endless_input_is_refused() {
     ] {
         let mut command = store.command("import -");
         let mut import = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
-        let (mut input, piece) =
-            (import.stdin.take().expect("a pipe"), piece.repeat((1 << 20) / piece.len()));
+        let mut input = import.stdin.take().expect("a pipe");
+        let piece = piece.repeat((1 << 20) / piece.len());
         input.write_all(start.as_bytes()).expect("it reads");
         let is_closed = in_time(move || (0..100).any(|_| input.write_all(piece.as_bytes()).is_err()));
         assert!(is_closed, "{start} is read on");

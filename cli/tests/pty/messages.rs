@@ -22,7 +22,9 @@ fn nobody() -> String {
 #[test]
 #[ignore = "full tier"]
 fn a_timeout_names_address_and_cause() {
-    let (nobody, plain, encrypted) = (nobody(), Server::start(), Server::start_encrypted());
+    let nobody = nobody();
+    let plain = Server::start();
+    let encrypted = Server::start_encrypted();
     let file =
         |flag, name| format!("--{flag}-file={}", encrypted.certificate().with_file_name(name).display());
     let asking = Server::start_with(
@@ -50,7 +52,8 @@ fn a_timeout_names_address_and_cause() {
 #[test]
 #[ignore = "full tier"]
 fn waiting_commands_report_unreachable_endpoint() {
-    let (nobody, dir) = (nobody(), tempfile::tempdir().expect("a folder"));
+    let nobody = nobody();
+    let dir = tempfile::tempdir().expect("a folder");
     for command in [&["watch", "k"][..], &["snapshot", "save", "s.db"], &["make-mirror", &nobody], &["top"]] {
         let mut terminal =
             Terminal::run(ETCDCTL, &[&["--endpoints", &nobody], command].concat(), dir.path(), &[]);
@@ -82,7 +85,8 @@ fn tables_and_top_fit_the_window() {
 #[test]
 #[ignore = "full tier"]
 fn the_servers_log_is_text_on_a_terminal_unless_a_format_is_given() {
-    let (url, dir) = (format!("http://{}", nobody()), tempfile::tempdir().expect("a folder"));
+    let url = format!("http://{}", nobody());
+    let dir = tempfile::tempdir().expect("a folder");
     let start = |flag| {
         let args = [
             "--listen-client-urls",

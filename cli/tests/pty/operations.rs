@@ -52,7 +52,8 @@ fn recover(args: &[&str]) -> (Option<i32>, String, String) {
 
 /// Copies the log of a member, which may be running.
 fn copy_log(from: &Path, to: &Path) {
-    let (from, to) = (from.join("member/wal"), to.join("member/wal"));
+    let from = from.join("member/wal");
+    let to = to.join("member/wal");
     fs::create_dir_all(&to).expect("a folder can be made");
     for entry in fs::read_dir(from).expect("there is a log") {
         let entry = entry.expect("it can be listed");
@@ -66,7 +67,8 @@ fn copy_log(from: &Path, to: &Path) {
 fn recover_dry_run_reports_losses() {
     let mut server = Server::start();
     server.ctl(&["put", "before", "1"]);
-    let (full, early) = (server.dir.path().join("data"), server.dir.path().join("early"));
+    let full = server.dir.path().join("data");
+    let early = server.dir.path().join("early");
     copy_log(&full, &early);
     server.ctl(&["put", "after1", "1"]);
     server.ctl(&["del", "after1"]);

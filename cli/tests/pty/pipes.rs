@@ -92,7 +92,8 @@ impl Run {
                 .args(line.split(' ')),
         };
         let log = NamedTempFile::new().unwrap();
-        let ((out, stdout), (err, stderr)) = (out.open(&log), err.open(&log));
+        let (out, stdout) = out.open(&log);
+        let (err, stderr) = err.open(&log);
         let child = command.stdin(Stdio::piped()).stdout(out).stderr(err).spawn().unwrap();
         if !input.is_empty() {
             writeln!(child.stdin.as_ref().unwrap(), "{input}").unwrap();
@@ -134,7 +135,8 @@ impl Run {
 
     /// Reads until `count` lines have had a whole value.
     fn read_values(&mut self, count: usize) {
-        let (lines, value) = (BufReader::new(self.stdout.take().unwrap()).lines(), "v".repeat(VALUE_BYTES));
+        let lines = BufReader::new(self.stdout.take().unwrap()).lines();
+        let value = "v".repeat(VALUE_BYTES);
         let read = in_time(move || {
             let mut lines = lines.map(Result::unwrap);
             (lines.by_ref().filter(|line| line.contains(&value)).take(count).count(), lines)
@@ -152,7 +154,8 @@ impl Drop for Run {
 
 /// A server with `count` large values under `k/`.
 fn server_with_values(count: usize, flags: &[&str]) -> Server {
-    let (server, value) = (Server::start_with("http", flags), "v".repeat(VALUE_BYTES));
+    let server = Server::start_with("http", flags);
+    let value = "v".repeat(VALUE_BYTES);
     for number in 0..count {
         server.put(&format!("k/{number}"), &value);
     }
@@ -295,7 +298,8 @@ fn remaining_s(server: &Server, lease: &str) -> u64 {
 fn keep_alive_renews_whatever_its_output() {
     let server = Server::start();
     for_each_stuck_output(|_, out, err| {
-        let (lease, relay) = (grant(&server), Relay::start_on_thread(Connection::forward));
+        let lease = grant(&server);
+        let relay = Relay::start_on_thread(Connection::forward);
         relay.set_target(server.endpoint());
         let mut run =
             Run::start(&relay.address().to_string(), &format!("lease keep-alive {lease}"), out, err);

@@ -56,7 +56,8 @@ impl Proxy {
     }
 
     fn serve(&self, mut client: TcpStream) -> io::Result<()> {
-        let (mut reader, mut header) = (BufReader::new(client.try_clone()?), String::new());
+        let mut reader = BufReader::new(client.try_clone()?);
+        let mut header = String::new();
         while !header.ends_with("\r\n\r\n") && reader.read_line(&mut header)? > 0 {}
         let target = header.split(' ').nth(1).unwrap_or_default();
         let address = target.trim_start_matches("http://").split('/').next().unwrap_or_default();
@@ -93,8 +94,11 @@ fn ctl(environment: &[(&str, &str)], line: &str) -> Output {
 #[test]
 #[ignore = "full tier"]
 fn etcdctl_goes_through_the_proxy_that_go_would_use() {
-    let ((proxy, url), plain, encrypted) = (Proxy::start(), Server::start(), Server::start_encrypted());
-    let (to_plain, to_encrypted) = (proxy.hide(plain.endpoint()), proxy.hide(encrypted.endpoint()));
+    let (proxy, url) = Proxy::start();
+    let plain = Server::start();
+    let encrypted = Server::start_encrypted();
+    let to_plain = proxy.hide(plain.endpoint());
+    let to_encrypted = proxy.hide(encrypted.endpoint());
     let put = "--command-timeout=100s --insecure-skip-tls-verify put k v";
     for (variable, endpoint) in
         [("HTTPS_PROXY", format!("http://{to_plain}")), ("https_proxy", format!("https://{to_encrypted}"))]
@@ -109,7 +113,8 @@ fn etcdctl_goes_through_the_proxy_that_go_would_use() {
     assert!(proxy.saw(&format!("PUT http://{to_plain}/v2/keys/k")));
 
     // A proxy that refuses everything is left out for loopback, for NO_PROXY, and as HTTP_PROXY for gRPC.
-    let (wrong, unspecified) = (url.replace("u:", "x:"), plain.endpoint().replace("127.0.0.1", "0.0.0.0"));
+    let wrong = url.replace("u:", "x:");
+    let unspecified = plain.endpoint().replace("127.0.0.1", "0.0.0.0");
     for (environment, address) in [
         (&[("HTTPS_PROXY", &*wrong)][..], plain.endpoint()),
         (&[("HTTPS_PROXY", &wrong), ("no_proxy", "a.test,0.0.0.0/8")], &unspecified),
@@ -125,7 +130,8 @@ fn etcdctl_goes_through_the_proxy_that_go_would_use() {
 #[test]
 #[ignore = "full tier"]
 fn members_discover_and_reach_each_other_through_a_proxy() {
-    let ((proxy, url), registry) = (Proxy::start(), Server::start());
+    let (proxy, url) = Proxy::start();
+    let registry = Server::start();
     registry.ctl(&["put", "/_etcd/registry/t/_config/size", "2"]);
     let discovery = proxy.hide(registry.endpoint());
     let start = |scheme: &str| {
@@ -140,7 +146,8 @@ fn members_discover_and_reach_each_other_through_a_proxy() {
         member.current_dir(registry.dir.path());
         (Process::spawn(member), client, advertised)
     };
-    let ((_plain, client, plain_peer), (_encrypted, _, encrypted_peer)) = (start("http"), start("https"));
+    let (_plain, client, plain_peer) = start("http");
+    let (_encrypted, _, encrypted_peer) = start("https");
     let end = std::time::Instant::now() + super::server::PATIENCE;
     let expected = [
         format!("CONNECT {discovery} "),

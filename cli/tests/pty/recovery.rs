@@ -57,7 +57,8 @@ fn a_snapshot_without_a_leader_and_a_restore_that_drops_members_warn() {
 fn the_hint_after_a_timeout_depends_on_whether_any_endpoint_runs() {
     let server = Server::start();
     lose_quorum(&server);
-    let (dead, other) = (free_address(), free_address().to_string());
+    let dead = free_address();
+    let other = free_address().to_string();
     for (endpoint, hint) in [(server.endpoint(), "may have lost its quorum"), (&other, "Hint: start `etcd`")]
     {
         let line = format!("ETCDCTL_COMMAND_TIMEOUT=2s etcdctl --endpoints={endpoint},{dead} get k");

@@ -18,7 +18,9 @@ struct Watcher {
 impl Watcher {
     fn start(args: &[&str]) -> Watcher {
         let members = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        members.iter().for_each(|member| member.set_nonblocking(true).unwrap());
+        for member in &members {
+            member.set_nonblocking(true).unwrap();
+        }
         let urls = members.each_ref().map(|member| format!("http://{}", member.local_addr().unwrap()));
         let mut command = Command::new("sh");
         command.env("ETCDCTL_API", "2").args([

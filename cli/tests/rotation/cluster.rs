@@ -43,7 +43,9 @@ impl Cluster {
 
     /// Breaks all connections between members.
     pub(crate) fn cut_peers(&self) {
-        self.wires.iter().for_each(Relay::cut);
+        for relay in &self.wires {
+            relay.cut();
+        }
     }
 }
 

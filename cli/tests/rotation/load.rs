@@ -37,7 +37,8 @@ pub(crate) struct Load {
 }
 
 pub(crate) async fn put(client: &Client, key: &str, value: &str) -> Result<(), Error> {
-    let (key, value) = (key.to_owned().into(), value.to_owned().into());
+    let key = key.to_owned().into();
+    let value = value.to_owned().into();
     client.put(PutRequest { key, value, ..Default::default() }).await.map(drop)
 }
 
@@ -72,7 +73,9 @@ impl Load {
     pub(crate) async fn start(endpoints: &[String], tls: &Arc<dyn TlsConnector>) -> Load {
         let mut load = Load { tally: Arc::default(), workers: JoinSet::new() };
         for worker in 0..LASTING + FRESH {
-            let (tally, endpoints, tls) = (load.tally.clone(), endpoints.to_vec(), tls.clone());
+            let tally = load.tally.clone();
+            let endpoints = endpoints.to_vec();
+            let tls = tls.clone();
             let mut own = client(&endpoints, tls.clone()).await;
             load.workers.spawn(async move {
                 let mut round = 0;

@@ -80,7 +80,8 @@ async fn meet_again(cluster: &Cluster, tls: &Arc<dyn TlsConnector>) {
 #[ignore = "full tier"]
 async fn certificates_and_their_authority_are_replaced_under_load() {
     let dir = TempDir::with_prefix("rotation-").expect("a folder can be made");
-    let (old, new) = (Authority::new("old").expect("made"), Authority::new("new").expect("made"));
+    let old = Authority::new("old").expect("made");
+    let new = Authority::new("new").expect("made");
     trust(dir.path(), &[&old]);
     issue(dir.path(), &old, 100);
     let cluster = Cluster::start(dir.path());

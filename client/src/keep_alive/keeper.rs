@@ -95,7 +95,9 @@ impl Keeper {
         let started = Instant::now();
         // Queued before opening: servers send the response headers only with the first renewal.
         let ids: Vec<_> = self.leases.keys().copied().collect();
-        ids.into_iter().for_each(|id| self.renew(id));
+        for id in ids {
+            self.renew(id);
+        }
         let client = self.client.clone();
         let error = match self.open(receiver, refusals).await? {
             Err(error) => Some(error),
@@ -249,7 +251,9 @@ impl Keeper {
         let id = response.id;
         let Some(lease) = self.leases.get_mut(&id) else { return };
         let Ok(seconds @ 1..) = u64::try_from(response.ttl) else {
-            lease.holders.iter().for_each(|holder| holder.is_lease_gone.store(true, Ordering::Release));
+            for holder in &lease.holders {
+                holder.is_lease_gone.store(true, Ordering::Release);
+            }
             return self.remove(id);
         };
         // A response without a pending request is stale.
@@ -261,7 +265,9 @@ impl Keeper {
         lease.interval = ttl / 3;
         let confirmed = Confirmed { response, valid_until: lease.deadline };
         // A full queue drops the confirmation.
-        lease.holders.iter().for_each(|holder| drop(holder.sender.try_send(confirmed.clone())));
+        for holder in &lease.holders {
+            drop(holder.sender.try_send(confirmed.clone()));
+        }
         // If this response was late, the next renewal may be pending already.
         let next = lease.sent_at.unwrap_or(sent_at).checked_add(lease.interval.max(PAUSE));
         self.set_timer(id, next);

@@ -65,7 +65,8 @@ impl Leasing {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn new(keys: impl Into<Namespace>, prefix: impl Into<Bytes>, ttl_s: i64) -> Result<Self, Error> {
-        let (keys, prefix) = (keys.into(), prefix.into());
+        let keys = keys.into();
+        let prefix = prefix.into();
         if prefix.is_empty() {
             return Err(Error::invalid("leasing: the prefix is empty"));
         }
@@ -119,7 +120,8 @@ impl Leasing {
 
     /// Reads a key, and acquires it if possible.
     async fn acquire(&self, keys: &Namespace, ticket: Ticket<'_>) -> Result<RangeResponse, Error> {
-        let (marker, read) = (self.markers.key(&ticket.key), RangeRequest::key(ticket.key.clone()));
+        let marker = self.markers.key(&ticket.key);
+        let read = RangeRequest::key(ticket.key.clone());
         let acquiring = |conditions: Vec<Compare>| {
             TxnRequest::when(conditions.into_iter().chain([has_lease(ticket.key.clone(), 0)]))
                 .and_then(read.clone())

@@ -105,7 +105,8 @@ impl Leasing {
             Err(error) if REFUSALS.into_iter().any(|kind| error.is_kind(kind)) => return Ok(None),
             Err(error) => return Err(error),
         };
-        let (read, written) = (done.responses.pop(), done.responses.pop());
+        let read = done.responses.pop();
+        let written = done.responses.pop();
         let read = reads(Vec::from_iter(read)).next().ok_or_else(malformed)?;
         ticket.fill(RangeResponse { header: done.header, ..read }, marker_revision);
         Ok(Some((done.header, written.and_then(|op| op.response).ok_or_else(malformed)?)))
@@ -133,7 +134,9 @@ impl Leasing {
             let (own, others): (Vec<_>, Vec<_>) =
                 found.values().partition(|marker| cache.is_own(marker.lease));
             let prefix_len = self.markers.key(&[]).len();
-            own.iter().for_each(|marker| cache.evict(marker.key.get(prefix_len..).unwrap_or_default()));
+            for marker in &own {
+                cache.evict(marker.key.get(prefix_len..).unwrap_or_default());
+            }
             markers::delete(keys, &own).await?;
             // The next iteration handles any marker that is still there.
             if let Some(last) = others.last() {
@@ -156,7 +159,8 @@ async fn deleted(keys: &Namespace, marker: &KeyValue, revision: i64) -> Result<(
 
 /// The ranges that an operation may write.
 fn written_ranges(operation: &RequestOp) -> BTreeSet<(Bytes, Bytes)> {
-    let (mut ranges, mut open) = (BTreeSet::new(), vec![operation]);
+    let mut ranges = BTreeSet::new();
+    let mut open = vec![operation];
     while let Some(operation) = open.pop() {
         match &operation.request {
             Some(Request::RequestPut(put)) => ranges.extend([(put.key.clone(), Bytes::new())]),

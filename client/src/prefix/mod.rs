@@ -132,14 +132,18 @@ impl Prefix {
 
     fn strip_kvs<'a>(&self, kvs: impl IntoIterator<Item = &'a mut KeyValue>) {
         if !self.0.is_empty() {
-            kvs.into_iter().for_each(|kv| self.strip(&mut kv.key));
+            for kv in kvs {
+                self.strip(&mut kv.key);
+            }
         }
     }
 
     /// Drops the keys outside the namespace, and strips the prefix from the rest.
     pub(crate) fn keys(&self, keys: &mut Vec<Bytes>) {
         keys.retain(|key| key.starts_with(&self.0));
-        keys.iter_mut().for_each(|key| self.strip(key));
+        for key in keys.iter_mut() {
+            self.strip(key);
+        }
     }
 
     pub(crate) fn range_response(&self, response: &mut RangeResponse) {

@@ -145,7 +145,9 @@ mod tests {
         assert_eq!(liveness.deadline(), Some(at(50)));
         liveness.received(&[frame(DATA, 1, 100), frame(PING, 0, 8)].concat(), at(49));
         assert_eq!(liveness.deadline(), Some(at(99)));
-        frame(PING, ACK, 8).chunks(1).for_each(|byte| liveness.received(byte, at(98)));
+        for byte in frame(PING, ACK, 8).chunks(1) {
+            liveness.received(byte, at(98));
+        }
         assert_eq!(liveness.deadline(), None);
     }
 

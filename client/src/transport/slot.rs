@@ -127,7 +127,8 @@ impl Slot {
             }
             state.phase = Phase::Dialing;
         }
-        let (slot, changed) = (Arc::downgrade(self), Arc::downgrade(changed));
+        let slot = Arc::downgrade(self);
+        let changed = Arc::downgrade(changed);
         let attempt =
             dial_once(self.endpoint.clone(), self.tls.clone(), self.channel_template.clone(), self.pings);
         tokio::spawn(async move {

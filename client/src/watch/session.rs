@@ -186,7 +186,8 @@ impl Session {
         self.partial = None;
         let mut actions = Vec::new();
         if let Some(key) = self.starting.pop_front() {
-            let (id, header) = (response.watch_id, response.header.unwrap_or_default());
+            let id = response.watch_id;
+            let header = response.header.unwrap_or_default();
             let refusal = id == NO_ID || (response.canceled && !response.cancel_reason.is_empty());
             match self.watches.get_mut(&key) {
                 Some(_) if refusal => {

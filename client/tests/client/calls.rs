@@ -55,8 +55,10 @@ async fn compacted_error_is_recognized_and_not_retried() {
 #[tokio::test]
 async fn unreachable_members_are_skipped() {
     let fake = Fake::default();
-    let (server, other) = (fake.start(), fake.start());
-    let (down, down_too) = (closed_port().await, closed_port().await);
+    let server = fake.start();
+    let other = fake.start();
+    let down = closed_port().await;
+    let down_too = closed_port().await;
     let client = client(&[&down, &server.endpoint, &down_too, &other.endpoint]).await;
     for _ in 0..8 {
         client.put(PutRequest::default()).await.expect("some member is up");
@@ -67,7 +69,8 @@ async fn unreachable_members_are_skipped() {
 #[tokio::test]
 async fn reads_go_on_when_a_member_stops() {
     let fake = Fake::default();
-    let (server, other) = (fake.start(), fake.start());
+    let server = fake.start();
+    let other = fake.start();
     let client = client(&[&server.endpoint, &other.endpoint]).await;
     for _ in 0..4 {
         client.range(RangeRequest::default()).await.expect("both are up");
@@ -154,7 +157,8 @@ async fn range_stream_chunks_are_merged() {
 async fn watch_resumes_after_stream_break() {
     let fake = Fake::default();
     fake.script().events_per_stream = 3;
-    let (server, other) = (fake.start(), fake.start());
+    let server = fake.start();
+    let other = fake.start();
     let client = client(&[&server.endpoint, &other.endpoint]).await;
     let mut watch = client.watch(WatchCreateRequest { start_revision: 5, ..Default::default() });
     let mut got = Vec::new();

@@ -65,8 +65,8 @@ struct World {
 impl World {
     /// The fault with the number `kind`.
     async fn fault(&mut self, kind: u32, random: &mut StdRng, board: &Board) {
-        let (client, member) =
-            (random.random_range(0..self.contenders.len()), random.random_range(0..MEMBERS));
+        let client = random.random_range(0..self.contenders.len());
+        let member = random.random_range(0..MEMBERS);
         match kind {
             0..40 => {
                 let holder = random.random_bool(0.5).then(|| board.holder()).flatten();
@@ -164,7 +164,8 @@ async fn run(flags: &[&str], database: Option<FaultyPostgres>) {
         (0..WATCHERS).map(|number| tokio::spawn(watcher::watch(route(number), board.clone()))).collect();
     let mut world = World { contenders, relays, members, database };
 
-    let (began, mut certain) = (Instant::now(), CERTAIN.into_iter().filter(|kind| *kind < kinds));
+    let began = Instant::now();
+    let mut certain = CERTAIN.into_iter().filter(|kind| *kind < kinds);
     while let Some(kind) = match began.elapsed() < wanted {
         true => Some(random.random_range(0..kinds)),
         false => certain.next(),

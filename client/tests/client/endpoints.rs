@@ -19,8 +19,10 @@ fn member(name: &str, is_learner: bool, url: &str) -> Member {
 
 #[tokio::test]
 async fn sync_sets_endpoints_to_started_voters() {
-    let (old, new) = (Fake::default(), Fake::default());
-    let (server, next) = (old.start(), new.start());
+    let old = Fake::default();
+    let new = Fake::default();
+    let server = old.start();
+    let next = new.start();
     let client = Client::connect(Config::new([&server.endpoint])).await.expect("nothing is connected to yet");
     let down = closed_port().await;
     old.script().members.extend([
@@ -58,8 +60,10 @@ async fn pending_call_uses_newly_set_endpoint() {
 
 #[tokio::test]
 async fn auto_sync_updates_endpoints() {
-    let (old, new) = (Fake::default(), Fake::default());
-    let (server, next) = (old.start(), new.start());
+    let old = Fake::default();
+    let new = Fake::default();
+    let server = old.start();
+    let next = new.start();
     old.script().members.push(member("new", false, &next.endpoint));
     new.script().members.push(member("new", false, &next.endpoint));
     let mut config = Config::new([&server.endpoint]);
@@ -76,11 +80,13 @@ async fn auto_sync_updates_endpoints() {
 /// A watch stays on a removed endpoint until its connection breaks, then resumes on a current endpoint.
 #[tokio::test]
 async fn watch_fails_over_to_new_endpoint() {
-    let (old, new) = (Fake::default(), Fake::default());
+    let old = Fake::default();
+    let new = Fake::default();
     for fake in [&old, &new] {
         (fake.script().events_per_stream, fake.script().hold_streams) = (2, true);
     }
-    let (server, next) = (old.start(), new.start());
+    let server = old.start();
+    let next = new.start();
     let proxy = Proxy::start(Some(&server.endpoint)).await;
     let client = Client::connect(Config::new([proxy.address()])).await.expect("nothing is connected to yet");
     let mut watch = client.watch(WatchCreateRequest { start_revision: 5, ..Default::default() });
@@ -111,7 +117,8 @@ async fn sync_never_drops_tls() {
     let fake = Fake::default();
     let server = fake.start();
     let address = server.endpoint.trim_start_matches("http://");
-    let (plain, encrypted) = (format!("http://{address}"), format!("https://{address}"));
+    let plain = format!("http://{address}");
+    let encrypted = format!("https://{address}");
     fake.script().members.push(member("old", false, &plain));
     let connect = async |endpoint: &str| {
         let mut config = Config::new([endpoint]);

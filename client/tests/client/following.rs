@@ -45,7 +45,8 @@ async fn pages_are_bounded_in_bytes_when_large_values_follow_small_ones() {
     for (number, bytes) in sizes.iter().enumerate() {
         client.put(PutRequest::new(format!("{number:02}"), vec![1; *bytes])).await.expect("a write");
     }
-    let (mut syncer, mut found) = (Syncer::new(client, "", 0).await.expect("a read"), Vec::new());
+    let mut syncer = Syncer::new(client, "", 0).await.expect("a read");
+    let mut found = Vec::new();
     while let Some(page) = syncer.next_page().await.expect("a read") {
         assert!(page.iter().map(|kv| kv.value.len()).sum::<usize>() <= 16 << 20);
         found.extend(page.iter().map(|kv| kv.value.len()));
@@ -89,7 +90,8 @@ async fn registry_tracks_added_and_removed_instances() {
 #[ignore = "full tier"]
 async fn a_follower_outlasts_its_clients_timeout() {
     use oxetcd_client::naming::{Instance, Registry};
-    let (members, timeout) = (Members::start(1).await, std::time::Duration::from_secs(3));
+    let members = Members::start(1).await;
+    let timeout = std::time::Duration::from_secs(3);
     let client = client(members.endpoints()).await;
     let mut follower = Registry::new(client.with_timeout(timeout), "search").follow();
     assert!(follower.next().await.expect("a read").is_empty());

@@ -47,7 +47,8 @@ async fn markers(client: &Client, prefix: &'static str) -> i64 {
 #[ignore = "full tier"]
 async fn every_kind_of_write_invalidates_the_owner_cache() {
     let members = Members::start(1).await;
-    let (owner, writer) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
+    let owner = leasing(&members, LONG_TTL_S).await;
+    let writer = leasing(&members, LONG_TTL_S).await;
     let keys = ["put", "own", "deleted/1", "deleted/2", "nested", "untouched"];
     for key in keys {
         writer.put(PutRequest::new(key, "old")).await.expect("a write");
@@ -82,7 +83,8 @@ async fn every_kind_of_write_invalidates_the_owner_cache() {
 #[ignore = "full tier"]
 async fn reads_that_race_with_a_write_or_are_dropped_leave_nothing_stale() {
     let members = Members::start(1).await;
-    let (reader, writer) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
+    let reader = leasing(&members, LONG_TTL_S).await;
+    let writer = leasing(&members, LONG_TTL_S).await;
     own(&reader, "ready").await;
     for round in 0..100 {
         let key = format!("k{round}");
@@ -106,14 +108,15 @@ async fn reads_that_race_with_a_write_or_are_dropped_leave_nothing_stale() {
 #[tokio::test]
 async fn owner_write_takes_one_revision_and_keeps_ownership() {
     let members = Members::start(1).await;
-    let (owner, direct) = (leasing(&members, LONG_TTL_S).await, client(members.endpoints()).await);
+    let owner = leasing(&members, LONG_TTL_S).await;
+    let direct = client(members.endpoints()).await;
     let at_member = async || direct.range(RangeRequest::key("k")).await.expect("a read");
     own(&owner, "k").await;
     let before = at_member().await.header.expect("a header").revision;
     let cached_is_current = async |writes| {
         assert!(owner.owns("k"));
-        let (cached, current) =
-            (owner.range(RangeRequest::key("k")).await.expect("a read"), at_member().await);
+        let cached = owner.range(RangeRequest::key("k")).await.expect("a read");
+        let current = at_member().await;
         assert_eq!((cached.kvs, current.header.expect("a header").revision), (current.kvs, before + writes));
     };
     owner.put(PutRequest::new("k", "1")).await.expect("a write");
@@ -134,7 +137,8 @@ async fn owner_write_takes_one_revision_and_keeps_ownership() {
 #[ignore = "full tier"]
 async fn the_owners_dropped_and_concurrent_writes_leave_nothing_stale() {
     let members = Members::start(1).await;
-    let (owner, other) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
+    let owner = leasing(&members, LONG_TTL_S).await;
+    let other = leasing(&members, LONG_TTL_S).await;
     let direct = client(members.endpoints()).await;
     own(&owner, "ready").await;
     for round in 0..100 {
@@ -166,7 +170,8 @@ async fn the_owners_dropped_and_concurrent_writes_leave_nothing_stale() {
 #[tokio::test]
 async fn a_dropped_write_is_fenced_before_its_key_is_cached_again() {
     let members = Members::start(1).await;
-    let (owner, direct) = (leasing(&members, LONG_TTL_S).await, client(members.endpoints()).await);
+    let owner = leasing(&members, LONG_TTL_S).await;
+    let direct = client(members.endpoints()).await;
     let marker =
         async || direct.range(RangeRequest::key("owners/k")).await.expect("a read").kvs[0].mod_revision;
     own(&owner, "k").await;
@@ -220,7 +225,8 @@ async fn a_proxy_and_a_client_take_keys_from_each_other() {
     let members = Members::start(1).await;
     let flags = ["--experimental-leasing-prefix=owners/", "--namespace=n/"];
     let relay = Relay::start("grpc-proxy", &members.endpoints(), &flags).await;
-    let (direct, proxied) = (client(members.endpoints()).await, client(relay.endpoints()).await);
+    let direct = client(members.endpoints()).await;
+    let proxied = client(relay.endpoints()).await;
     let read = async || value(soon(proxied.range(RangeRequest::key("k"))).await);
     proxied.put(PutRequest::new("k", "old")).await.expect("a write");
     soon(async {
@@ -246,7 +252,8 @@ async fn a_proxy_and_a_client_take_keys_from_each_other() {
 async fn a_deleted_prefix_releases_all_its_keys_whatever_the_limit_of_operations() {
     for flags in [&[][..], &["--max-txn-ops=8"]] {
         let members = Members::start_with(1, flags).await;
-        let (owner, writer) = (leasing(&members, LONG_TTL_S).await, leasing(&members, LONG_TTL_S).await);
+        let owner = leasing(&members, LONG_TTL_S).await;
+        let writer = leasing(&members, LONG_TTL_S).await;
         let keys: Vec<_> = (0..70).map(|number| format!("k{number}")).collect();
         for (number, key) in keys.iter().enumerate() {
             writer.put(PutRequest::new(key.clone(), "v")).await.expect("a write");

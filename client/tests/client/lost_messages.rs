@@ -28,7 +28,8 @@ async fn no_write_is_doubled_and_no_lock_is_orphaned() {
                 let name = format!("{direction:?} {fault:?} {message}");
                 let session = Session::new(client(vec![link.address()]).await, TTL_S).await.expect("a lease");
                 link.fail_at(direction, Position::Message(message), fault);
-                let (mut mutex, mut written) = (Mutex::new(&session, &name), false);
+                let mut mutex = Mutex::new(&session, &name);
+                let mut written = false;
                 if soon(mutex.lock()).await.is_ok() {
                     written = soon(session.kv().put(PutRequest::new(name.clone(), ""))).await.is_ok();
                     let _ = soon(mutex.unlock()).await;

@@ -41,7 +41,8 @@ pub(crate) async fn root(endpoints: Vec<String>) -> Client {
 /// Awaits `work` with a timeout.
 #[track_caller]
 pub(crate) fn soon<T>(work: impl Future<Output = T>) -> impl Future<Output = T> {
-    let (caller, work) = (std::panic::Location::caller(), Box::pin(work));
+    let caller = std::panic::Location::caller();
+    let work = Box::pin(work);
     async move { tokio::time::timeout(PATIENCE, work).await.unwrap_or_else(|_| panic!("{caller} waits for ever")) }
 }
 
@@ -64,9 +65,12 @@ impl Members {
     /// [`Members::start`] with additional flags.
     pub(crate) async fn start_with(count: usize, flags: &[&str]) -> Members {
         let dir = TempDir::with_prefix("client-").expect("a folder can be made");
-        let (mut list, mut fronts, mut backs) = (Vec::new(), Vec::new(), Vec::new());
+        let mut list = Vec::new();
+        let mut fronts = Vec::new();
+        let mut backs = Vec::new();
         for number in 0..count {
-            let (front, back) = (Proxy::start(None).await, Proxy::start(None).await);
+            let front = Proxy::start(None).await;
+            let back = Proxy::start(None).await;
             let mut member = Member::new(server_program(), &format!("m{number}"), dir.path());
             member.flags.push(format!("--advertise-client-urls=http://{}", front.address()));
             member.peer_relay = Some(back.address().parse().expect("an address"));

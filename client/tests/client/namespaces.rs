@@ -32,7 +32,8 @@ async fn keys(namespace: &Namespace, request: RangeRequest) -> Vec<Bytes> {
 async fn namespaces_isolate_keys() {
     let members = Members::start(1).await;
     let whole = Client::connect(Config::new(members.endpoints())).await.expect("nothing is connected to yet");
-    let (ours, theirs) = (whole.namespace("a/"), whole.namespace("b/"));
+    let ours = whole.namespace("a/");
+    let theirs = whole.namespace("b/");
     for namespace in [&ours, &theirs, &ours.namespace("deep/")] {
         namespace.put(put("x", "1")).await.expect("the member is up");
     }
@@ -98,7 +99,8 @@ async fn locks_are_isolated_by_namespace() {
     let members = Members::start(1).await;
     let whole = Client::connect(Config::new(members.endpoints())).await.expect("nothing is connected to yet");
     let session = |name: &str| Session::new(whole.namespace(name), 60);
-    let (ours, ours_too) = (session("a/").await.expect("a lease"), session("a/").await.expect("a lease"));
+    let ours = session("a/").await.expect("a lease");
+    let ours_too = session("a/").await.expect("a lease");
     let theirs = session("b/").await.expect("a lease");
     let mut held = Mutex::new(&ours, "lock");
     held.lock().await.expect("it is free");

@@ -16,7 +16,8 @@ async fn read(client: &Client) -> Result<i64, Error> {
 #[tokio::test]
 async fn another_member_is_asked_when_one_lags() {
     let fake = Fake::default();
-    let (server, other) = (fake.start(), fake.start());
+    let server = fake.start();
+    let other = fake.start();
     let client = ordered(&[&server.endpoint, &other.endpoint]).await;
     fake.script().revisions.extend([5, 4, 3, 5, 7, 6, 8]);
     assert_eq!(read(&client).await, Ok(5));
@@ -58,7 +59,8 @@ async fn write_with_stale_revision_is_not_retried() {
 #[tokio::test]
 async fn read_fails_when_all_members_lag() {
     let fake = Fake::default();
-    let (server, other) = (fake.start(), fake.start());
+    let server = fake.start();
+    let other = fake.start();
     let client = ordered(&[&server.endpoint, &other.endpoint]).await;
     fake.script().revisions.extend([9]);
     assert_eq!(read(&client).await, Ok(9));

@@ -57,8 +57,10 @@ async fn calls_that_are_refused_together_log_in_once() {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn login_fails_over_with_bounded_retries() {
-    let (bad, good) = (Fake::default(), Fake::default());
-    let (bad_server, good_server) = (bad.start(), good.start());
+    let bad = Fake::default();
+    let good = Fake::default();
+    let bad_server = bad.start();
+    let good_server = good.start();
     let refuse = || vec![Status::unavailable("etcdserver: no leader"); 400];
     bad.script().login_errors.extend(refuse());
     for _ in 0..4 {
@@ -73,8 +75,10 @@ async fn login_fails_over_with_bounded_retries() {
 
 #[tokio::test]
 async fn learner_refusal_is_returned_only_if_no_voter_is_up() {
-    let (learner, voter) = (Fake::default(), Fake::default());
-    let (learner_server, voter_server) = (learner.start(), voter.start());
+    let learner = Fake::default();
+    let voter = Fake::default();
+    let learner_server = learner.start();
+    let voter_server = voter.start();
     learner.script().errors.extend(vec![Status::failed_precondition(FOR_VOTERS); 400]);
     let both = client(&[&learner_server.endpoint, &voter_server.endpoint], None).await.expect("no login");
     for _ in 0..8 {
@@ -121,10 +125,12 @@ async fn every_call_keeps_its_timeout() {
 #[ignore = "full tier"]
 async fn a_lease_is_renewed_elsewhere_when_a_member_is_silent() {
     const CLIENTS: usize = 6;
-    let (silent, good) = (Fake::default(), Fake::default());
+    let silent = Fake::default();
+    let good = Fake::default();
     silent.script().silent = true;
     good.script().ttls.extend([60; CLIENTS]);
-    let (silent_server, good_server) = (silent.start(), good.start());
+    let silent_server = silent.start();
+    let good_server = good.start();
     // Each client starts at one of the two endpoints.
     let renewed = (0..CLIENTS).map(|_| async {
         let client = client(&[&silent_server.endpoint, &good_server.endpoint], None).await.expect("no login");

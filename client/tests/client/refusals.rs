@@ -31,7 +31,9 @@ async fn cluster<const N: usize>() -> (Client, [Fake; N], [Running; N]) {
 #[tokio::test]
 async fn calls_logins_and_renewals_reach_the_healthy_member_once() {
     let (client, fakes, _servers) = cluster::<3>().await;
-    fakes[..2].iter().for_each(Fake::isolate);
+    for fake in &fakes[..2] {
+        fake.isolate();
+    }
     for lease in 1..=4 {
         fakes[2].script().errors.push_back(Status::unauthenticated(crate::fake::INVALID_TOKEN));
         fakes[2].script().ttls.extend([60, 60]);
@@ -48,8 +50,12 @@ async fn calls_logins_and_renewals_reach_the_healthy_member_once() {
 async fn a_write_that_all_refuse_waits_at_one_and_gets_its_error() {
     const TIMED_OUT: &str = "etcdserver: request timed out";
     let (client, fakes, _servers) = cluster::<3>().await;
-    fakes.iter().for_each(Fake::isolate);
-    fakes.iter().for_each(|fake| fake.script().errors.push_back(Status::unavailable(TIMED_OUT)));
+    for fake in &fakes {
+        fake.isolate();
+    }
+    for fake in &fakes {
+        fake.script().errors.push_back(Status::unavailable(TIMED_OUT));
+    }
     assert_eq!(client.put(PutRequest::default()).await.unwrap_err().to_string(), TIMED_OUT);
     assert_eq!(fakes.each_ref().map(|fake| fake.script().refusals), [1; 3]);
     assert_eq!(fakes.iter().map(|fake| fake.script().calls).sum::<usize>(), 1);
@@ -60,7 +66,9 @@ async fn only_the_exact_refusal_repeats_a_write() {
     for error in [Status::unavailable("etcdserver: request timed out"), Status::unknown(refusal().message())]
     {
         let (client, fakes, _servers) = cluster::<2>().await;
-        fakes.iter().for_each(|fake| fake.script().errors.push_back(error.clone()));
+        for fake in &fakes {
+            fake.script().errors.push_back(error.clone());
+        }
         client.put(PutRequest::default()).await.unwrap_err();
         assert_eq!(fakes.iter().map(|fake| fake.script().calls).sum::<usize>(), 1);
     }
@@ -83,7 +91,9 @@ async fn a_client_without_another_connection_stays() {
 #[tokio::test]
 async fn raw_streams_and_forwarded_calls_announce_no_retries() {
     let (client, fakes, _servers) = cluster::<2>().await;
-    fakes.iter().for_each(Fake::isolate);
+    for fake in &fakes {
+        fake.isolate();
+    }
     client.range_stream(RangeRequest::default()).await.unwrap();
     client
         .forward(|| http::Request::post("/etcdserverpb.KV/Put").body(Body::empty()).unwrap())

@@ -20,10 +20,12 @@ async fn a_rolling_restart_fails_no_write() {
     let over = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..8)
         .map(|writer| {
-            let (client, over) = (client.clone(), over.clone());
+            let client = client.clone();
+            let over = over.clone();
             tokio::spawn(async move {
                 let key = bytes::Bytes::from(format!("k{writer}"));
-                let (mut writes, mut failures) = (0_i64, Vec::new());
+                let mut writes = 0_i64;
+                let mut failures = Vec::new();
                 while !over.load(Ordering::Relaxed) {
                     let put = PutRequest { key: key.clone(), ..Default::default() };
                     match timeout(PATIENCE, client.put(put)).await.expect("it ends") {

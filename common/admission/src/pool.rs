@@ -124,7 +124,9 @@ impl Pool {
         {
             waiters.wanted -= amount as usize;
             self.used.fetch_add(amount as usize, Relaxed);
-            waker.into_iter().for_each(Waker::wake);
+            if let Some(waker) = waker {
+                waker.wake();
+            }
         }
     }
 }

@@ -107,7 +107,8 @@ impl<T> FairQueue<T> {
     /// Serves the next item. Returns it with its cost.
     pub fn pop(&mut self) -> Option<(u64, T)> {
         let (_, ticket) = *self.heads.first()?;
-        let (start, cost) = (self.lanes.get(&ticket.client)?.start, self.next_cost()?);
+        let start = self.lanes.get(&ticket.client)?.start;
+        let cost = self.next_cost()?;
         self.charge(ticket.client, cost);
         self.virtual_time = self.virtual_time.max(start);
         self.remove(ticket).map(|item| (cost, item))

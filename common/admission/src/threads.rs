@@ -88,7 +88,8 @@ impl Wake for Unpark {
 }
 
 fn block_on(future: impl Future<Output = ()>) {
-    let (mut future, waker) = (pin!(future), Waker::from(Arc::new(Unpark(thread::current()))));
+    let mut future = pin!(future);
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
     while future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
         thread::park();
     }

@@ -20,7 +20,8 @@ fn push<T>(queue: &mut FairQueue<T>, client: usize, cost: u64, item: T) {
 proptest! {
     #[test]
     fn every_item_leaves_once_and_in_its_clients_order(steps in prop::collection::vec((0..3, 0..4usize, 0..MAX_COST), 0..300)) {
-        let (mut queue, mut model) = (FairQueue::default(), BTreeMap::<usize, VecDeque<_>>::new());
+        let mut queue = FairQueue::default();
+let mut model = BTreeMap::<usize, VecDeque<_>>::new();
         for (number, (kind, client, cost)) in steps.into_iter().enumerate() {
             let lane = model.entry(client).or_default();
             if kind == 0 {
@@ -42,7 +43,9 @@ proptest! {
     fn clients_that_keep_waiting_get_equal_service(lanes in prop::collection::vec(prop::collection::vec(1..=MAX_COST, 1..80), 2..6)) {
         let mut queue = FairQueue::default();
         for (client, costs) in lanes.iter().enumerate() {
-            costs.iter().for_each(|cost| push(&mut queue, client, *cost, client));
+            for cost in costs {
+push(&mut queue, client, *cost, client);
+}
         }
         let mut served = vec![0; lanes.len()];
         while let Some((cost, client)) = queue.pop() {
@@ -73,7 +76,9 @@ proptest! {
 #[test]
 fn light_client_overtakes_busy_clients_charged_after_service() {
     let mut queue = FairQueue::default();
-    (0..40).for_each(|client| push(&mut queue, client, 0, client));
+    for client in 0..40 {
+        push(&mut queue, client, 0, client);
+    }
     let mut waits = Vec::new();
     for turn in 0..1000 {
         let (_, client) = queue.pop().unwrap();
@@ -91,7 +96,8 @@ fn light_client_overtakes_busy_clients_charged_after_service() {
 
 #[test]
 fn cancelled_waiter_releases_queue_slot_and_permits() {
-    let (pool, client) = (Pool::new(2), ClientId::of(0));
+    let pool = Pool::new(2);
+    let client = ClientId::of(0);
     let held = pool.try_acquire(client, 2).unwrap();
     let mut waiters: Vec<_> = (0..3).map(|_| pool.acquire(client, 2).boxed()).collect();
     assert!(waiters.iter_mut().all(|waiter| waiter.now_or_never().is_none()));
@@ -105,8 +111,8 @@ fn cancelled_waiter_releases_queue_slot_and_permits() {
 fn long_read_yields_to_another_client_and_resumes() {
     let threads = Threads::new(1, 1);
     let mut long = threads.turn(ClientId::of("long")).now_or_never().unwrap();
-    let (mut own, mut short) =
-        (threads.turn(ClientId::of("long")).boxed(), threads.turn(ClientId::of("short")).boxed());
+    let mut own = threads.turn(ClientId::of("long")).boxed();
+    let mut short = threads.turn(ClientId::of("short")).boxed();
     assert!((&mut own).now_or_never().is_none() && (&mut short).now_or_never().is_none());
     std::thread::scope(|scope| {
         let other = scope.spawn(move || {
@@ -222,7 +228,9 @@ fn a_stalled_connection_stays_while_the_others_can_make_room() {
     let (memory, [stalled, busy]) = accounts(16 * MIB);
     let _held = [unread(&stalled, 14 * MIB), busy.charge(2 * MIB)];
     let _waiting = [(); 10].map(|()| waiting(&busy, 2 * MIB, 0));
-    (0..100).for_each(|_| memory.close_stalled());
+    for _ in 0..100 {
+        memory.close_stalled();
+    }
     assert!(!is_closed(&stalled));
 }
 
@@ -277,7 +285,9 @@ fn stalled_call_is_reset_unless_client_prefers_connection_close() {
             stuck.account().prefer_close();
         }
         let _waiting = waiting(&waiter, 8 * MIB, 0);
-        (0..11).for_each(|_| memory.close_stalled());
+        for _ in 0..11 {
+            memory.close_stalled();
+        }
         assert_eq!((is_closed(&silent), is_reset(stuck.account())), (prefers_close, !prefers_close));
     }
 }
@@ -294,7 +304,9 @@ fn only_the_stalled_holder_of_an_assembled_message_is_closed_for_the_next_one() 
     assert!(holder.try_reserve(16 * MIB).is_some(), "its source can go on");
     let mut next = waiter.wait_to_assemble(MIB).boxed();
     assert!((&mut next).now_or_never().is_none(), "it waits");
-    (0..20).for_each(|_| memory.close_stalled());
+    for _ in 0..20 {
+        memory.close_stalled();
+    }
     assert_eq!([is_closed(&holder), is_closed(&waiter)], [true, false]);
     drop(held);
     assert!(next.now_or_never().is_some());
@@ -311,7 +323,9 @@ fn stalled_watchers_block_no_call_and_close_only_over_unshared_events() {
     assert!(memory.used_bytes() == 0 && caller.try_reserve(8 * MIB).is_some());
     for (event_bytes, expected) in [(100 * MIB, [false, false]), (200 * MIB, [true, false])] {
         memory.set_event_bytes(event_bytes);
-        (0..20).for_each(|_| memory.close_stalled());
+        for _ in 0..20 {
+            memory.close_stalled();
+        }
         assert_eq!([is_closed(&first), is_closed(&second)], expected);
     }
 }

@@ -63,7 +63,8 @@ impl<K: Ord + Clone + Send, V: Clone + Send + Sync> Cache<K, V> {
         key: K,
         resolve: impl FnOnce(&K) -> Result<V, Failure> + Send + 'static,
     ) -> io::Result<Query<V>> {
-        let (mut entries, started) = (self.lock(), Instant::now());
+        let mut entries = self.lock();
+        let started = Instant::now();
         if entries.len() > NAMES_MAX {
             let oldest = entries.values().map(|entry| entry.started).min();
             entries.retain(|_, entry| Some(entry.started) != oldest);

@@ -52,7 +52,9 @@ async fn dial(
     port: u16,
     local: Option<IpAddr>,
 ) -> io::Result<TcpStream> {
-    found.iter_mut().for_each(|remote| remote.set_port(port));
+    for remote in &mut found {
+        remote.set_port(port);
+    }
     if let Some(local) = local {
         found.retain(|remote| remote.is_ipv4() == local.is_ipv4());
         if found.is_empty() {
@@ -76,7 +78,8 @@ fn interleave(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let count = addresses.len();
     let (one, other): (Vec<_>, Vec<_>) =
         addresses.into_iter().partition(|address| Some(family(address)) == first);
-    let (mut one, mut other) = (one.into_iter(), other.into_iter());
+    let mut one = one.into_iter();
+    let mut other = other.into_iter();
     let mut sorted = Vec::with_capacity(count);
     while sorted.len() < count {
         sorted.extend(one.next());

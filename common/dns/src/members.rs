@@ -50,7 +50,9 @@ pub async fn members(
     }
     let error = |error| MembersError::Lookup { service: service.to_owned(), error };
     let places = resolver.places(service, domain).await.map_err(error)?;
-    let (mut list, mut others, mut last_error) = (Vec::new(), 0, None);
+    let mut list = Vec::new();
+    let mut others = 0;
+    let mut last_error = None;
     let lookups: Vec<_> = places.iter().map(|place| address(place.address())).collect();
     for (place, lookup) in places.into_iter().zip(lookups) {
         let resolved = match lookup.await {

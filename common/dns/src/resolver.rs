@@ -48,7 +48,9 @@ impl Resolver {
     /// A resolver that queries only `server`.
     pub fn asking(server: SocketAddr) -> Self {
         let mut name_server = NameServerConfig::udp_and_tcp(server.ip());
-        name_server.connections.iter_mut().for_each(|connection| connection.port = server.port());
+        for connection in &mut name_server.connections {
+            connection.port = server.port();
+        }
         let config = ResolverConfig::from_name_servers(vec![name_server]);
         Resolver { config, options: ResolverOpts::default(), server }
     }
@@ -81,7 +83,8 @@ impl Resolver {
         if name.is_fqdn() {
             return vec![name];
         }
-        let (config, root) = (&self.config, Name::root());
+        let config = &self.config;
+        let root = Name::root();
         let mut suffixes: Vec<&Name> = config.search().iter().collect();
         suffixes.extend(config.domain().filter(|_| config.search().is_empty()));
         let has_enough_dots = usize::from(name.num_labels()) > self.options.ndots;
@@ -92,7 +95,8 @@ impl Resolver {
     /// The SRV records of a name or of its alias. The library's own lookup drops those that come in one response with a
     /// CNAME, so this reads the responses itself.
     async fn records(&self, mut name: Name) -> Result<Vec<Place>, NetError> {
-        let (servers, options) = (self.config.name_servers().to_vec(), &self.options);
+        let servers = self.config.name_servers().to_vec();
+        let options = &self.options;
         let context = Arc::new(PoolContext::new(options.clone(), TlsConfig::new()?));
         let pool = NameServerPool::from_config(servers, context, TokioRuntimeProvider::default());
         let client = RetryDnsHandle::new(pool, options.attempts);
@@ -104,7 +108,8 @@ impl Resolver {
                     Err(error) if error.is_no_records_found() => break,
                     response => response?,
                 };
-            let (mut places, mut alias) = (Vec::new(), None);
+            let mut places = Vec::new();
+            let mut alias = None;
             for record in &response.answers {
                 match &record.data {
                     RData::SRV(record) => places.push(place(record)),

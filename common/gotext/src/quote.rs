@@ -7,7 +7,9 @@ pub fn quote(text: impl AsRef<[u8]>) -> String {
     let mut out = String::with_capacity(text.as_ref().len() + 2);
     out.push('"');
     for chunk in text.as_ref().utf8_chunks() {
-        chunk.valid().chars().for_each(|c| escape(&mut out, c));
+        for c in chunk.valid().chars() {
+            escape(&mut out, c);
+        }
         for byte in chunk.invalid() {
             let _ = write!(out, "\\x{byte:02x}");
         }

@@ -70,7 +70,9 @@ fn convert_crd(crd: &mut Tree) {
     }
     let shared: Vec<_> = PER_VERSION.iter().filter_map(|(old, new)| Some((*new, spec.take(old)?))).collect();
     for version in spec.items(&["versions"]) {
-        shared.iter().for_each(|(name, value)| version.set(name, value.clone()));
+        for (name, value) in &shared {
+            version.set(name, value.clone());
+        }
         for column in version.items(&["additionalPrinterColumns"]) {
             if let Some(path) = column.take("JSONPath") {
                 column.set("jsonPath", path);

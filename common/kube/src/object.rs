@@ -71,10 +71,16 @@ impl Object {
                 ("apiVersion" | "kind" | "type" | "immutable", _) => {}
                 ("metadata", metadata) => {
                     for name in COPIES {
-                        metadata.find(&["annotations", name]).into_iter().for_each(hide);
+                        if let Some(value) = metadata.find(&["annotations", name]) {
+                            hide(value);
+                        }
                     }
                 }
-                (_, Tree::Map(data)) => data.iter_mut().for_each(|(_, value)| hide(value)),
+                (_, Tree::Map(data)) => {
+                    for (_, value) in data.iter_mut() {
+                        hide(value);
+                    }
+                }
                 (_, other) => hide(other),
             }
         }

@@ -52,7 +52,8 @@ struct Parser<'a> {
 
 impl Parser<'_> {
     fn message(&mut self, schema: &[Field], bytes: &[u8], depth: usize) -> Result<Tree, Error> {
-        let (stored, mut entries) = (Fields::parse(bytes)?, Vec::new());
+        let stored = Fields::parse(bytes)?;
+        let mut entries = Vec::new();
         for name in
             schema.iter().filter(|field| field.presence == Presence::Null).filter_map(|field| field.name)
         {

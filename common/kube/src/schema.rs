@@ -83,7 +83,9 @@ pub(crate) enum Presence {
 impl Field {
     fn parse(line: &'static str) -> Option<Field> {
         let mut words = line.split(' ');
-        let (number, name, kind) = (words.next()?.parse().ok()?, words.next()?, words.next()?);
+        let number = words.next()?.parse().ok()?;
+        let name = words.next()?;
+        let kind = words.next()?;
         let (shape, kind) = match kind.split_at_checked(2)? {
             ("[]", kind) => (Shape::List, kind),
             ("{}", kind) => (Shape::Map, kind),

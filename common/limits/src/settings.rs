@@ -28,10 +28,14 @@ pub(crate) fn parse<'a>(
                 _ => Some(value.parse::<NonZeroU64>().map_err(|_| BadItem(item))?.get()),
             };
         } else if item == "small" {
-            caps.iter_mut().zip(limits).for_each(|(cap, (_, small))| *cap = Some(*small));
+            for (cap, (_, small)) in caps.iter_mut().zip(limits) {
+                *cap = Some(*small);
+            }
         } else {
             let seed = item.parse().map_err(|_| BadItem(item))?;
-            caps.iter_mut().zip(limits).for_each(|(cap, (name, small))| *cap = draw(seed, name, *small));
+            for (cap, (name, small)) in caps.iter_mut().zip(limits) {
+                *cap = draw(seed, name, *small);
+            }
         }
     }
     Ok(caps)

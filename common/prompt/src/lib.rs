@@ -39,7 +39,8 @@ pub fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Resul
         return trimmed(line);
     }
     let before = tcgetattr(&input)?;
-    let (mut quiet, interrupt) = (before.clone(), before.control_chars[VINTR as usize]);
+    let mut quiet = before.clone();
+    let interrupt = before.control_chars[VINTR as usize];
     // Ctrl+C ends the line instead of the process, so that the echo comes back.
     quiet.local_flags.remove(LocalFlags::ECHO | LocalFlags::ISIG);
     quiet.control_chars[VEOL as usize] = interrupt;
@@ -58,7 +59,8 @@ pub fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Resul
 /// Reads up to and including one of `ends`, or to the end of the input. It reads byte by byte, so that what follows is
 /// left for the next reader, which may be another process.
 fn read_until(input: impl AsFd, ends: &[u8]) -> io::Result<Vec<u8>> {
-    let (mut typed, mut byte) = (Vec::new(), [0]);
+    let mut typed = Vec::new();
+    let mut byte = [0];
     while typed.last().is_none_or(|last| !ends.contains(last))
         && rustix::io::retry_on_intr(|| rustix::io::read(&input, &mut byte))? == 1
     {

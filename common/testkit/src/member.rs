@@ -211,7 +211,9 @@ impl Member {
 
     /// Stops it if it runs: cleanly, unless that takes too long.
     pub fn stop(&self) {
-        self.process.iter().for_each(|process| process.stop(STOP_GRACE));
+        if let Some(process) = &self.process {
+            process.stop(STOP_GRACE);
+        }
     }
 
     /// Its latest process, which may have exited. Panics if it was never spawned.
@@ -229,7 +231,9 @@ pub fn initial_cluster<'a>(members: impl IntoIterator<Item = &'a Member>) -> Str
 /// Makes `members` the initial members of a new cluster.
 pub fn set_initial_cluster(members: &mut [Member]) {
     let cluster = initial_cluster(&*members);
-    members.iter_mut().for_each(|member| member.initial = (cluster.clone(), "new"));
+    for member in members.iter_mut() {
+        member.initial = (cluster.clone(), "new");
+    }
 }
 
 /// Starts `members` as one cluster, and blocks until all serve.

@@ -137,20 +137,22 @@ impl Acceptor {
         let mut connections = JoinSet::new();
         loop {
             let accepted = tokio::select! {
-                biased;
-                changed = self.target.changed() => if changed.is_ok() { continue } else { return },
-                Some(_) = connections.join_next() => continue,
-                Some(Switch { refuses, done }) = self.switches.recv() => {
-                    if refuses {
-                        listener.take().into_iter().for_each(stop_listening);
-                    } else if listener.is_none() {
-                        listener = Some(TcpListener::bind(address).await.expect("the port is reserved"));
-                    }
-                    let _ = done.send(());
-                    continue;
-                }
-                Some(accepted) = async { Some(listener.as_ref()?.accept().await) } => accepted,
-            };
+                            biased;
+                            changed = self.target.changed() => if changed.is_ok() { continue } else { return },
+                            Some(_) = connections.join_next() => continue,
+                            Some(Switch { refuses, done }) = self.switches.recv() => {
+                                if refuses {
+                                    if let Some(listener) = listener.take() {
+            stop_listening(listener);
+            }
+                                } else if listener.is_none() {
+                                    listener = Some(TcpListener::bind(address).await.expect("the port is reserved"));
+                                }
+                                let _ = done.send(());
+                                continue;
+                            }
+                            Some(accepted) = async { Some(listener.as_ref()?.accept().await) } => accepted,
+                        };
             let Ok((client, _)) = accepted else { continue };
             // Subscribe first: a cut that follows a change of target must reach connections to the old target.
             let mut cuts = self.cutter.0.subscribe();

@@ -48,7 +48,8 @@ impl Server {
 
     /// [`Server::start`] from a shell that first runs `setup`, for limits, umask and environment.
     pub fn start_after(setup: &str, data_dir: &Path, flags: &[&str]) -> Server {
-        let (server, mut shell) = (Server::command(data_dir, flags), Command::new("sh"));
+        let server = Server::command(data_dir, flags);
+        let mut shell = Command::new("sh");
         shell.args(["-c", &format!("{setup}; exec \"$0\" \"$@\"")]);
         shell.arg(server.get_program()).args(server.get_args());
         Server::launch(shell).unwrap_or_else(|exited| panic!("not started: {exited:?}"))

@@ -18,14 +18,17 @@ const PREFIX: &str = "oxetcd";
 
 /// A source file or library that has changed since `program` was built in the workspace at `root`.
 pub(crate) fn changed_input(root: &Path, program: &Path) -> Option<String> {
-    let (profile_dir, name, linked) = (program.parent()?, program.file_name()?.to_str()?, modified(program)?);
+    let profile_dir = program.parent()?;
+    let name = program.file_name()?.to_str()?;
+    let linked = modified(program)?;
     let entries = fs::read_dir(profile_dir.join(".fingerprint")).ok()?.flatten();
     let ours = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(PREFIX));
     let dirs: Vec<PathBuf> = ours.map(|entry| entry.path()).collect();
 
     let unit = Unit::all(&dirs, "bin", name).find(|unit| modified(&unit.output()) == Some(linked))?;
     let mut changed = unit.changed_source(root, linked);
-    let (mut pending, mut seen) = (unit.dependencies(), BTreeSet::new());
+    let mut pending = unit.dependencies();
+    let mut seen = BTreeSet::new();
     while changed.is_none()
         && let Some((name, fingerprint)) = pending.pop()
     {
@@ -105,7 +108,8 @@ mod tests {
 
     #[test]
     fn only_an_edit_of_compiled_code_makes_a_program_stale() {
-        let (root, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let root = tempfile::tempdir().unwrap();
+        let target = tempfile::tempdir().unwrap();
         let write = |file: &str, text: &str| {
             let path = root.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();

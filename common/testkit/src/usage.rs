@@ -85,7 +85,8 @@ from_proc! {
     /// The times of each thread. Threads that exit during the call are left out.
     pub fn thread_times(process) -> Vec<ThreadTimes> {
         let times = process.tasks()?.flatten().filter_map(|task| {
-            let (name, times) = (task.stat().ok()?.comm, task.schedstat().ok()?);
+            let name = task.stat().ok()?.comm;
+let times = task.schedstat().ok()?;
             let [running, waiting] = [times.sum_exec_runtime, times.run_delay].map(Duration::from_nanos);
             Some(ThreadTimes { name, running, waiting })
         });

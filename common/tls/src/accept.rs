@@ -88,7 +88,8 @@ impl ServerTls {
         }
         let files = [&options.cert_file, &options.key_file, &options.trusted_ca_file];
         let files = files.into_iter().flatten().cloned().collect();
-        let (check_address, cn_is_user) = (options.check_caller_address, options.client_cert_auth);
+        let check_address = options.check_caller_address;
+        let cn_is_user = options.client_cert_auth;
         let rules = options.asks_callers().then(|| Rules::load(&options)).transpose()?.map(Arc::new);
         let config = Arc::new(Reloading::new(files, Box::new(move || config(&options, rules.clone())))?);
         Ok(ServerTls { names_of: None, config, check_address, cn_is_user, offers_alpn: true })
@@ -181,11 +182,13 @@ fn check(options: &TlsOptions) -> Result<(), TlsError> {
         return Err(TlsError::half_pair(&options.cert_file, &options.key_file));
     }
     if options.client_cert_file.is_some() != options.client_key_file.is_some() {
-        let (key, cert) = (display_path(&options.client_key_file), display_path(&options.client_cert_file));
+        let key = display_path(&options.client_key_file);
+        let cert = display_path(&options.client_cert_file);
         return Err(TlsError::HalfClientPair { key, cert });
     }
     if !options.allowed_cns.is_empty() && !options.allowed_hostnames.is_empty() {
-        let (cns, hostnames) = (options.allowed_cns.clone(), options.allowed_hostnames.clone());
+        let cns = options.allowed_cns.clone();
+        let hostnames = options.allowed_hostnames.clone();
         return Err(TlsError::TwoRules { cns, hostnames });
     }
     Ok(())
@@ -243,7 +246,8 @@ async fn verify_address(
     from: IpAddr,
     names_of: Option<&NamesOf>,
 ) -> Result<(), AddressError> {
-    let (names, from) = (&peer_cert.extensions.alt_names, from.to_canonical());
+    let names = &peer_cert.extensions.alt_names;
+    let from = from.to_canonical();
     match peer_cert.verify_hostname(&from.to_string()) {
         Ok(()) => return Ok(()),
         Err(_) if names.dns.is_empty() && names.addresses.is_empty() => return Ok(()),
@@ -259,7 +263,8 @@ async fn verify_address(
         });
     }
     if let Some(names_of) = names_of {
-        let (lookup, names) = (tokio::time::timeout(REVERSE_DNS_TIMEOUT, names_of(from)), names.dns.clone());
+        let lookup = tokio::time::timeout(REVERSE_DNS_TIMEOUT, names_of(from));
+        let names = names.dns.clone();
         let is_covered = move |reverse: &String| names.iter().any(|name| covers(name, reverse));
         matches.spawn(async { lookup.await.unwrap_or_default().iter().any(is_covered) });
     }

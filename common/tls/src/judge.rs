@@ -72,7 +72,8 @@ fn our_verdict(side: &str, host: &str, roots: &str, presented: &str) -> Result<S
     let rules = Arc::new(Rules::load(&TlsOptions::default()).expect("no files are read"));
     let validator = Validator::new(Arc::new(crypto::provider()), Some(roots), rules);
     let presented: Vec<CertificateDer<'_>> = presented.split(',').map(|der| decode(der).into()).collect();
-    let (leaf, rest) = (&presented[0], &presented[1..]);
+    let leaf = &presented[0];
+    let rest = &presented[1..];
     let verdict = if side == "server" {
         let verifier = ServerVerifier {
             names: crate::NameCheck::AltNames,
@@ -92,7 +93,8 @@ fn our_verdict(side: &str, host: &str, roots: &str, presented: &str) -> Result<S
 #[ignore = "needs Go: cargo xtask chains"]
 fn random_chains_get_gos_verdict_external() {
     let setting = |name, default| env::var(name).map_or(default, |text| text.parse::<u64>().expect(name));
-    let (seed, count) = (setting("OXETCD_SEED", 1), setting("OXETCD_CHAINS", 2000));
+    let seed = setting("OXETCD_SEED", 1);
+    let count = setting("OXETCD_CHAINS", 2000);
     let mut go = Command::new("go");
     go.args(["run", ".", &seed.to_string(), &count.to_string(), "../testdata/keys"]);
     go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/judge")).stdout(Stdio::piped());

@@ -50,7 +50,8 @@ pub(crate) fn blocks(bytes: &[u8]) -> Result<Vec<Block>, PemError> {
         return Err(PemError::Utf16);
     }
     let text = String::from_utf8_lossy(bytes);
-    let (mut rest, mut found) = (&*text, Vec::new());
+    let mut rest = &*text;
+    let mut found = Vec::new();
     while let Some((_, after)) = rest.split_once(BEGIN).filter(|(before, _)| !before.contains(END)) {
         let number = found.len() + 1;
         let (label, after) = after

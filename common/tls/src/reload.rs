@@ -142,7 +142,8 @@ mod tests {
         let path = dir.path().join("cert");
         fs::write(&path, "old").expect("writable");
         let fails = Arc::new(AtomicBool::new(false));
-        let (file, failing) = (path.clone(), fails.clone());
+        let file = path.clone();
+        let failing = fails.clone();
         let load = move || {
             let read = match failing.load(Ordering::Relaxed) {
                 true => Err(io::Error::other("too many open files")),

@@ -21,7 +21,8 @@ const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 /// # Errors
 /// When the directory is not writable, or a host name is invalid.
 pub fn self_signed(dir: &Path, hosts: &[String], years: u64) -> Result<(PathBuf, PathBuf), TlsError> {
-    let (cert_path, key_path) = (dir.join("cert.pem"), dir.join("key.pem"));
+    let cert_path = dir.join("cert.pem");
+    let key_path = dir.join("key.pem");
     if let Some(path) = [&cert_path, &key_path].into_iter().find(|path| is_blank(path)) {
         tracing::warn!(path = %path.display(), "a generated TLS file is empty; generating a new key and certificate");
     } else if cert_path.exists() && key_path.exists() {

@@ -61,7 +61,9 @@ impl Cork {
         if self.skips_flush && self.held.len() + bytes <= CORK_BYTES {
             // Growing would copy long frames again.
             self.held.reserve(if bytes > CORK_BYTES / 8 { CORK_BYTES - self.held.len() } else { bytes });
-            slices.iter().for_each(|slice| self.held.extend_from_slice(slice));
+            for slice in slices {
+                self.held.extend_from_slice(slice);
+            }
             return Poll::Ready(Ok(bytes));
         }
         while !self.held.is_empty() {
@@ -174,7 +176,8 @@ mod tests {
             if self.is_slow && self.calls % 2 == 1 {
                 return Poll::Pending;
             }
-            let (before, limit) = (self.sent.len(), self.limit);
+            let before = self.sent.len();
+            let limit = self.limit;
             self.sent.extend(slices.iter().flat_map(|slice| slice.iter()).take(limit));
             Poll::Ready(Ok(self.sent.len() - before))
         }
@@ -190,7 +193,8 @@ mod tests {
 
     /// Sends `data` in frames of `frame_bytes` as h2 does, and returns the number of system calls.
     fn send(data: &[u8], frame_bytes: usize, limit: usize, is_slow: bool) -> usize {
-        let (mut cork, mut socket) = (Cork::default(), Socket { limit, is_slow, calls: 0, sent: Vec::new() });
+        let mut cork = Cork::default();
+        let mut socket = Socket { limit, is_slow, calls: 0, sent: Vec::new() };
         let context = &mut Context::from_waker(noop_waker_ref());
         for mut frame in data.chunks(frame_bytes) {
             while !frame.is_empty() {

@@ -85,7 +85,8 @@ mod tests {
     fn held_frames_wake_the_connection_whose_next_flush_sends_them() {
         let woken = Arc::new(Woken(AtomicBool::new(false)));
         let waker = Waker::from(woken.clone());
-        let (context, mut corked) = (&mut Context::from_waker(&waker), Corked::new(Vec::new()));
+        let context = &mut Context::from_waker(&waker);
+        let mut corked = Corked::new(Vec::new());
         for payload in [b"one", b"two"] {
             let frame = [IoSlice::new(b":"), IoSlice::new(payload)];
             assert!(matches!(Pin::new(&mut corked).poll_write_vectored(context, &frame), Poll::Ready(Ok(4))));

@@ -98,7 +98,8 @@ impl Messages {
                 return Ok(Some(std::mem::take(&mut self.partial).into()));
             }
             let mut prefix = &self.partial[..];
-            let (flag, length) = (prefix.get_u8(), prefix.get_u32() as usize);
+            let flag = prefix.get_u8();
+            let length = prefix.get_u32() as usize;
             if flag != 0 {
                 return Err(Status::internal("grpc: compressed flag set without a supported grpc-encoding"));
             }

@@ -142,7 +142,9 @@ impl History {
             kvs.truncate(request.limit as usize);
         }
         if request.keys_only {
-            kvs.iter_mut().for_each(|kv| kv.value.clear());
+            for kv in &mut kvs {
+                kv.value.clear();
+            }
         }
         Ok(RangeResponse { header, kvs, more, count })
     }
@@ -173,9 +175,11 @@ impl History {
                 Request::RequestTxn(nested) => Response::ResponseTxn(self.run(nested, next)?),
                 Request::RequestDeleteRange(delete) => {
                     let kvs = select(&next.keys, &delete.key, &delete.range_end);
-                    kvs.iter().for_each(|kv| next.delete(kv));
-                    let (deleted, prev_kvs) =
-                        (kvs.len() as i64, if delete.prev_kv { kvs } else { Vec::new() });
+                    for kv in &kvs {
+                        next.delete(kv);
+                    }
+                    let deleted = kvs.len() as i64;
+                    let prev_kvs = if delete.prev_kv { kvs } else { Vec::new() };
                     Response::ResponseDeleteRange(DeleteRangeResponse {
                         header: next.header(),
                         deleted,
@@ -281,7 +285,9 @@ impl History {
     pub(crate) fn revoke(&mut self, lease: LeaseId) -> Result<()> {
         self.leases.take(&lease).ok_or(MemoryError::LeaseNotFound)?;
         let mut next = self.begin();
-        self.keys().values().filter(|kv| kv.lease == lease).for_each(|kv| next.delete(kv));
+        for kv in self.keys().values().filter(|kv| kv.lease == lease) {
+            next.delete(kv);
+        }
         self.commit(next);
         Ok(())
     }

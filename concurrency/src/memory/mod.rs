@@ -165,7 +165,8 @@ impl Leases for MemoryKv {
     }
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
-        let (this, mut renewal) = (self.clone(), Some(Renewal { valid_until: Instant::now() + VALID }));
+        let this = self.clone();
+        let mut renewal = Some(Renewal { valid_until: Instant::now() + VALID });
         let alive = self.wake_ups().take_while(move |()| ready(this.state().history.has_lease(lease)));
         alive.filter_map(move |()| ready(renewal.take())).boxed()
     }

@@ -56,10 +56,13 @@ impl Kv for SteppedKv {
         if !request.range_end.is_empty() {
             return self.store.range(request);
         }
-        let (found, hides_claims) = (self.later(|store| store.range(request)), self.hides_claims);
+        let found = self.later(|store| store.range(request));
+        let hides_claims = self.hides_claims;
         async move {
             let mut found = found.await?;
-            found.kvs.iter_mut().filter(|_| hides_claims).for_each(|kv| kv.version = 1);
+            for kv in found.kvs.iter_mut().filter(|_| hides_claims) {
+                kv.version = 1;
+            }
             Ok(found)
         }
         .boxed()
@@ -88,7 +91,8 @@ enum Call {
 impl Call {
     /// The fencing token, if the call succeeds.
     async fn run(self, session: Session<SteppedKv>) -> Option<i64> {
-        let (mut mutex, mut election) = (Mutex::new(&session, "lock"), Election::new(&session, "lock"));
+        let mut mutex = Mutex::new(&session, "lock");
+        let mut election = Election::new(&session, "lock");
         match self {
             Call::Lock => mutex.lock().await.ok()?,
             Call::Try => mutex.try_lock().await.ok()?,
@@ -104,7 +108,8 @@ fn interleave(calls: &[Call], hides_claims: bool, mut pick: impl FnMut(usize) ->
     let (spawn, spawned) = mpsc::channel();
     let store = MemoryKv::new(move |work| drop(spawn.send(work)));
     let kv = SteppedKv { store: store.clone(), events: Arc::default(), hides_claims };
-    let (before, shared) = (now(store.grant(60)), now(store.grant(60)));
+    let before = now(store.grant(60));
+    let shared = now(store.grant(60));
     now(store.txn(TxnRequest::default().and_then(PutRequest::new("lock/before", "").with_lease(before))));
     drop(kv.later(move |store| store.revoke(before)));
     let fences = Arc::new(StdMutex::new(Vec::<i64>::new()));
@@ -139,7 +144,8 @@ fn interleave(calls: &[Call], hides_claims: bool, mut pick: impl FnMut(usize) ->
 /// The outcomes of all interleavings, depth first.
 fn explore(calls: &[Call], hides_claims: bool) -> Vec<Option<i64>> {
     // Each choice counts down to 0.
-    let (mut choices, mut outcomes) = (Vec::new(), Vec::new());
+    let mut choices = Vec::new();
+    let mut outcomes = Vec::new();
     loop {
         let mut depth = 0;
         outcomes.push(interleave(calls, hides_claims, |count| {

@@ -89,7 +89,9 @@ async fn body(
     ops: &[Op],
     tag: &str,
 ) -> Result<(Vec<Read>, Vec<&'static str>), Error<SimError>> {
-    let (mut reads, mut writes, mut own) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let mut reads = Vec::new();
+    let mut writes = Vec::new();
+    let mut own = BTreeMap::new();
     for (at, op) in ops.iter().enumerate() {
         match *op {
             Op::Get(key) => {
@@ -238,7 +240,8 @@ fn conflict_retries_depend_on_isolation_level() {
 fn serializable_levels_read_one_revision() {
     let value = |text: &'static str| Some(Bytes::from_static(text.as_bytes()));
     let seen = LEVELS.map(|level| disturbed(level, "a", Some("b"), "d", &["a", "b"]).remove(0));
-    let (old, torn) = (vec![value("0"), value("0")], vec![value("0"), value("1")]);
+    let old = vec![value("0"), value("0")];
+    let torn = vec![value("0"), value("1")];
     assert_eq!(seen, [old.clone(), old, torn.clone(), torn]);
 }
 

@@ -85,7 +85,9 @@ impl Message {
             Message::Handover => (&[5], Bytes::new()),
         };
         let mut header = Vec::with_capacity(words.len() * 8);
-        words.iter().for_each(|word| header.put_u64(*word));
+        for word in words {
+            header.put_u64(*word);
+        }
         (header.into(), payload)
     }
 

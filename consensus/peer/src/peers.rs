@@ -163,7 +163,9 @@ impl Peers {
             }
         }
         drop(table);
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 }
 
@@ -179,7 +181,9 @@ fn superseded(messages: &[Message]) -> SmallVec<[bool; 16]> {
     let mut superseded = SmallVec::from_elem(false, messages.len());
     for (message, superseded) in messages.iter().zip(superseded.iter_mut()).rev() {
         if message.r#type() == MessageType::MsgAppResp && !message.reject() {
-            let (to, term, index) = (message.to(), message.term(), message.index());
+            let to = message.to();
+            let term = message.term();
+            let index = message.index();
             *superseded = confirmed.iter().any(|later| (later.0, later.1) == (to, term) && later.2 >= index);
             if !*superseded {
                 confirmed.push((to, term, index));
@@ -194,7 +198,9 @@ mod tests {
     use super::*;
 
     fn message(kind: MessageType, to: u64, index: u64, reject: bool) -> Message {
-        let (to, index, reject) = (Some(to), Some(index), Some(reject));
+        let to = Some(to);
+        let index = Some(index);
+        let reject = Some(reject);
         Message { r#type: Some(kind.into()), to, index, reject, ..Default::default() }
     }
 

@@ -50,7 +50,8 @@ impl Drop for Waiting {
 pub(crate) fn start(peer: &Arc<Peer>, queue: mpsc::Receiver<Message>) {
     let waiting = Arc::new(Mutex::new(Waiting { peer: peer.clone(), queue }));
     for _ in 0..WORKERS {
-        let (worker, waiting) = (peer.clone(), waiting.clone());
+        let worker = peer.clone();
+        let waiting = waiting.clone();
         peer.spawn("peer-pipeline", move || run_worker(worker.clone(), waiting.clone()));
     }
 }

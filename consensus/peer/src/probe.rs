@@ -18,7 +18,8 @@ const FAILURES_PER_WARNING: u32 = 8;
 
 /// Probes until cancelled.
 pub(crate) async fn run(peer: &Peer) {
-    let (mut connection, mut failures) = (None, 0_u32);
+    let mut connection = None;
+    let mut failures = 0_u32;
     loop {
         let probed = tokio::time::timeout(INTERVAL, probe(peer, &mut connection)).await;
         match probed.unwrap_or(Err(PeerError::Timeout)) {

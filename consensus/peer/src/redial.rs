@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn redials_are_rate_limited_after_failure() {
-        let (mut state, begin) = (State::default(), Instant::now());
+        let mut state = State::default();
+        let begin = Instant::now();
         assert!((0..9).all(|_| state.turn(begin).is_ok()));
         state.failed(begin);
         state.failed(begin + PAUSE / 2);
@@ -112,7 +113,8 @@ mod tests {
 
     #[test]
     fn inbound_contact_triggers_rate_limited_early_redial() {
-        let (mut state, begin) = (State::default(), Instant::now());
+        let mut state = State::default();
+        let begin = Instant::now();
         assert!(!state.showed_up(begin), "nobody waits");
         state.failed(begin);
         assert!(state.showed_up(begin));

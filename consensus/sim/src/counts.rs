@@ -59,7 +59,9 @@ impl Counts {
 
     /// Adds the counts of another run.
     pub fn add(&mut self, other: &Counts) {
-        self.0.iter_mut().zip(other.0).for_each(|(sum, more)| *sum += more);
+        for (sum, more) in self.0.iter_mut().zip(other.0) {
+            *sum += more;
+        }
     }
 
     /// The smallest count.

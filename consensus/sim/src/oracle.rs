@@ -102,7 +102,8 @@ impl Oracle {
         let index = at as u64 + 1;
         let has = node.term_at(index);
         if status.last_index < index || has.is_some_and(|has| has != applied.term) {
-            let (entry_term, committed_in) = (applied.term, applied.committed_in);
+            let entry_term = applied.term;
+            let committed_in = applied.committed_in;
             return Err(SafetyError::IncompleteLeader { id, term, index, entry_term, committed_in });
         }
         Ok(())
@@ -113,7 +114,8 @@ impl Oracle {
     pub(crate) fn appends(&mut self, id: u64, previous: Option<u64>, entries: &[Entry]) -> Check {
         let mut previous = previous;
         for entry in entries {
-            let (index, term) = (entry.index(), entry.term());
+            let index = entry.index();
+            let term = entry.term();
             if let Some(before) = previous {
                 if before > term {
                     return Err(SafetyError::TermDecreased { id, index, term, before });
@@ -137,7 +139,8 @@ impl Oracle {
         digest: u64,
         proposal: Option<u64>,
     ) -> Check {
-        let (id, term_now) = (node.id(), node.term());
+        let id = node.id();
+        let term_now = node.term();
         let Some(at) = index.checked_sub(1) else { return Ok(()) };
         if let Some(proposal) = proposal
             && *self.proposals.entry(proposal).or_insert(index) != index
@@ -197,7 +200,8 @@ impl Oracle {
 
     /// Checks that a member that starts still knows every membership change that it has acted on to be committed.
     pub(crate) fn starts(&self, node: &Node) -> Check {
-        let (id, commit) = (node.id(), node.commit());
+        let id = node.id();
+        let commit = node.commit();
         match self.last_changes.get(&id) {
             Some(&index) if index > commit => Err(SafetyError::ForgottenChange { id, index, commit }),
             _ => Ok(()),

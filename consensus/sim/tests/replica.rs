@@ -48,7 +48,8 @@ fn seeds() {
     let outcomes =
         seeds::map(seeds::selected(1000), |seed| cluster().run(seed).map(|outcome| outcome.counts));
     let count = outcomes.len() as u64;
-    let (mut counts, mut failures) = (Counts::default(), Vec::new());
+    let mut counts = Counts::default();
+    let mut failures = Vec::new();
     for outcome in outcomes {
         match outcome {
             Ok(of_seed) => counts.add(&of_seed),

@@ -76,7 +76,9 @@ pub fn log_store<L: LogStore>(mut log: L, mut reopen: impl FnMut(L) -> (L, Resto
     assert_eq!(start, (20, 3, [members().voters, vec![]]), "the newest snapshot record counts");
 
     // Use numbers that an `f64` cannot represent, and indexes whose lowest byte wraps around.
-    let (index, term, id) = ((1 << 53) + 253, (1 << 53) + 1, u64::MAX - 1);
+    let index = (1 << 53) + 253;
+    let term = (1 << 53) + 1;
+    let id = u64::MAX - 1;
     let conf_state = Some(ConfState { voters: vec![1, id], learners: vec![3], ..ConfState::default() });
     log.save_snapshot(&walpb::Snapshot { conf_state, ..record(index, term) }).expect("save a snapshot");
     let mut unusual = entries(index + 1..=index + 4, term);
@@ -117,10 +119,12 @@ pub fn state_machine<M: StateMachine>(
     };
     let mut leader = new();
     assert_eq!(leader.applied(), 0, "a new machine has applied nothing");
-    let (empty, last) = (apply(&mut leader, &[]), apply(&mut new(), &log));
+    let empty = apply(&mut leader, &[]);
+    let last = apply(&mut new(), &log);
     assert!(empty != last, "the proposals must change the state");
     for (at, entry) in log.iter().enumerate() {
-        let (index, data) = (entry.index(), apply(&mut leader, &log[at..=at]));
+        let index = entry.index();
+        let data = apply(&mut leader, &log[at..=at]);
         assert_eq!(
             leader.applied(),
             index,

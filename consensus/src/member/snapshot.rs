@@ -45,7 +45,9 @@ pub(super) fn encode(
     if *members != Membership::initial(initial_members) || data.starts_with(MAGIC) {
         let mut header = MAGIC.to_vec();
         header.put_u64(members.removed.len() as u64);
-        members.removed.iter().for_each(|id| header.put_u64(*id));
+        for id in &members.removed {
+            header.put_u64(*id);
+        }
         data = [header, data].concat();
     }
     let metadata = SnapshotMetadata {

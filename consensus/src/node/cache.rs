@@ -230,7 +230,8 @@ impl LogCache {
 
     /// Discards the oldest entries, but none after `index`, until the rest has at most `kept_bytes`.
     pub(super) fn shrink(&mut self, index: u64, kept_bytes: usize) {
-        let (mut last, mut bytes) = (self.base_index, self.bytes);
+        let mut last = self.base_index;
+        let mut bytes = self.bytes;
         for entry in &self.entries {
             if bytes <= kept_bytes || entry.index > index {
                 break;

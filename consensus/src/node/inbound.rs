@@ -66,7 +66,8 @@ fn check_entries(message: &raftpb::Message, kind: MessageType) -> Result<(), Nod
             return Err(NodeError::BadMessage("missing read id"));
         }
         MessageType::MsgAppend => {
-            let (mut index, mut term) = (message.index(), message.log_term());
+            let mut index = message.index();
+            let mut term = message.log_term();
             if (index == 0) != (term == 0) {
                 // Raft reports term 0 for a missing entry, so such an append would seem to match a log that
                 // lacks the previous entry.

@@ -99,7 +99,8 @@ impl Node {
 
     /// Rejects a heartbeat whose commit index is beyond the log, and records the loss.
     fn check_heartbeat(&mut self, message: &Message) -> Result<(), NodeError> {
-        let (raft, last) = (&self.raw.raft, self.raw.raft.raft_log.last_index());
+        let raft = &self.raw.raft;
+        let last = self.raw.raft.raft_log.last_index();
         // A heartbeat of an earlier term may refer to entries that a later leader has replaced.
         let current = message.msg_type == MessageType::MsgHeartbeat && message.term >= raft.term;
         if !current || message.commit <= last {
@@ -114,7 +115,8 @@ impl Node {
 
     /// Refuses an append that contradicts a committed entry, and halts the node.
     fn check_append(&mut self, message: &Message) -> Result<(), NodeError> {
-        let (raft, log) = (&self.raw.raft, &self.raw.raft.raft_log);
+        let raft = &self.raw.raft;
+        let log = &self.raw.raft.raft_log;
         let from_leader =
             message.term > raft.term || message.term == raft.term && raft.state != StateRole::Leader;
         if message.msg_type != MessageType::MsgAppend || !from_leader {

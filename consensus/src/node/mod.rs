@@ -187,7 +187,8 @@ impl Node {
     /// # Errors
     /// The reason why the message was ignored.
     pub fn step(&mut self, message: raftpb::Message) -> Result<(), NodeError> {
-        let (from, id) = (message.from(), self.raw.raft.id);
+        let from = message.from();
+        let id = self.raw.raft.id;
         let removal = departure::proposes_removal(&message, id);
         if message.r#type() == raftpb::MessageType::MsgProp && self.is_leaving() {
             return Err(NodeError::ProposalDropped);

@@ -43,7 +43,7 @@ impl Node {
     /// Adds a round number to `message`, if it is a peer's ReadIndex request.
     pub(super) fn number_read(&mut self, message: &mut Message) {
         if message.msg_type == MessageType::MsgReadIndex {
-            for entry in message.entries.iter_mut() {
+            for entry in &mut message.entries {
                 entry.data = self.with_round_number(&entry.data).into();
             }
         }

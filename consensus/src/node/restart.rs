@@ -60,7 +60,8 @@ impl Node {
     pub(crate) fn check_membership(&mut self, rejected: &dyn Fn(u64) -> Option<bool>) -> io::Result<()> {
         let applied = self.raw.raft.raft_log.applied;
         if !self.changes.is_start_checked && applied > 0 && self.raw.snap().is_none() {
-            let (members, base) = (self.conf_state(), self.first_index() - 1);
+            let members = self.conf_state();
+            let base = self.first_index() - 1;
             if members.voters.is_empty() {
                 return Err(mismatch(format!("it has no voters at index {applied}; {MEMBERSHIP_ADVICE}")));
             }

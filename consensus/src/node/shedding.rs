@@ -41,7 +41,8 @@ impl Node {
         if append.index < self.commit() {
             return Ok(());
         }
-        let (term, earlier_messages) = (append.term, self.raw.raft.msgs.len());
+        let term = append.term;
+        let earlier_messages = self.raw.raft.msgs.len();
         self.raw.step(append)?;
         let messages = &mut self.raw.raft.msgs;
         // Only a response in the append's term counts. The response to a deposed leader has a later term, and

@@ -107,7 +107,8 @@ fn check_entries(log: &RestoredLog, wal: Option<&WalEntries>) -> Result<u64, Nod
 fn proven_commit(log: &RestoredLog, wal: Option<&WalEntries>, commit: u64) -> Result<u64, NodeError> {
     let on_disk = wal.into_iter().flat_map(|wal| wal.read(commit + 1..=wal.last_index().unwrap_or(0)));
     let in_memory = log.entries.iter().filter(|entry| entry.index() > commit).cloned().map(Ok);
-    let (mut proven, mut last_change) = (commit, commit);
+    let mut proven = commit;
+    let mut last_change = commit;
     let mut is_bootstrap = commit == 0;
     for entry in on_disk.chain(in_memory) {
         let entry = entry.map_err(|error| NodeError::InvalidLog(error.to_string()))?;

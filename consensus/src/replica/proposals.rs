@@ -198,7 +198,9 @@ impl Proposals {
         }
         let mut lost = self.stamped.settle(&ready.committed);
         lost.extend(self.appended.settle(&ready.committed));
-        lost.iter_mut().for_each(|request| request.is_repeat = true);
+        for request in &mut lost {
+            request.is_repeat = true;
+        }
         self.has_new_repeats |= !lost.is_empty();
         self.put_back(lost);
     }
@@ -255,7 +257,9 @@ impl Proposals {
         self.added_count = 0;
         self.added_bytes = 0;
         // No attempt of these requests can commit, so the host may withdraw them again while they wait.
-        self.requeued.drain(..).for_each(|id| host.mark_unsent(id));
+        for id in self.requeued.drain(..) {
+            host.mark_unsent(id);
+        }
         if !self.has_leader(node) || self.is_paused(node, now) {
             self.drop_abandoned(now, awaited);
             return Ok(());

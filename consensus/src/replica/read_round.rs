@@ -104,7 +104,9 @@ impl<R> ReadRound<R> {
         }
         if first_to_send < self.rounds.len() {
             let sent_at = self.send_request(node)?.then_some(now);
-            self.rounds.range_mut(first_to_send..).for_each(|round| round.sent_at = sent_at);
+            for round in self.rounds.range_mut(first_to_send..) {
+                round.sent_at = sent_at;
+            }
         }
         Ok(is_overdue)
     }

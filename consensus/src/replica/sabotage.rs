@@ -93,7 +93,9 @@ impl<R> Replica<R> {
                 );
             }
             (Some(Shortcut::ServeLaterRounds), _) => {
-                ready.read_states.iter_mut().for_each(|state| state.id = self.reads.last_id)
+                for state in &mut ready.read_states {
+                    state.id = self.reads.last_id;
+                }
             }
             _ => {}
         }
@@ -120,8 +122,16 @@ impl<R> Replica<R> {
         self.apply_shortcut(ready);
         match self.sabotage {
             Some(Sabotage::SkipFsync) => ready.must_sync = false,
-            Some(Sabotage::ReadBeforeApply) => ready.read_states.iter_mut().for_each(|state| state.index = 0),
-            Some(Sabotage::ForgetVote) => ready.hard_state.iter_mut().for_each(|state| state.vote = Some(0)),
+            Some(Sabotage::ReadBeforeApply) => {
+                for state in &mut ready.read_states {
+                    state.index = 0;
+                }
+            }
+            Some(Sabotage::ForgetVote) => {
+                if let Some(state) = &mut ready.hard_state {
+                    state.vote = Some(0);
+                }
+            }
             Some(Sabotage::PromiseBeforeFsync) => ready.messages.append(&mut ready.persisted_messages),
             Some(Sabotage::ApplyUncommitted) => {
                 let normal = |entry: &Entry| entry.r#type() == EntryType::EntryNormal;

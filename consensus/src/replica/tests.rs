@@ -45,7 +45,9 @@ fn start(voters: &[u64], learners: &[u64]) -> (Replica<()>, Vec<Work<()>>) {
 
 fn round<const N: usize>(replica: &mut Replica<()>, now_ms: u64, inputs: [Input<()>; N]) -> Vec<Work<()>> {
     let now = Duration::from_millis(now_ms);
-    inputs.into_iter().for_each(|input| replica.input(input, now, &TestHost).unwrap());
+    for input in inputs {
+        replica.input(input, now, &TestHost).unwrap();
+    }
     std::iter::from_fn(|| replica.work(now, &TestHost).unwrap()).collect()
 }
 

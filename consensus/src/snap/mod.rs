@@ -217,7 +217,8 @@ impl SnapStore {
     /// Removes the files, and returns their number. A failure does not keep it from trying the other files;
     /// the first error is returned at the end.
     fn remove<'a>(&self, names: impl Iterator<Item = &'a String>) -> Result<usize, SnapError> {
-        let (mut removed, mut outcome) = (0, Ok(()));
+        let mut removed = 0;
+        let mut outcome = Ok(());
         for path in names.map(|name| self.dir.join(name)) {
             match self.disk.remove_file(&path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {

@@ -61,7 +61,8 @@ impl Disk for Failing {
 
 #[test]
 fn a_log_that_cannot_be_listed_is_not_replaced() {
-    let (disk, dir) = (MemDisk::new(), Path::new("/wal"));
+    let disk = MemDisk::new();
+    let dir = Path::new("/wal");
     let options = WalOptions { segment_bytes: 4096, fsync: true };
     assert!(!Wal::try_exists(&disk, dir).unwrap());
     Wal::create(Arc::new(disk.clone()), dir, b"old", options).unwrap().close().unwrap();
@@ -73,7 +74,8 @@ fn a_log_that_cannot_be_listed_is_not_replaced() {
 
 #[test]
 fn a_snapshot_that_cannot_be_opened_is_not_set_aside() {
-    let (disk, dir) = (MemDisk::new(), Path::new("/snap"));
+    let disk = MemDisk::new();
+    let dir = Path::new("/snap");
     disk.create_dir(dir).unwrap();
     let metadata = SnapshotMetadata { conf_state: None, index: Some(5), term: Some(2) };
     let snapshot = Snapshot { data: Some("state".into()), metadata: Some(metadata) };

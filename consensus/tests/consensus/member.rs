@@ -102,10 +102,13 @@ fn reopening_replaces_the_initial_state() {
 #[test]
 fn old_files_are_removed_by_count_and_by_size() {
     for limits in [(5, usize::MAX), (u64::MAX, 1500)] {
-        let (disk, mut config) = (MemDisk::new(), config(1, 1));
+        let disk = MemDisk::new();
+        let mut config = config(1, 1);
         (config.snapshot_entries, config.snapshot_bytes) = limits;
         let mut member = open(&disk, config).unwrap();
-        (0..200).for_each(|number| write(&mut member, number).unwrap());
+        for number in 0..200 {
+            write(&mut member, number).unwrap();
+        }
         assert!(disk.list(Path::new("/var/data/wal")).unwrap().len() <= 4);
         assert_eq!(disk.list(Path::new("/var/data/snap")).unwrap().len(), 1);
     }
@@ -121,7 +124,9 @@ fn a_file_that_cannot_be_purged_does_not_stop_the_member() {
     let obstacle = dir.path().join("snap/0000000000000000-0000000000000001.snap");
     std::fs::create_dir(&obstacle).unwrap();
     assert!(first.exists());
-    (0..12).for_each(|number| write(&mut member, number).unwrap());
+    for number in 0..12 {
+        write(&mut member, number).unwrap();
+    }
     assert!(!first.exists());
 }
 

@@ -52,7 +52,8 @@ mod tests {
     #[test]
     fn only_the_files_of_ended_saves_are_removed() -> io::Result<()> {
         let dir = tempfile::tempdir()?;
-        let (mut running, mut killed) = (create(dir.path())?, create(dir.path())?);
+        let mut running = create(dir.path())?;
+        let mut killed = create(dir.path())?;
         running.write_all(b"pages")?;
         killed.write_all(b"pages")?;
         let (file, killed) = killed.keep()?;

@@ -58,7 +58,9 @@ fn puts_share_no_commit_with_a_compactions_deletions() -> Outcome {
         let write = || (0..40).for_each(|_| drop(db.txn(&txn).unwrap()));
         write();
         thread::scope(|scope| {
-            (0..2).for_each(|_| drop(scope.spawn(write)));
+            for _ in 0..2 {
+                drop(scope.spawn(write));
+            }
             if retention == Retention::All { db.compact(db.revision()) } else { Ok(()) }
         })?;
         assert!(db.compacted_revision() > 0);

@@ -10,10 +10,12 @@ use std::{
 
 #[test]
 fn a_write_that_fails_to_commit_is_never_seen() -> Result<(), Error> {
-    let (engine, barrier) = (Arc::new(Hooked::default()), Arc::new(Barrier::new(2)));
+    let engine = Arc::new(Hooked::default());
+    let barrier = Arc::new(Barrier::new(2));
     let db = Db::open_dyn(engine.clone())?;
     db.put("key", "old")?;
-    let (mut watch, committer) = (db.watch(WatchCreateRequest::key("key"))?, barrier.clone());
+    let mut watch = db.watch(WatchCreateRequest::key("key"))?;
+    let committer = barrier.clone();
     *engine.1.lock() = Some(Box::new(move || {
         committer.wait();
         committer.wait();
@@ -63,7 +65,8 @@ fn dropping_releases_the_engine_and_ends_watches() -> Result<(), Error> {
     let db = Db::open_dyn(engine.clone())?;
     let lease = db.grant(3600)?;
     db.put_with_lease("leased", "", lease)?;
-    let (mut watch, _kv) = (db.watch(WatchCreateRequest::key("leased"))?, db.kv());
+    let mut watch = db.watch(WatchCreateRequest::key("leased"))?;
+    let _kv = db.kv();
     let watcher = thread::spawn(move || watch.next());
     drop(db);
     assert_eq!(Arc::strong_count(&engine), 1);
@@ -80,7 +83,8 @@ fn dropping_releases_the_engine_and_ends_watches() -> Result<(), Error> {
 fn an_interrupted_compaction_does_not_prevent_opening_and_is_finished_before_the_next() -> Result<(), Error> {
     let engine = Arc::new(Hooked::default());
     let db = Db::open_dyn(engine.clone())?;
-    let (old, new) = (db.put("key", vec![1; 100_000])?, db.put("key", "new")?);
+    let old = db.put("key", vec![1; 100_000])?;
+    let new = db.put("key", "new")?;
     let mut outcomes = [Ok(()), Err(full())].into_iter();
     *engine.1.lock() = Some(Box::new(move || outcomes.next().unwrap_or(Ok(()))));
     assert!(matches!(db.compact(new), Err(Error::Storage(_))));

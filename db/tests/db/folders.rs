@@ -97,7 +97,9 @@ fn copies_and_stray_files_are_neither_opened_nor_removed() -> Outcome {
         }
         assert!(directory.open()?.defragment().is_err(), "a copy has the next generation's name");
         assert_eq!(directory.revision()?, 3);
-        copies.iter().chain(&files).for_each(|path| assert!(path.exists(), "{path:?}"));
+        for path in copies.iter().chain(&files) {
+            assert!(path.exists(), "{path:?}");
+        }
     }
     Ok(())
 }

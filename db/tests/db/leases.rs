@@ -83,7 +83,8 @@ fn lease_gets_full_ttl_if_remaining_time_was_not_saved() -> Result<(), Error> {
 
 #[test]
 fn leases_do_not_age_during_the_compaction_of_an_open() -> Result<(), Error> {
-    let (engine, began) = (Arc::new(Hooked::default()), Instant::now());
+    let engine = Arc::new(Hooked::default());
+    let began = Instant::now();
     let db = Db::open_dyn(engine.clone())?;
     let lease = db.grant(3600)?;
     db.put("key", "")?;
@@ -96,7 +97,8 @@ fn leases_do_not_age_during_the_compaction_of_an_open() -> Result<(), Error> {
     });
     // The first commit deletes the stored times. The second, of the compaction, waits until another lease has lived for a second.
     gate.recv().unwrap().send(Ok(())).unwrap();
-    let (held, held_since) = (gate.recv().unwrap(), Instant::now());
+    let held = gate.recv().unwrap();
+    let held_since = Instant::now();
     let clock = Db::open(Memory::new())?;
     clock.grant(1)?;
     eventually(|| clock.leases().unwrap().is_empty());

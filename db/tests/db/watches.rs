@@ -25,7 +25,8 @@ fn slow_and_late_watchers_get_every_event_once() -> Result<(), Error> {
         }
         assert_eq!(previous.unwrap().version, 2 * PUTS as i64);
     };
-    let (slow, concurrent) = (db.watch(request.clone())?, db.watch(request.clone())?);
+    let slow = db.watch(request.clone())?;
+    let concurrent = db.watch(request.clone())?;
     thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| (0..PUTS).for_each(|number| _ = db.put("key", number.to_string()).unwrap()));
@@ -118,7 +119,8 @@ fn previous_values_are_read_in_bounded_parts() -> Result<(), Error> {
         let db = Db::open_dyn(engine.clone())?;
         let request = delete_mixed_values(&db, in_one_revision)?;
         engine.3.bytes.store(0, Relaxed);
-        let (mut watch, mut received_bytes) = (db.watch(request)?, 0);
+        let mut watch = db.watch(request)?;
+        let mut received_bytes = 0;
         for number in 0..MIXED_KEYS {
             let previous = watch.recv()?.prev_kv.unwrap();
             assert_eq!(previous.key, format!("{number:03}"));
@@ -136,7 +138,8 @@ fn a_response_has_whole_revisions_unless_it_is_a_fragment() -> Result<(), Error>
     let request = delete_mixed_values(&db, true)?;
     for fragment in [false, true] {
         let mut responses = db.kv().watch(WatchCreateRequest { fragment, ..request.clone() });
-        let (mut events, mut count) = (0, 0);
+        let mut events = 0;
+        let mut count = 0;
         while events < MIXED_KEYS {
             let response = block_on(responses.next()).unwrap()?;
             events += response.events.len();

@@ -38,9 +38,15 @@ impl Engine for Broken {
         let mut ops = batch.ops().to_vec();
         match &self.fault[..] {
             "keeps deleted keys" => ops.retain(|op| op.value.is_some()),
-            "mixes tables" => ops.iter_mut().for_each(|op| op.table = Table::Key),
+            "mixes tables" => {
+                for op in &mut ops {
+                    op.table = Table::Key;
+                }
+            }
             "cuts values" => {
-                ops.iter_mut().flat_map(|op| &mut op.value).for_each(|value| value.truncate(400))
+                for value in ops.iter_mut().flat_map(|op| &mut op.value) {
+                    value.truncate(400);
+                }
             }
             "panics" => assert!(ops.len() < 10),
             _ => {}

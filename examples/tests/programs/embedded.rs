@@ -86,7 +86,8 @@ async fn a_snapshot_that_is_not_read_keeps_no_file_open() -> Outcome {
 
 #[tokio::test]
 async fn cancelled_start_closes_its_files() -> Outcome {
-    let (dir, silent) = (tempfile::tempdir()?, TcpListener::bind("127.0.0.1:0").await?);
+    let dir = tempfile::tempdir()?;
+    let silent = TcpListener::bind("127.0.0.1:0").await?;
     let mut config = config(dir.path())?;
     config.cluster.initial += &format!(",silent=http://{}", silent.local_addr()?);
     let booted = async {

@@ -71,7 +71,9 @@ async fn orders_are_booked_once_through_the_loss_of_leaders() -> Outcome {
     assert!(stale.len() < 3, "the partition leaks");
     cluster.heal();
 
-    (0..3).for_each(|index| cluster.kill(index));
+    for index in 0..3 {
+        cluster.kill(index);
+    }
     cluster.restart(&[0, 1, 2]).await?;
     ledger.book("orders/4").await?;
     assert_eq!(versions(&cluster, cluster.leader().await?, GetOptions::new()).await?, [1, 1, 1, 1]);

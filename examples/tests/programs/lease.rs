@@ -28,7 +28,8 @@ oxetcd_lease::store_suite!(Table::default);
 
 #[test]
 fn a_session_keeps_its_remaining_time_across_a_restart() -> Outcome {
-    let (mut table, mut book) = (Table::default(), LeaseBook::new(LeaseConfig::default()));
+    let mut table = Table::default();
+    let mut book = LeaseBook::new(LeaseConfig::default());
     book.promote(0, 0);
     book.grant_in(&mut table, 0, 1, 60)?;
     for checkpoint in book.checkpoint_all(45_000) {

@@ -72,7 +72,8 @@ fn suite_catches_lossy_snapshot() {
 
 #[test]
 fn the_write_ahead_log_keeps_the_contract() -> Outcome {
-    let (dir, options) = (tempfile::tempdir()?, WalOptions::default());
+    let dir = tempfile::tempdir()?;
+    let options = WalOptions::default();
     let path = dir.path().join("wal");
     contract::log_store(Wal::create(Arc::new(OsDisk), &path, b"", options)?, |log| {
         drop(log);

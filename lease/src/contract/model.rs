@@ -93,7 +93,9 @@ impl Model {
             self.leases.iter_mut().filter(|(_, lease)| self.primary && lease.report_ms <= now_ms).collect();
         due.sort_by_key(|(_, lease)| lease.report_ms);
         due.truncate(limit);
-        due.iter_mut().for_each(|(_, lease)| lease.report_ms = now_ms + self.config.retry_ms.max(1));
+        for (_, lease) in &mut due {
+            lease.report_ms = now_ms + self.config.retry_ms.max(1);
+        }
         due.into_iter().map(|(id, _)| *id).collect()
     }
 
@@ -105,13 +107,17 @@ impl Model {
     /// Becomes the primary: every lease gets its stored TTL plus `extend_ms`.
     pub fn promote(&mut self, now_ms: u64, extend_ms: u64) {
         self.primary = true;
-        self.leases.values_mut().for_each(|lease| lease.set(now_ms + extend_ms + lease.stored_ms()));
+        for lease in self.leases.values_mut() {
+            lease.set(now_ms + extend_ms + lease.stored_ms());
+        }
     }
 
     /// Stops being the primary, as a restart also does.
     pub fn demote(&mut self) {
         self.primary = false;
-        self.leases.values_mut().for_each(|lease| lease.deadline_ms = None);
+        for lease in self.leases.values_mut() {
+            lease.deadline_ms = None;
+        }
     }
 
     /// A lease's remaining TTL, with its keys.

@@ -53,7 +53,8 @@ struct Test<S> {
 
 impl<S: Subject> Test<S> {
     fn run(&mut self, op: Op) -> Check {
-        let (now, Test { store, book, model, .. }) = (self.now_ms, &mut *self);
+        let now = self.now_ms;
+        let Test { store, book, model, .. } = &mut *self;
         match op {
             Op::Grant { id, ttl_s } => {
                 same("the grant", book.grant_in(store, now, id, ttl_s), model.grant(now, id, ttl_s))?
@@ -95,7 +96,8 @@ impl<S: Subject> Test<S> {
 
     /// Exactly the leases that have aged by an interval are due, apart from the second by which a checkpoint is rounded up.
     fn checkpoint(&mut self) -> Check {
-        let (now, interval) = (self.now_ms, CONFIG.checkpoint_ms);
+        let now = self.now_ms;
+        let interval = CONFIG.checkpoint_ms;
         for due in self.book.checkpoint_due(now, usize::MAX) {
             let lease = self.model.leases.get(&due.id).ok_or(Mismatch::new("an unknown lease is due"))?;
             let left = lease.deadline_ms.unwrap_or(0).saturating_sub(now);

@@ -25,7 +25,9 @@ proptest! {
 
     #[test]
     fn later_changes_do_not_reach_a_snapshot_of_keys(changes in vec((key(), 0..3i64), 1..1500)) {
-        let ((buffer, mut book), mut model, mut taken) = (book_of(2), BTreeMap::new(), Vec::new());
+        let (buffer, mut book) = book_of(2);
+let mut model = BTreeMap::new();
+let mut taken = Vec::new();
         for (step, (key, lease)) in changes.into_iter().enumerate() {
             if lease == 0 {
                 book.detach(&key);
@@ -53,7 +55,9 @@ proptest! {
 fn the_book_serves_renewals_while_a_snapshot_is_listed() {
     const LEASES: i64 = 20_000;
     let (buffer, book) = book_of(LEASES);
-    let (snapshot, book, pauses) = (book.snapshot(), std::cell::RefCell::new(book), Cell::new(0));
+    let snapshot = book.snapshot();
+    let book = std::cell::RefCell::new(book);
+    let pauses = Cell::new(0);
     let ids = snapshot.ids(&|| {
         pauses.set(pauses.get() + 1);
         let mut book = book.borrow_mut();

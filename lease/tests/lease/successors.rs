@@ -81,7 +81,11 @@ impl Cluster {
                     self.log.push(Entry { id: due.id, remaining_s: due.remaining_ttl, renewed_ms: None });
                 }
             }
-            Op::Apply(count) => (0..count).for_each(|_| self.apply()),
+            Op::Apply(count) => {
+                for _ in 0..count {
+                    self.apply();
+                }
+            }
             Op::Die(survive) => {
                 self.log.truncate(self.applied + survive);
                 while self.applied < self.log.len() {

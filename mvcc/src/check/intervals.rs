@@ -79,22 +79,24 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn contains_the_union_of_its_intervals(
-            intervals in prop::collection::vec((key(), key(), any::<bool>()), 0..12),
-            probes in prop::collection::vec(key(), 20),
-        ) {
-            let ends = intervals.iter().map(|(start, end, before)| {
-                (&start[..], if *before { End::Before(end) } else { End::After(end) })
-            });
-            let mut set = Intervals::default();
-            ends.clone().for_each(|(start, end)| set.insert(start, end));
-            for probe in &probes {
-                let expected = ends.clone().any(|(start, end)| start <= &probe[..] && end.is_after(probe));
-                prop_assert_eq!(set.contains(probe), expected);
-            }
-            let all: Vec<_> = set.iter().collect();
-            prop_assert!(all.windows(2).all(|pair| !pair[0].1.is_after(pair[1].0)));
-        }
+            #[test]
+            fn contains_the_union_of_its_intervals(
+                intervals in prop::collection::vec((key(), key(), any::<bool>()), 0..12),
+                probes in prop::collection::vec(key(), 20),
+            ) {
+                let ends = intervals.iter().map(|(start, end, before)| {
+                    (&start[..], if *before { End::Before(end) } else { End::After(end) })
+                });
+                let mut set = Intervals::default();
+                for (start, end) in ends.clone() {
+    set.insert(start, end);
     }
+                for probe in &probes {
+                    let expected = ends.clone().any(|(start, end)| start <= &probe[..] && end.is_after(probe));
+                    prop_assert_eq!(set.contains(probe), expected);
+                }
+                let all: Vec<_> = set.iter().collect();
+                prop_assert!(all.windows(2).all(|pair| !pair[0].1.is_after(pair[1].0)));
+            }
+        }
 }

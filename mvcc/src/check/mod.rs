@@ -175,17 +175,17 @@ fn changes(list: &[RequestOp]) -> Result<Changes<'_>> {
     }
     for operation in list {
         if let Some(Request::RequestTxn(nested)) = &operation.request {
-            let (then, otherwise) = (changes(&nested.success)?, changes(&nested.failure)?);
+            let then = changes(&nested.success)?;
+            let otherwise = changes(&nested.failure)?;
             then.puts.iter().try_for_each(|key| all.put(key))?;
             for key in &otherwise.puts {
                 if !then.puts.contains(key) {
                     all.put(key)?;
                 }
             }
-            then.deletes
-                .iter()
-                .chain(otherwise.deletes.iter())
-                .for_each(|(start, end)| all.deletes.insert(start, end));
+            for (start, end) in then.deletes.iter().chain(otherwise.deletes.iter()) {
+                all.deletes.insert(start, end);
+            }
         }
     }
     for operation in list {

@@ -218,7 +218,9 @@ impl Compaction {
         for chunk in removed.chunks(STEP_RECORDS) {
             shared.index.compact(chunk.iter().map(|(_, key)| &**key), self.revision);
             let step = shared.buffer.begin();
-            chunk.iter().for_each(|(rev_key, _)| step.delete(Table::Key, rev_key.clone()));
+            for (rev_key, _) in chunk {
+                step.delete(Table::Key, rev_key.clone());
+            }
         }
         Ok(more)
     }

@@ -170,7 +170,9 @@ impl IndexWalk {
             "a compaction deletes no newer record"
         );
         let step = shared.buffer.begin();
-        oldest.iter().for_each(|entry| step.delete(Table::Key, rev_key(entry)));
+        for entry in &oldest {
+            step.delete(Table::Key, rev_key(entry));
+        }
         drop(step);
         if let Some(remote) = shared.buffer.engine().remote() {
             let puts = oldest.iter().filter(|entry| !entry.is_tombstone());

@@ -122,7 +122,9 @@ pub fn check_durable_engine_with<E: Engine>(
 
 fn run(open: &dyn Fn() -> Check<Arc<dyn Engine>>, steps: &[Step]) -> Check {
     let mut model = Model::default();
-    strategy::LEASES.into_iter().for_each(|lease| model.grant(lease));
+    for lease in strategy::LEASES {
+        model.grant(lease);
+    }
     let mut test = Test::open(open()?, Stored { model, ..Stored::default() })?;
     for step in steps {
         if matches!(step, Step::Crash) {
@@ -138,7 +140,8 @@ fn run(open: &dyn Fn() -> Check<Arc<dyn Engine>>, steps: &[Step]) -> Check {
     test.run(&Step::Commit)?;
     let stored = test.crash();
     let test = Test::open(open()?, stored)?;
-    let (store, model) = (&test.store, &test.now.model);
+    let store = &test.store;
+    let model = &test.now.model;
     let from = model.compacted().max(1);
     for revision in from..=model.revision() {
         let all = RangeRequest { revision, ..RangeRequest::prefix("") };
@@ -200,7 +203,8 @@ impl Test {
 
     /// Drops the store, and returns what must have survived.
     fn crash(self) -> Stored {
-        let (Stored { mut events, mut hashes, .. }, model) = (self.now, self.committed);
+        let Stored { mut events, mut hashes, .. } = self.now;
+        let model = self.committed;
         events.retain(|batch| batch.revision <= model.revision());
         hashes.retain(|(compacted, at), _| *compacted <= model.compacted() && *at <= model.revision());
         Stored { model, events, hashes }
@@ -316,7 +320,8 @@ impl Test {
 
 fn range_in_parts(store: &Store, range: &RangeRequest) -> Result<RangeResponse> {
     let mut reader = store.open_range(range, &|| {})?;
-    let (end, mut kvs) = (reader.totals(), Vec::new());
+    let end = reader.totals();
+    let mut kvs = Vec::new();
     while let Some(part) = reader.next_part(&|| {})? {
         kvs.extend(part.decode()?);
     }

@@ -46,7 +46,8 @@ impl Reads<'_> {
                 same("a read of compacted events", read(from)?, Err(Refusal::Compacted))?;
                 continue;
             }
-            let (mut found, mut next) = (Vec::new(), from);
+            let mut found = Vec::new();
+            let mut next = from;
             while next <= self.model.revision() {
                 let (batches, then) = read(next)??.ok_or(Mismatch::new("the index serves no events"))?;
                 holds(
@@ -84,7 +85,8 @@ impl Reads<'_> {
 
     /// An event must agree with the content before its revision.
     fn event(&self, event: &Event) -> Check {
-        let (revision, kv) = (event.revision.main, event.key_value()?);
+        let revision = event.revision.main;
+        let kv = event.key_value()?;
         same("an event's record", (&kv.key, kv.mod_revision), (&event.key, revision))?;
         let before = self.model.at(revision - 1).and_then(|content| content.get(&event.key[..]));
         let previous = self.store.previous(&event.key, revision)?.map(KeyValue::decode).transpose()?;
@@ -98,7 +100,8 @@ impl Reads<'_> {
             range = RangeRequest { sort_order: 0, min_mod_revision: 0, max_mod_revision: 0, ..range };
             range = RangeRequest { min_create_revision: 0, max_create_revision: 0, ..range };
         }
-        let (expected, is_sorted) = (self.model.range(&range), range.sort_target != 0 && !range.count_only);
+        let expected = self.model.range(&range);
+        let is_sorted = range.sort_target != 0 && !range.count_only;
         let found = match answer(self.store.range_stream(range))? {
             Ok(stream) => self.pages(stream, keys, is_sorted)?,
             Err(refusal) => Err(refusal),
@@ -114,7 +117,8 @@ impl Reads<'_> {
     ) -> Check<Result<RangeResponse, Refusal>> {
         let pin = self.store.pin(stream.read_revision());
         let measured = answer(pin.and_then(|pin| stream.measure(&pin, &|| {})))?;
-        let (mut kvs, mut bytes) = (Vec::new(), 0);
+        let mut kvs = Vec::new();
+        let mut bytes = 0;
         loop {
             let page = match answer(stream.next_page(keys))? {
                 Ok(page) => page.ok_or(Mismatch::new("a stream ended without its last page"))?,

@@ -61,7 +61,8 @@ pub fn check_subject<S: Subject>(new: impl Fn() -> S) -> Result<(), Failure> {
 /// As [`check_subject`].
 pub fn check_subject_with<S: Subject>(config: ProptestConfig, new: impl Fn() -> S) -> Result<(), Failure> {
     check_steps(config, steps(), |steps| {
-        let (mut subject, mut model) = (new(), Model::default());
+        let mut subject = new();
+        let mut model = Model::default();
         let leases = strategy::LEASES.map(|_| subject.grant().inspect(|lease| model.grant(*lease)));
         let mut test = Test { subject, model, leases, reads: vec![RangeRequest::prefix("")] };
         steps.iter().try_for_each(|step| test.run(step))?;

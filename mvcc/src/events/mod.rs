@@ -137,9 +137,11 @@ impl Store {
         };
         let keys: Vec<_> = changes.iter().map(rev_key).collect();
         let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
-        let (mut read, mut outcome) = (0, Ok(()));
+        let mut read = 0;
+        let mut outcome = Ok(());
         self.shared.buffer.get_many(Table::Key, &keys, &mut |at, record| {
-            let (revision, tombstone) = (changes[at].revision(), changes[at].is_tombstone());
+            let revision = changes[at].revision();
+            let tombstone = changes[at].is_tombstone();
             outcome = match record {
                 Some(record) => found.add(&Scanned { revision, tombstone, rev_key: keys[at], record }),
                 // A compaction at this revision keeps only the last change of a key, and may be running.
@@ -180,7 +182,9 @@ impl Found<'_> {
     /// How many of `changes` to read in one lookup: by the lengths in the index, those up to the limits; at least one.
     fn room_for(&self, changes: &[Entry]) -> usize {
         let changes = &changes[..changes.len().min(FETCH_RECORDS)];
-        let (mut count, mut revisions, mut bytes) = (0, self.batches.len(), self.bytes);
+        let mut count = 0;
+        let mut revisions = self.batches.len();
+        let mut bytes = self.bytes;
         for revision in changes.chunk_by(|a, b| a.main == b.main) {
             count += revision.len();
             revisions += 1;
@@ -203,7 +207,8 @@ impl Found<'_> {
 
     fn add(&mut self, scanned: &Scanned<'_>) -> Result<()> {
         self.looked_at += 1;
-        let (main, fields) = (scanned.revision.main, record::fields(scanned.record)?);
+        let main = scanned.revision.main;
+        let fields = record::fields(scanned.record)?;
         if bump::is_marker(scanned.record) || !self.range.contains(fields.key) {
             return Ok(());
         }

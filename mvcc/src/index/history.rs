@@ -76,7 +76,8 @@ impl One {
 impl KeyVersion {
     /// The version that the put `entry` made, of a key created at revision `created`.
     pub(crate) fn new(created: i64, entry: &Entry) -> Self {
-        let (leased, len) = (entry.record.leased(), entry.record.len());
+        let leased = entry.record.leased();
+        let len = entry.record.len();
         KeyVersion { revision: entry.revision(), created, version: entry.version, leased, len }
     }
 }
@@ -328,7 +329,9 @@ mod tests {
         let seen: Vec<_> = (1..10)
             .map(|main| history.at(main).map(|key_version| (key_version.created, key_version.version)))
             .collect();
-        let (first, second, third) = (Some((2, 1)), Some((2, 2)), Some((8, 1)));
+        let first = Some((2, 1));
+        let second = Some((2, 2));
+        let third = Some((8, 1));
         assert_eq!(seen, [None, first, first, second, second, None, None, third, third]);
         assert!(history.at(5).is_some_and(|key_version| key_version.leased));
         assert_eq!(history.modified(), Revision::new(8, 3));
@@ -339,7 +342,8 @@ mod tests {
         let kept: Vec<_> = (1..10).map(|main| sample().kept(main).map(|entry| entry.main)).collect();
         assert_eq!(kept, [None, Some(2), Some(2), Some(4), Some(4), Some(6), None, Some(8), Some(8)]);
         for main in 1..10 {
-            let (mut compacted, full) = (sample(), sample());
+            let mut compacted = sample();
+            let full = sample();
             assert!(compacted.compact(main, Revision::new(main, 9), &mut Garbage::new()));
             for at in main..10 {
                 assert_eq!(compacted.at(at), full.at(at), "compacted at {main}, read at {at}");

@@ -178,7 +178,8 @@ impl Leaf {
         let first =
             start + self.heads[start..].iter().take(BLOCK_KEYS).filter(|other| **other < head).count();
         let same = self.heads[first..].iter().take_while(|other| **other == head).count();
-        let (mut low, mut high) = (first, first + same);
+        let mut low = first;
+        let mut high = first + same;
         while low < high {
             let middle = low + (high - low) / 2;
             match self.suffix(middle).cmp(suffix) {
@@ -218,7 +219,9 @@ impl Leaf {
         self.heads.insert(at, head(suffix));
         self.ends.insert(at, start as u32);
         self.histories.insert(at, history);
-        self.ends[at..].iter_mut().for_each(|end| *end += suffix.len() as u32);
+        for end in &mut self.ends[at..] {
+            *end += suffix.len() as u32;
+        }
         let end = self.suffixes.len();
         self.suffixes.resize(end + suffix.len(), 0);
         self.suffixes.copy_within(start..end, start + suffix.len());
@@ -230,7 +233,9 @@ impl Leaf {
         let suffix = self.start(at)..self.ends[at] as usize;
         self.summary.take();
         self.live -= u32::from(self.histories[at].newest().is_some());
-        self.ends[at..].iter_mut().for_each(|end| *end -= suffix.len() as u32);
+        for end in &mut self.ends[at..] {
+            *end -= suffix.len() as u32;
+        }
         self.suffixes.drain(suffix);
         self.heads.remove(at);
         self.ends.remove(at);
@@ -270,7 +275,9 @@ impl Leaf {
             live: 0,
             summary: OnceLock::new(),
         };
-        right.ends.iter_mut().for_each(|end| *end -= cut as u32);
+        for end in &mut right.ends {
+            *end -= cut as u32;
+        }
         right.live = right.histories.iter().filter(|history| history.newest().is_some()).count() as u32;
         self.summary.take();
         self.live -= right.live;

@@ -143,7 +143,9 @@ impl Index {
         visit: &mut VisitDeleted<'_>,
     ) -> &'k [&'k [u8]] {
         let Some(first) = keys.first() else { return keys };
-        let (mut found, mut deleted, mut tree) = (0, 0, self.tree.write());
+        let mut found = 0;
+        let mut deleted = 0;
+        let mut tree = self.tree.write();
         let leaf = tree.leaf_mut(first);
         while let Some(Ok(at)) = keys.get(found).map(|key| leaf.search(key)) {
             if let Some(before) = leaf.delete(at, main, sub + deleted) {
@@ -176,7 +178,8 @@ impl Index {
         work_max: usize,
         visit: &mut dyn FnMut(&History) -> usize,
     ) -> bool {
-        let (tree, mut work) = (self.tree.read(), 0);
+        let tree = self.tree.read();
+        let mut work = 0;
         let inside =
             |(bound, _): &(&crate::index::key::Key, _)| span.end.is_none_or(|end| bound.as_slice() < end);
         let later = tree.leaves_after(span.start).take_while(inside).map(|(_, leaf)| leaf);
@@ -218,7 +221,9 @@ impl Index {
     ) -> Option<Vec<u8>> {
         let tree = self.tree.read();
         let leaf = tree.leaf(from);
-        (leaf.count_below(from)..leaf.len()).for_each(|at| visit(leaf.key(at), leaf.history(at)));
+        for at in leaf.count_below(from)..leaf.len() {
+            visit(leaf.key(at), leaf.history(at));
+        }
         tree.leaves_after(from).next().map(|(bound, _)| bound.as_slice().to_vec())
     }
 
@@ -239,7 +244,9 @@ impl Index {
             *work += 1;
             let is_compactable = leaf.is_compactable(main, work);
             if is_compactable {
-                (leaf.count_below(from)..leaf.len()).for_each(|at| visit(leaf.key(at), leaf.history(at)));
+                for at in leaf.count_below(from)..leaf.len() {
+                    visit(leaf.key(at), leaf.history(at));
+                }
             }
             let (bound, next) = later.next()?;
             if is_compactable || *work >= work_max {

@@ -178,50 +178,52 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+            #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
-        #[test]
-        fn random_inserts_and_removals_match_a_btree_map(
-            steps in prop::collection::vec((key(), 0..3u8), 0..900),
-            probes in prop::collection::vec(key(), 20),
-            removals in prop::collection::vec(any::<prop::sample::Index>(), 700),
-        ) {
-            let (mut tree, mut model) = (Tree::default(), BTreeMap::new());
-            for (main, (key, what)) in steps.into_iter().enumerate() {
-                let main = main as i64 + 1;
-                if what == 0 {
+            #[test]
+            fn random_inserts_and_removals_match_a_btree_map(
+                steps in prop::collection::vec((key(), 0..3u8), 0..900),
+                probes in prop::collection::vec(key(), 20),
+                removals in prop::collection::vec(any::<prop::sample::Index>(), 700),
+            ) {
+                let mut tree = Tree::default();
+    let mut model = BTreeMap::new();
+                for (main, (key, what)) in steps.into_iter().enumerate() {
+                    let main = main as i64 + 1;
+                    if what == 0 {
+                        tree.remove(&key);
+                        model.remove(&key);
+                    } else if let Entry::Vacant(vacant) = model.entry(key) {
+                        tree.insert(vacant.key(), history(main));
+                        vacant.insert(main);
+                    }
+                }
+                check(&tree, &model);
+                let built = Tree::from_sorted(model.iter().map(|(key, main)| (&key[..], history(*main))));
+                check(&built, &model);
+                for probe in probes {
+                    let found = tree.get(&probe).map(|history| history.modified().main);
+                    prop_assert_eq!(found, model.get(&probe).copied());
+                    let leaf = tree.leaf(&probe);
+                    let below = (0..leaf.len()).filter(|at| leaf.key(*at).to_vec() < probe).count();
+                    prop_assert_eq!(leaf.count_below(&probe), below);
+                }
+                for index in removals {
+                    if model.is_empty() {
+                        break;
+                    }
+                    let key = model.keys().nth(index.index(model.len())).expect("not empty").clone();
                     tree.remove(&key);
                     model.remove(&key);
-                } else if let Entry::Vacant(vacant) = model.entry(key) {
-                    tree.insert(vacant.key(), history(main));
-                    vacant.insert(main);
                 }
+                check(&tree, &model);
             }
-            check(&tree, &model);
-            let built = Tree::from_sorted(model.iter().map(|(key, main)| (&key[..], history(*main))));
-            check(&built, &model);
-            for probe in probes {
-                let found = tree.get(&probe).map(|history| history.modified().main);
-                prop_assert_eq!(found, model.get(&probe).copied());
-                let leaf = tree.leaf(&probe);
-                let below = (0..leaf.len()).filter(|at| leaf.key(*at).to_vec() < probe).count();
-                prop_assert_eq!(leaf.count_below(&probe), below);
-            }
-            for index in removals {
-                if model.is_empty() {
-                    break;
-                }
-                let key = model.keys().nth(index.index(model.len())).expect("not empty").clone();
-                tree.remove(&key);
-                model.remove(&key);
-            }
-            check(&tree, &model);
         }
-    }
 
     #[test]
     fn leaves_with_long_keys_split_early() {
-        let (mut tree, mut model) = (Tree::default(), BTreeMap::new());
+        let mut tree = Tree::default();
+        let mut model = BTreeMap::new();
         for number in (0..300).map(|at| at * 7 % 300) {
             let key = format!("{number:03}{}", "k".repeat(10_000)).into_bytes();
             tree.insert(&key, history(number + 1));
@@ -229,7 +231,9 @@ mod tests {
         }
         check(&tree, &model);
         assert!(tree.leaves.values().all(|leaf| leaf.len() < 10));
-        model.iter().filter(|(_, main)| *main % 3 != 0).for_each(|(key, _)| tree.remove(key));
+        for (key, _) in model.iter().filter(|(_, main)| *main % 3 != 0) {
+            tree.remove(key);
+        }
         model.retain(|_, main| *main % 3 == 0);
         check(&tree, &model);
     }
@@ -238,9 +242,13 @@ mod tests {
     fn ascending_keys_fill_their_leaves_and_removal_joins_them() {
         let mut tree = Tree::default();
         let key = |number: usize| format!("key/{number:08}").into_bytes();
-        (0..10_000).for_each(|number| tree.insert(&key(number), history(1)));
+        for number in 0..10_000 {
+            tree.insert(&key(number), history(1));
+        }
         assert_eq!(tree.leaves.len(), 10_000usize.div_ceil(crate::index::leaf::LEAF_KEYS));
-        (0..10_000).filter(|number| number % 100 != 0).for_each(|number| tree.remove(&key(number)));
+        for number in (0..10_000).filter(|number| number % 100 != 0) {
+            tree.remove(&key(number));
+        }
         assert!(tree.leaves.len() < 12, "{} leaves for 100 keys", tree.leaves.len());
     }
 }

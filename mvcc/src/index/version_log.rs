@@ -122,7 +122,8 @@ impl Log {
 
     /// The number of entries for which `is_old` holds. They must precede all others.
     pub(crate) fn partition_point(&self, is_old: impl Fn(&Entry) -> bool) -> usize {
-        let (mut low, mut high) = (0, self.len());
+        let mut low = 0;
+        let mut high = self.len();
         if is_old(self.newest()) {
             return high;
         }

@@ -115,7 +115,8 @@ impl<'a> Walk<'a> {
 
     /// Counts the live keys of the range.
     pub(crate) fn count(mut self, work: &Work<'_>) -> i64 {
-        let (at, mut count) = (self.at, 0);
+        let at = self.at;
+        let mut count = 0;
         loop {
             let has_more = self.next_leaves(COUNT_STEPS, &mut |leaf, inside| {
                 if let Some(live) = leaf.live_at(at).filter(|_| inside.len() == leaf.len()) {

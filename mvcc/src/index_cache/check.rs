@@ -43,10 +43,9 @@ impl IndexCheck {
                 superseded.extend(history.superseded(revision).map(Entry::revision));
             }
             let key_crc = crc32c::crc32c_append(crc32c::crc32c(key.prefix), key.suffix);
-            history
-                .after(0)
-                .skip(superseded.len() - before)
-                .for_each(|(_, entry)| indexed.add(key_crc, &entry));
+            for (_, entry) in history.after(0).skip(superseded.len() - before) {
+                indexed.add(key_crc, &entry);
+            }
         });
         superseded.sort_unstable();
         IndexCheck { indexed, stored: Sum::default(), superseded }

@@ -212,5 +212,7 @@ fn history(run: &[Loaded]) -> History {
 }
 
 fn extend(history: &mut History, run: &[Loaded]) {
-    run.iter().for_each(|loaded| history.load(loaded.created, loaded.entry));
+    for loaded in run {
+        history.load(loaded.created, loaded.entry);
+    }
 }

@@ -85,7 +85,9 @@ impl Cursor {
         if self.more.is_some() {
             return;
         }
-        let (mut left, mut more, mut refused) = (self.left, false, None);
+        let mut left = self.left;
+        let mut more = false;
+        let mut refused = None;
         let walk = Walk::new(index, self.span(), self.at).descending_if(self.descending);
         walk.modified_from(self.filters.modified_from()).run(work, |key, key_version| {
             if !self.filters.pass(&key_version) {

@@ -143,7 +143,9 @@ impl Selection {
         match self {
             Selection::InKeyOrder(cursor) => cursor.measure(shared, work, add),
             Selection::Sorted { locations, more } => {
-                locations.as_slice().iter().for_each(|location| add(location.framed_len()));
+                for location in locations.as_slice() {
+                    add(location.framed_len());
+                }
                 Ok(*more)
             }
             Selection::Encoded { kvs, more } => {
@@ -192,7 +194,8 @@ pub(crate) fn count(shared: &Shared, request: &RangeRequest, at: At, work: &Work
 
 /// Serves a range at `at`, which the caller has pinned. The result's revision is left 0.
 pub(crate) fn whole(shared: &Shared, request: &RangeRequest, at: At, work: &Work<'_>) -> Result<RangeResult> {
-    let (mut selection, mut kvs) = (Selection::new(shared, request, at, work)?, EncodedKvs::default());
+    let mut selection = Selection::new(shared, request, at, work)?;
+    let mut kvs = EncodedKvs::default();
     while selection.more().is_none() && !work.is_spent() {
         kvs.append(selection.next_part(shared, shared.part_bytes(), work)?);
     }

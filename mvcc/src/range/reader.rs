@@ -59,7 +59,8 @@ impl Store {
     ) -> Result<RangeReader> {
         let shared = &self.shared;
         let selection = Selection::new(shared, request, at, work)?;
-        let (mut remaining_len, mut longest_len) = (0, 0);
+        let mut remaining_len = 0;
+        let mut longest_len = 0;
         let more = selection.measure(shared, work, |len| {
             remaining_len += len;
             longest_len = longest_len.max(len);

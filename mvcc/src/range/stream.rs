@@ -77,7 +77,8 @@ impl Store {
             max_create_revision: 0,
             ..request
         };
-        let (store, cursor) = (self.clone(), Cursor::new(&request, at.into(), false));
+        let store = self.clone();
+        let cursor = Cursor::new(&request, at.into(), false);
         Ok(RangeStream {
             store,
             request,
@@ -168,7 +169,8 @@ impl RangeStream {
     /// # Errors
     /// As [`next_pinned_page`](Self::next_pinned_page).
     pub fn measure(&self, pin: &Pin, pause: &dyn Fn()) -> Result<Option<(usize, PageEnd)>> {
-        let (shared, work) = (&self.store.shared, &Work::paced(pause));
+        let shared = &self.store.shared;
+        let work = &Work::paced(pause);
         let _pin = self.pin_unless(pin.revision() <= self.at)?;
         if self.done {
             return Ok(None);

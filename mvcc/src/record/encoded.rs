@@ -201,7 +201,8 @@ mod tests {
         let mut expected = Vec::new();
         for (n, size) in [0, 1, 200, 40_000, 3, 300_000, 16_000, 16_384, 70_000, 5].into_iter().enumerate() {
             for _ in 0..30 {
-                let (rev, value) = (Revision::new(9, n as i64), vec![b'v'; size]);
+                let rev = Revision::new(9, n as i64);
+                let value = vec![b'v'; size];
                 let record = record::encode_put(rev, 2, 3, b"key", &value, 4).stored;
                 encoder.push(&record);
                 expected.push(record::decode(record).expect("just written"));

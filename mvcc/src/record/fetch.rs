@@ -53,7 +53,8 @@ pub(crate) fn one<T>(
     revision: Revision,
     visit: impl FnOnce(&[u8]) -> Result<T>,
 ) -> Result<T> {
-    let (mut visit, mut outcome) = (Some(visit), None);
+    let mut visit = Some(visit);
+    let mut outcome = None;
     buffer.get_many(Table::Key, &[&revision.to_bytes()], &mut |_, record| {
         outcome = record.and_then(|record| Some(visit.take()?(record)));
         ControlFlow::Break(())

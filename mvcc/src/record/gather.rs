@@ -64,7 +64,8 @@ pub(crate) fn visit<T: Copy>(
         return Ok(());
     }
     let wanted = in_revision_order(wanted, work);
-    let (mut rest, mut revisions) = (&wanted[..], Vec::with_capacity(wanted.len().min(FETCH_RECORDS)));
+    let mut rest = &wanted[..];
+    let mut revisions = Vec::with_capacity(wanted.len().min(FETCH_RECORDS));
     while !rest.is_empty() {
         let mut bytes = 0;
         revisions.clear();
@@ -105,7 +106,9 @@ fn in_revision_order<T: Copy>(mut wanted: Vec<(Location, T)>, work: &Work<'_>) -
     let shift = (u64::BITS - newest.abs_diff(oldest).leading_zeros()).saturating_sub(BUCKET_BITS);
     let bucket = |location: &Location| (location.main.abs_diff(oldest) >> shift) as usize;
     let mut next = vec![0; 1 << BUCKET_BITS];
-    batches().for_each(|(location, _)| next[bucket(location)] += 1);
+    for (location, _) in batches() {
+        next[bucket(location)] += 1;
+    }
     let mut start = 0;
     for place in &mut next {
         start += std::mem::replace(place, start);
@@ -134,7 +137,8 @@ pub(crate) fn encode(buffer: &Buffer, locations: &[Location], work: &Work<'_>) -
         return Ok(EncodedKvs::default());
     }
     let mut wanted = Vec::with_capacity(locations.len());
-    let (mut chunks, mut open_bytes): (Vec<Vec<u8>>, usize) = (Vec::new(), 0);
+    let mut chunks: Vec<Vec<u8>> = Vec::new();
+    let mut open_bytes: usize = 0;
     for some in locations.chunks(FETCH_RECORDS) {
         for location in some {
             if open_bytes > 0 && open_bytes + location.framed_len() > CHUNK_BYTES {

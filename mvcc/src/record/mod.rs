@@ -130,7 +130,8 @@ pub(crate) struct Tombstones {
 
 impl Tombstones {
     pub(crate) fn push(&mut self, revision: Revision, key: KeyRef<'_>) {
-        let (out, rev_key) = (&mut self.bytes, revision.to_tombstone_bytes());
+        let out = &mut self.bytes;
+        let rev_key = revision.to_tombstone_bytes();
         out.reserve(rev_key.len() + bytes_len(key.len()) + number_len(revision.main));
         out.extend_from_slice(&rev_key);
         let rev_key_end = out.len();
@@ -141,7 +142,8 @@ impl Tombstones {
     }
 
     pub(crate) fn finish(self) -> impl Iterator<Item = Record> {
-        let (bytes, mut start) = (Bytes::from(self.bytes.into_boxed_slice()), 0);
+        let bytes = Bytes::from(self.bytes.into_boxed_slice());
+        let mut start = 0;
         self.marks.into_iter().map(move |(rev_key_end, key, end)| Record {
             rev_key: bytes.slice(std::mem::replace(&mut start, end)..rev_key_end),
             stored: bytes.slice(rev_key_end..key.end),

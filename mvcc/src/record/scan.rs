@@ -74,7 +74,9 @@ impl Scan {
         let from = self.next;
         let after =
             Revision::new(from.main.saturating_add(self.window).min(self.last_main.saturating_add(1)), 0);
-        let (mut next, mut scanned, mut outcome) = (after, 0, Ok(()));
+        let mut next = after;
+        let mut scanned = 0;
+        let mut outcome = Ok(());
         buffer.scan(Table::Key, &from.to_bytes(), Some(&after.to_bytes()), &mut |rev_key, record| {
             scanned += 1;
             let flow = match Revision::from_bytes(rev_key) {

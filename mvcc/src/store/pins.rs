@@ -109,7 +109,8 @@ mod tests {
     #[test]
     fn a_pin_delays_only_compactions_above_its_revision() {
         let pins = Pins::new(-1);
-        let (five, again) = (pins.pin(5), pins.pin(5));
+        let five = pins.pin(5);
+        let again = pins.pin(5);
         assert!(!pins.any_below(5) && pins.any_below(6));
         pins.compact(7);
         assert!(pins.pin(6).is_none() && pins.pin(7).is_some());

@@ -81,7 +81,8 @@ pub(crate) fn delete_range(
 ) -> Result<DeleteRangeResponse> {
     let mut prev_kvs = Vec::new();
     if request.prev_kv {
-        let (key, range_end) = (request.key.clone(), request.range_end.clone());
+        let key = request.key.clone();
+        let range_end = request.range_end.clone();
         let range = RangeRequest { key, range_end, ..RangeRequest::default() };
         prev_kvs = txn.range(&range)?.kvs.decode()?;
     }

@@ -39,7 +39,9 @@ pub(crate) fn all(view: &View<'_>, compares: &[Compare]) -> Result<bool> {
 fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
     let is_value = compare.target == CompareTarget::Value as i32;
     let is_lease = compare.target == CompareTarget::Lease as i32;
-    let (any, mut all, mut wanted) = (Cell::new(false), true, Vec::new());
+    let any = Cell::new(false);
+    let mut all = true;
+    let mut wanted = Vec::new();
     let needs_record = |key_version: &KeyVersion| is_value || is_lease && key_version.leased;
     // A leaf's summary can decide for all its keys: if the minimum and the maximum compare alike, so does every key.
     let holds_for_leaf = |Summary { min, max, .. }: &Summary| {
@@ -66,7 +68,8 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
         }
         Target::Span(span) => {
             // Most comparisons that fail do so at once, so the first batch is small.
-            let (mut start, mut batch) = (Some(span.start.to_vec()), FIRST_BATCH_RECORDS);
+            let mut start = Some(span.start.to_vec());
+            let mut batch = FIRST_BATCH_RECORDS;
             while let Some(from) = start.take() {
                 let walk = Walk::new(&view.shared.index, Span { start: &from, ..span }, view.current);
                 walk.modified_from(holds_before(compare)).skipping(&holds_for_leaf).run(

@@ -56,7 +56,10 @@ impl Store {
     /// Makes the ranges of `request` that may be large `count_only`, and takes `prev_kv` from large deletions; `None` if there is
     /// neither. Call it before the transaction is applied, and [`DeferredRanges::complete`] afterwards.
     pub fn defer_ranges(&self, request: &mut TxnRequest) -> Option<DeferredRanges> {
-        let (mut singles, mut bytes, mut is_large, mut oldest) = (0, 0, false, i64::MAX);
+        let mut singles = 0;
+        let mut bytes = 0;
+        let mut is_large = false;
+        let mut oldest = i64::MAX;
         for_each_read(request, &mut |range| {
             if !is_large {
                 let revision = if range.revision > 0 { range.revision } else { self.revision() };
@@ -132,7 +135,8 @@ impl Reads {
                 }
                 Some(Request::RequestDeleteRange(delete)) if takes_previous && returns_range(delete) => {
                     delete.prev_kv = false;
-                    let (key, range_end) = (delete.key.clone(), delete.range_end.clone());
+                    let key = delete.key.clone();
+                    let range_end = delete.range_end.clone();
                     let range = RangeRequest { key, range_end, ..RangeRequest::default() };
                     counts.push(RangeRequest { count_only: true, ..range.clone() }.into());
                     Read::Previous(range)
@@ -199,7 +203,8 @@ impl DeferredRanges {
     /// # Errors
     /// As [`complete`](Self::complete).
     pub fn open(&self, response: &mut TxnResponse, pause: &dyn Fn()) -> Result<Vec<Option<RangeReader>>> {
-        let (mut readers, work) = (Vec::new(), Work::paced(pause));
+        let mut readers = Vec::new();
+        let work = Work::paced(pause);
         self.visit(&self.reads, response, &mut 0, &mut |_, read| {
             let open = |DueRead { request, at, revision }| {
                 self.store.open_at(self.pin.clone(), request, at, revision, &work)

@@ -69,7 +69,8 @@ impl Prefetch<'_> {
 
     /// Adds a transaction: the branch that it would take now, or both if that depends on a record.
     pub fn txn(&mut self, txn: &TxnRequest, ranges: Ranges) {
-        let (current, mut needs_record) = (self.shared.current(), false);
+        let current = self.shared.current();
+        let mut needs_record = false;
         for compare in txn.compare.iter().filter(|compare| reads_records(compare)) {
             self.add(&compare.key, &compare.range_end, current, usize::MAX);
             needs_record = true;
@@ -98,7 +99,8 @@ impl Prefetch<'_> {
 
     /// Adds the first `limit` records of a range at revision `main`.
     fn add(&mut self, key: &[u8], range_end: &[u8], main: i64, limit: usize) {
-        let (index, revisions) = (&self.shared.index, &mut self.revisions);
+        let index = &self.shared.index;
+        let revisions = &mut self.revisions;
         let end = revisions.len().saturating_add(limit).min(RECORDS_MAX);
         let mut add = |revision| {
             if revisions.len() >= end {

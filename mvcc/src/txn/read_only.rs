@@ -61,7 +61,8 @@ impl Store {
     pub fn open_read_txn(&self, request: &TxnRequest, pause: &dyn Fn()) -> Result<TxnReader> {
         let work = Work::paced(pause);
         let (view, pin) = View::pinned(&self.shared, &work);
-        let (succeeded, pin) = (decide_read(&view, request)?, Arc::new(pin));
+        let succeeded = decide_read(&view, request)?;
+        let pin = Arc::new(pin);
         let ranges = branch(request, succeeded).iter().filter_map(|operation| match &operation.request {
             Some(Request::RequestRange(range)) => Some(self.open_in(&view, &pin, range)),
             _ => None,

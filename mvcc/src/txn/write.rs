@@ -120,7 +120,8 @@ impl<'a> WriteTxn<'a> {
     /// [`Error::Storage`] and [`Error::Corrupt`]: the member must stop.
     pub fn delete_range(&mut self, key: &[u8], range_end: &[u8]) -> Result<i64> {
         let Target::Span(span) = Target::new(key, range_end) else { return self.delete_keys(&[key]) };
-        let (index, mut start) = (&self.shared.index, key.to_vec());
+        let index = &self.shared.index;
+        let mut start = key.to_vec();
         self.delete_batches(|main, sub, visit| {
             let next = index.delete(Span { start: &start, end: span.end }, main, sub, visit);
             next.map(|next| start = next).is_some()
@@ -132,7 +133,8 @@ impl<'a> WriteTxn<'a> {
     /// # Errors
     /// As [`WriteTxn::delete_range`].
     pub fn delete_keys(&mut self, keys: &[&[u8]]) -> Result<i64> {
-        let (index, mut rest) = (&self.shared.index, keys);
+        let index = &self.shared.index;
+        let mut rest = keys;
         self.delete_batches(|main, sub, visit| {
             rest = index.delete_keys(rest, main, sub, visit);
             !rest.is_empty()
@@ -147,10 +149,13 @@ impl<'a> WriteTxn<'a> {
     ) -> Result<i64> {
         // `leased` collects the deleted versions whose lease the `LeaseBinding` cannot name. Their records are read at
         // the end.
-        let (before, mut versions, mut leased) = (self.events.len(), Vec::new(), Vec::new());
+        let before = self.events.len();
+        let mut versions = Vec::new();
+        let mut leased = Vec::new();
         let mut has_more = true;
         while has_more {
-            let ((main, first), mut tombstones) = (self.next()?, Tombstones::default());
+            let (main, first) = self.next()?;
+            let mut tombstones = Tombstones::default();
             has_more = batch(main, first, &mut |key, key_version, sub| {
                 tombstones.push(Revision::new(main, i64::from(sub)), key);
                 versions.push(key_version);

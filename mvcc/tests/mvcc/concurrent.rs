@@ -76,7 +76,8 @@ fn compact(store: &Store, done: &AtomicBool) {
 
 /// Reads ranges, now and at old revisions, in one go and in pages; counts what it could read.
 fn read(store: &Store, done: &AtomicBool, seed: u64) -> u64 {
-    let (mut read, mut turn) = (0, seed);
+    let mut read = 0;
+    let mut turn = seed;
     while !done.load(Ordering::Relaxed) || read == 0 {
         turn = mix(turn);
         let back = (turn % 6) as i64;
@@ -118,7 +119,8 @@ fn whole(store: &Store, request: &RangeRequest) -> Result<(i64, Keys), Error> {
 
 fn paged(store: &Store, request: RangeRequest) -> Result<(i64, Keys), Error> {
     let mut stream = store.range_stream(request)?;
-    let (at, mut keys) = (stream.read_revision(), Keys::new());
+    let at = stream.read_revision();
+    let mut keys = Keys::new();
     while let Some(page) = stream.next_page(25)? {
         keys.extend(decode(&page.kvs));
         assert!(page.end.is_none_or(|end| end.count as usize == keys.len()));
@@ -174,7 +176,8 @@ fn reads_are_consistent_under_writes_and_compaction() {
         });
         let readers = [1, 2].map(|seed| {
             scope.spawn({
-                let (store, done) = (&store, &done);
+                let store = &store;
+                let done = &done;
                 move || read(store, done, seed)
             })
         });
@@ -223,7 +226,9 @@ fn long_read_stays_at_one_revision_across_pauses() {
         txn.put(&key(number), &value.to_be_bytes(), 0).expect("memory cannot fail");
         txn.end();
     };
-    (0..KEYS).for_each(|number| put(number, 0));
+    for number in 0..KEYS {
+        put(number, 0);
+    }
     let pauses = std::cell::Cell::new(0u64);
     let others = || {
         pauses.set(pauses.get() + 1);

@@ -16,7 +16,8 @@ fn empty() -> Result<Store> {
 
 /// Puts or deletes the keys, in one revision.
 fn write(store: &Store, numbers: impl IntoIterator<Item = usize>, is_put: bool) -> Result<()> {
-    let (step, mut leases) = (store.buffer().begin(), NoLeases);
+    let step = store.buffer().begin();
+    let mut leases = NoLeases;
     let mut txn = store.begin(&step, &mut leases);
     for number in numbers {
         match is_put {
@@ -30,12 +31,16 @@ fn write(store: &Store, numbers: impl IntoIterator<Item = usize>, is_put: bool) 
 
 /// The store, and two whose indexes are built from its records: oldest first, and newest first.
 fn with_rebuilt(store: &Store) -> Result<[Store; 3]> {
-    let (buffer, mut records, mut builder) = (store.buffer(), Vec::new(), IndexBuilder::default());
+    let buffer = store.buffer();
+    let mut records = Vec::new();
+    let mut builder = IndexBuilder::default();
     buffer.scan(Table::Key, b"", None, &mut |key, record| {
         records.push((key.to_vec(), record.to_vec()));
         ControlFlow::Continue(())
     })?;
-    records.iter().rev().for_each(|(key, record)| builder.add(key, record));
+    for (key, record) in records.iter().rev() {
+        builder.add(key, record);
+    }
     let (in_order, _) = Store::open(buffer.clone(), &mut |_, _| {})?;
     Ok([store.clone(), in_order, builder.open(buffer.clone(), &mut |_, _| {})?.0])
 }
@@ -73,7 +78,9 @@ proptest! {
         steps in vec((0..600usize, prop_oneof![1..3usize, 1..300usize], 0..8u8), 1..30),
         first in 0..300usize,
     ) {
-        let (store, mut live, mut counts) = (empty()?, BTreeSet::new(), Vec::new());
+        let store = empty()?;
+let mut live = BTreeSet::new();
+let mut counts = Vec::new();
         for (start, len, kind) in steps {
             let run = start..start + len;
             match kind {

@@ -13,7 +13,8 @@ fn sample() -> Arc<Memory> {
     let mut world = World::default();
     world.leases.granted.insert(7);
     for number in 0..12u8 {
-        let (key, lease) = (vec![b'a' + number % 4], if number % 3 == 0 { 7 } else { 0 });
+        let key = vec![b'a' + number % 4];
+        let lease = if number % 3 == 0 { 7 } else { 0 };
         let put = pb::PutRequest { key: key.into(), value: vec![number].into(), lease, ..Default::default() };
         world.put(&put).expect("a put");
     }
@@ -28,7 +29,8 @@ fn contents(engine: &Memory) -> Vec<Op> {
     let mut ops = Vec::new();
     for table in [Table::Key, Table::Meta] {
         let mut add = |key: &[u8], value: &[u8]| {
-            let (key, value) = (Bytes::copy_from_slice(key), Some(Bytes::copy_from_slice(value)));
+            let key = Bytes::copy_from_slice(key);
+            let value = Some(Bytes::copy_from_slice(value));
             ops.push(Op { table, key, value });
             ControlFlow::Continue(())
         };

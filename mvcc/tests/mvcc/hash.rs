@@ -93,12 +93,15 @@ fn counted(records: &[Stored], of_key: &[usize], revision: i64) -> Option<usize>
 
 /// Computes the hash of `store` independently, by etcd's definition.
 fn expected(store: &Store, revision: i64) -> u32 {
-    let (mut records, mut keys) = (Vec::new(), BTreeMap::<Bytes, Vec<usize>>::new());
+    let mut records = Vec::new();
+    let mut keys = BTreeMap::<Bytes, Vec<usize>>::new();
     let mut visit = |place: &[u8], record: &[u8]| {
         let main = place.first_chunk().map_or(0, |main| i64::from_be_bytes(*main));
         let key = KeyValue::decode(record).expect("it is a record").key;
         keys.entry(key).or_default().push(records.len());
-        let (tombstone, place, record) = (place.len() > 17, place.to_vec(), record.to_vec());
+        let tombstone = place.len() > 17;
+        let place = place.to_vec();
+        let record = record.to_vec();
         records.push(Stored { main, tombstone, place, record });
         ControlFlow::Continue(())
     };
@@ -187,7 +190,8 @@ fn the_newest_bump_marker_survives_compactions_and_counts_as_in_etcd() {
 
 #[test]
 fn a_store_that_lost_its_bump_marker_stays_comparable_and_gets_it_back() {
-    let (whole, lacking) = (bumped(), bumped());
+    let whole = bumped();
+    let lacking = bumped();
     lacking.buffer().begin().delete(Table::Key, Revision::new(200, 0).to_bytes().to_vec());
     let lacking = reopen(&lacking);
     let hash = |store: &Store| store.hash_pair(store.revision(), &|| {}).unwrap().0;
@@ -200,7 +204,8 @@ fn a_store_that_lost_its_bump_marker_stays_comparable_and_gets_it_back() {
         }
     }
     let restore = |revision| lacking.restore_bump_marker(&lacking.buffer().begin(), revision).unwrap();
-    let (in_use, not_compacted) = (lacking.revision(), lacking.revision() + 1);
+    let in_use = lacking.revision();
+    let not_compacted = lacking.revision() + 1;
     assert_eq!([in_use, not_compacted, 0, 200, 100].map(restore), [false, false, false, true, false]);
     assert_eq!(hash(&reopen(&lacking)), hash(&reopen(&whole)));
 }

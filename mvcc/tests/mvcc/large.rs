@@ -18,7 +18,8 @@ fn the_rebuilt_index_and_the_measured_length_are_exact() -> Result<()> {
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
     let (store, _) = Store::open(buffer.clone(), &mut |_, _| {})?;
     for first in (0..KEYS + 10_000).step_by(100) {
-        let (step, mut leases) = (buffer.begin(), NoLeases);
+        let step = buffer.begin();
+        let mut leases = NoLeases;
         let mut txn = store.begin(&step, &mut leases);
         txn.delete_range(&key(first / 3), b"")?;
         for number in first..first + 100 {
@@ -44,7 +45,8 @@ fn the_events_of_a_narrow_range_are_found_without_a_scan() -> Result<()> {
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
     let (store, _) = Store::open(buffer.clone(), &mut |_, _| {})?;
     for number in 0..20_000 {
-        let (step, mut leases) = (buffer.begin(), NoLeases);
+        let step = buffer.begin();
+        let mut leases = NoLeases;
         let mut txn = store.begin(&step, &mut leases);
         txn.put(format!("all/{number}").as_bytes(), b"", 0)?;
         if number % 8 == 0 {
@@ -54,7 +56,9 @@ fn the_events_of_a_narrow_range_are_found_without_a_scan() -> Result<()> {
     }
     let limit = HistoryLimit { revisions: usize::MAX, bytes: usize::MAX };
     let calls_and_events = |range: KeyRange| -> Result<(usize, usize)> {
-        let (mut from, mut calls, mut revisions) = (1, 0, Vec::new());
+        let mut from = 1;
+        let mut calls = 0;
+        let mut revisions = Vec::new();
         while from <= store.revision() {
             let (batches, next) = store.indexed_events(&range, from, limit)?.expect("a narrow range");
             revisions.extend(batches.iter().map(|batch| batch.revision));

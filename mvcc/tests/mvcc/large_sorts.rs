@@ -9,11 +9,14 @@ use oxetcd_mvcc::{Budget, contract::Model};
 
 /// 12 MB of values that are equal, empty, extend one another by zeros, or differ in a few distant places.
 fn filled() -> (World, Model) {
-    let (mut world, mut model) = (World::default(), Model::default());
+    let mut world = World::default();
+    let mut model = Model::default();
     for number in 0..400usize {
         let mut value = vec![0; [0, 40_000, 40_000, 40_000 + number % 97][number % 4]];
         for (at, kinds) in [(0, 3), (21, 2), (300, 5), (39_999, 7)] {
-            value.get_mut(at).into_iter().for_each(|byte| *byte = (number / 8 % kinds) as u8);
+            if let Some(byte) = value.get_mut(at) {
+                *byte = (number / 8 % kinds) as u8;
+            }
         }
         let put =
             TxnRequest::default().and_then(PutRequest::new(format!("k{:03}", number * 37 % 400), value));
@@ -27,7 +30,8 @@ fn a_large_sort_by_value_keeps_only_its_order() {
     let (world, mut model) = filled();
     for order in [SortOrder::None, SortOrder::Ascend, SortOrder::Descend] {
         for (limit, keys_only) in [(0, false), (333, false), (333, true)] {
-            let (sort_target, sort_order) = (SortTarget::Value.into(), order.into());
+            let sort_target = SortTarget::Value.into();
+            let sort_order = order.into();
             let range =
                 RangeRequest { sort_target, sort_order, limit, keys_only, ..RangeRequest::prefix("k") };
             let size = world.store.sort_size(&range, &|| {});
@@ -46,7 +50,8 @@ fn a_sorted_stream_reads_its_records_page_by_page() {
     for target in [SortTarget::Value, SortTarget::Mod] {
         let range = RangeRequest { sort_target: target.into(), ..RangeRequest::prefix("k") };
         let mut stream = world.store.range_stream(range.clone()).unwrap();
-        let (mut kvs, mut reads) = (Vec::new(), 0);
+        let mut kvs = Vec::new();
+        let mut reads = 0;
         while let Some(page) = stream.try_next_page(10, Budget::of_records(1)).unwrap().unwrap_or_else(|| {
             reads += 1;
             stream.next_page(10).unwrap()

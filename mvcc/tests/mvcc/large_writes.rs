@@ -22,9 +22,12 @@ fn deletion(start: usize, end: usize) -> DeleteRangeRequest {
 
 /// Every other key below `keys`, a hundred per revision.
 fn filled(keys: usize) -> (World, Model) {
-    let (mut world, mut model) = (World::default(), Model::default());
+    let mut world = World::default();
+    let mut model = Model::default();
     world.leases.granted = [1, 2].into();
-    world.leases.granted.iter().for_each(|lease| model.grant(*lease));
+    for lease in &world.leases.granted {
+        model.grant(*lease);
+    }
     for first in (0..keys).step_by(200) {
         let puts = (first..first + 200).step_by(2).map(|number| PutRequest::new(key(number), &[7; 1000][..]));
         let txn = puts.fold(TxnRequest::default(), TxnRequest::and_then);
@@ -41,7 +44,8 @@ fn comparisons(range: &RangeRequest, now: i64) -> impl Iterator<Item = TxnReques
     });
     operands.flat_map(move |(target, operand)| {
         (0..4).map(move |result| {
-            let (key, range_end) = (range.key.clone(), range.range_end.clone());
+            let key = range.key.clone();
+            let range_end = range.range_end.clone();
             TxnRequest::when([Compare {
                 result,
                 target,
@@ -132,10 +136,8 @@ fn a_comparison_visits_only_the_keys_of_leaves_that_have_changed() {
 fn a_large_deletion_is_applied_without_its_previous_values() {
     let (mut world, mut model) = filled(KEYS);
     let mut txn = TxnRequest::default().and_then(deletion(0, KEYS));
-    let (expected, deferred) = (
-        model.txn(&txn).map_err(|refusal| refusal.to_string()),
-        world.store.defer_ranges(&mut txn).expect("large"),
-    );
+    let expected = model.txn(&txn).map_err(|refusal| refusal.to_string());
+    let deferred = world.store.defer_ranges(&mut txn).expect("large");
     let mut response = world.txn(&txn).unwrap();
     assert!(
         matches!(&response.responses[0].response, Some(Response::ResponseDeleteRange(delete)) if delete.prev_kvs.is_empty())

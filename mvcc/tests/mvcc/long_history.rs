@@ -14,7 +14,8 @@ const ROUNDS: [u32; 2] = [10, 300];
 fn written(rounds: u32) -> World {
     let world = World::default();
     for round in 0..rounds {
-        let (step, leases) = (world.store.buffer().begin(), &mut NoLeases);
+        let step = world.store.buffer().begin();
+        let leases = &mut NoLeases;
         let mut txn = world.store.begin(&step, leases);
         for key in (0..KEYS).map(|at| at * 7 % KEYS) {
             match (key + round) % 7 {
@@ -85,7 +86,9 @@ fn records_in_any_order_give_the_same_index() {
         let mut shuffled = records(&world.store, usize::MAX);
         shuffled.sort_by_cached_key(|(rev_key, _)| crc32c::crc32c(rev_key));
         let mut index = IndexBuilder::default();
-        shuffled.iter().for_each(|(rev_key, record)| index.add(rev_key, record));
+        for (rev_key, record) in &shuffled {
+            index.add(rev_key, record);
+        }
         // A second pass over the records would fail at this one.
         world.store.buffer().begin().put(Table::Key, shuffled[0].0.clone(), vec![0xff; 9]);
         let (store, _) = index.open(world.store.buffer().clone(), &mut |_, _| {}).unwrap();
@@ -98,6 +101,8 @@ fn an_invalid_record_fails_the_index_builder() {
     let world = written(1);
     let mut index = IndexBuilder::default();
     index.add(&Revision::new(1, 0).to_bytes(), &[0xff; 9]);
-    records(&world.store, usize::MAX).iter().for_each(|(rev_key, record)| index.add(rev_key, record));
+    for (rev_key, record) in &records(&world.store, usize::MAX) {
+        index.add(rev_key, record);
+    }
     assert!(index.open(world.store.buffer().clone(), &mut |_, _| {}).is_err());
 }

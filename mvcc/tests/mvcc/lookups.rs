@@ -24,7 +24,8 @@ fn a_page_of_long_scattered_records_takes_full_lookups() -> Result<()> {
 
 #[test]
 fn the_history_of_a_narrow_range_takes_full_lookups_and_none_beyond_its_limit() -> Result<()> {
-    let (filled, range) = (Filled::new(600, POD_BYTES)?, KeyRange::prefix("k/".into()));
+    let filled = Filled::new(600, POD_BYTES)?;
+    let range = KeyRange::prefix("k/".into());
     for (revisions, bytes, expected) in [
         (usize::MAX, usize::MAX, &[256, 256, 88][..]),
         (256, usize::MAX, &[256]),

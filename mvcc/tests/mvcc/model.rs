@@ -58,7 +58,9 @@ fn suite_catches_lost_writes() {
 fn suite_catches_truncated_keys() {
     // A tombstone's key is one byte longer than a put's.
     let cut = |ops: &mut Vec<Op>| {
-        ops.iter_mut().filter(|op| op.table == Table::Key).for_each(|op| op.key.truncate(17))
+        for op in ops.iter_mut().filter(|op| op.table == Table::Key) {
+            op.key.truncate(17);
+        }
     };
     assert_short(check_engine(|_| Ok(Broken(Memory::new(), cut))), 4);
 }
@@ -94,7 +96,9 @@ fn suite_catches_missing_history() {
 #[test]
 fn suite_catches_truncated_values() {
     let cut = |ops: &mut Vec<Op>| {
-        ops.iter_mut().flat_map(|op| &mut op.value).for_each(|value| value.truncate(1 << 16))
+        for value in ops.iter_mut().flat_map(|op| &mut op.value) {
+            value.truncate(1 << 16);
+        }
     };
     assert_short(check_engine(|_| Ok(Broken(Memory::new(), cut))), 3);
 }
@@ -147,7 +151,9 @@ impl Subject for Planted {
         }
         let mut response = self.0.range(&request)?;
         if self.2 == Some(Bug::VersionsOf8Bits) {
-            response.kvs.iter_mut().for_each(|kv| kv.version &= 0xff);
+            for kv in &mut response.kvs {
+                kv.version &= 0xff;
+            }
         }
         if request == RangeRequest::key(request.key.clone()) {
             response = RangeResponse {

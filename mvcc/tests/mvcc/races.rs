@@ -73,7 +73,9 @@ fn write(store: &Store, value: &str) {
     let step = store.buffer().begin();
     let leases = &mut NoLeases;
     let mut txn = store.begin(&step, leases);
-    [b"k1", b"k2"].into_iter().for_each(|key| txn.put(key, value.as_bytes(), 0).unwrap());
+    for key in [b"k1", b"k2"] {
+        txn.put(key, value.as_bytes(), 0).unwrap();
+    }
     txn.end();
 }
 

@@ -49,7 +49,8 @@ proptest! {
         ),
         1..6,
     )) {
-        let (mut world, mut judge) = (World::default(), World::default());
+        let mut world = World::default();
+let mut judge = World::default();
         for (mut changes, skips_hash, batches, end) in rounds.into_iter().chain([(Vec::new(), true, 0, End::Finished)]) {
             changes.insert(0, (0, true));
             write(&mut world, &changes);
@@ -59,7 +60,9 @@ proptest! {
             if skips_hash {
                 compaction.skip_hash();
             }
-            (0..batches).for_each(|_| _ = compaction.run_batch(1).unwrap());
+            for _ in 0..batches {
+_ = compaction.run_batch(1).unwrap();
+}
             prop_assert_eq!(world.store.hash_kv(0).unwrap(), judge.store.hash_kv(0).unwrap());
             match end {
                 End::Finished => finish(compaction),
@@ -67,7 +70,9 @@ proptest! {
                 End::Crashed => {
                     world.commit();
                     world = world.crash();
-                    world.interrupted.take().into_iter().for_each(finish_unhashed);
+                    if let Some(compaction) = world.interrupted.take() {
+finish_unhashed(compaction);
+}
                 }
             }
             prop_assert_eq!(world.range(&RangeRequest::prefix("k")), judge.range(&RangeRequest::prefix("k")));
@@ -92,10 +97,14 @@ fn unhashed_compaction_skips_keys_with_nothing_to_remove() {
     let mut world = World::default();
     let put =
         |world: &mut World, key: usize| drop(world.put(&PutRequest::new(format!("k{key:05}"), "v")).unwrap());
-    (0..10_000).for_each(|key| put(&mut world, key));
+    for key in 0..10_000 {
+        put(&mut world, key);
+    }
     finish_unhashed(schedule(&world, world.store.revision()));
     let unchanged = world.store.revision();
-    (0..10_000).step_by(100).for_each(|key| put(&mut world, key));
+    for key in (0..10_000).step_by(100) {
+        put(&mut world, key);
+    }
     for revision in unchanged + 1..=world.store.revision() {
         let mut compaction = schedule(&world, revision);
         compaction.skip_hash();

@@ -82,7 +82,8 @@ impl Filled {
         let (store, _) = Store::open(Arc::new(Buffer::new(engine.clone())), &mut |_, _| {})?;
         let mut leases = Leases { granted: [7].into(), ..Leases::default() };
         for number in 0..keys {
-            let (key, value) = (number * 7919 % keys, number * 13 % keys);
+            let key = number * 7919 % keys;
+            let value = number * 13 % keys;
             let put = PutRequest::new(format!("k/{key:06}"), format!("{value:0value_bytes$}"));
             store.apply_put(&store.buffer().begin(), &PutRequest { lease: 7, ..put }, &mut leases)?;
         }
@@ -122,7 +123,9 @@ fn operations<const N: usize>(requests: [Request; N]) -> Vec<RequestOp> {
 }
 
 fn comparing(target: CompareTarget, result: CompareResult, with: TargetUnion) -> TxnRequest {
-    let (target, result, RangeRequest { key, range_end, .. }) = (target.into(), result.into(), all());
+    let target = target.into();
+    let result = result.into();
+    let RangeRequest { key, range_end, .. } = all();
     let compare = vec![Compare { target, result, key, range_end, target_union: Some(with) }];
     TxnRequest { compare, ..TxnRequest::default() }
 }
@@ -169,7 +172,9 @@ fn a_keys_only_range_shows_leases_and_reads_only_leased_records() -> Result<()> 
     filled.store.buffer().commit(Durability::Buffered)?;
     for target in [SortTarget::Key, SortTarget::Mod, SortTarget::Create, SortTarget::Version] {
         let mut expected = filled.store.range(&sorted(target, 0))?.kvs.decode()?;
-        expected.iter_mut().for_each(|kv| kv.value.clear());
+        for kv in &mut expected {
+            kv.value.clear();
+        }
         filled.lookups();
         let request = RangeRequest { keys_only: true, ..sorted(target, 0) };
         let kvs = filled.store.range(&request)?.kvs;
@@ -267,7 +272,8 @@ fn a_response_is_measured_without_reading_and_read_in_parts() -> Result<()> {
 
 #[test]
 fn comparisons_and_counts_pause() -> Result<()> {
-    let (store, pauses) = (Filled::new(KEYS, 10)?.store, Cell::new(0));
+    let store = Filled::new(KEYS, 10)?.store;
+    let pauses = Cell::new(0);
     let pause = || pauses.set(pauses.get() + 1);
     store.read_txn_with_pauses(
         &comparing(CompareTarget::Version, CompareResult::Equal, TargetUnion::Version(1)),
@@ -329,7 +335,8 @@ fn a_deferred_read_that_gives_up_keeps_no_records() -> Result<()> {
 
 #[test]
 fn wrong_record_length_is_corruption() -> Result<()> {
-    let (filled, mut batch) = (Filled::new(3, 10)?, Batch::new());
+    let filled = Filled::new(3, 10)?;
+    let mut batch = Batch::new();
     batch.put(Table::Key, oxetcd_api::Revision::new(3, 0).to_bytes().to_vec(), vec![0; 100]);
     filled.engine.commit(&batch, Durability::Buffered)?;
     assert!(matches!(filled.store.range(&all()), Err(Error::Corrupt(_))));
@@ -339,7 +346,8 @@ fn wrong_record_length_is_corruption() -> Result<()> {
 #[test]
 fn the_previous_values_of_many_events_are_read_in_one_pass() -> Result<()> {
     let mut filled = Filled::new(KEYS, 100)?;
-    let (store, before) = (filled.store.clone(), filled.store.range(&all())?);
+    let store = filled.store.clone();
+    let before = filled.store.range(&all())?;
     let (_, created) =
         store.apply_put(&store.buffer().begin(), &PutRequest::new("new", ""), &mut filled.leases)?;
     let delete = DeleteRangeRequest::prefix("k/");

@@ -135,7 +135,8 @@ fn check_bootstrap(settings: &Settings, from_file: bool) -> Result<(), ConfigErr
 }
 
 fn check_times(settings: &Settings) -> Result<(), ConfigError> {
-    let (heartbeat, election) = (settings.uint("heartbeat-interval"), settings.uint("election-timeout"));
+    let heartbeat = settings.uint("heartbeat-interval");
+    let election = settings.uint("election-timeout");
     for (flag, value_ms) in [("heartbeat-interval", heartbeat), ("election-timeout", election)] {
         if value_ms == 0 {
             return Err(ConfigError::NotPositive { flag, value: "0ms".to_owned() });

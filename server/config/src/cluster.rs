@@ -235,7 +235,8 @@ fn check_advertised(name: &str, advertised: &[Url], initial: &[Url]) -> Result<(
     };
     let missing = only_in(initial, advertised);
     if !missing.is_empty() {
-        let (missing, advertised) = (missing.join(","), join(advertised));
+        let missing = missing.join(",");
+        let advertised = join(advertised);
         return Err(ClusterError::NotAdvertised { missing, advertised, source: difference });
     }
     let missing: Vec<&str> =

@@ -147,7 +147,8 @@ impl FeatureGates {
             let Some((name, value)) = part.split_once('=') else {
                 return Err(GateError::MissingValue(part.trim().to_owned()));
             };
-            let (name, value) = (name.trim(), value.trim());
+            let name = name.trim();
+            let value = value.trim();
             let on = parse_bool(value.as_bytes())
                 .map_err(|source| GateError::InvalidValue { setting: format!("{name}={value}"), source })?;
             wanted.insert(name, on);

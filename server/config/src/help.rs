@@ -46,7 +46,8 @@ pub(super) fn usage() -> String {
 /// The version, with the lines that scripts look for.
 pub(super) fn version(commit: Option<&str>) -> String {
     let commit = commit.unwrap_or("unknown");
-    let (version, build) = (crate::VERSION, env!("CARGO_PKG_VERSION"));
+    let version = crate::VERSION;
+    let build = env!("CARGO_PKG_VERSION");
     let arch = match std::env::consts::ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
@@ -65,7 +66,9 @@ pub(super) fn flags() -> String {
         let Some(title) = group.title else { continue };
         // Writing to a string does not fail.
         let _ = write!(out, "\n{title}:\n");
-        group.flags.iter().for_each(|flag| describe(flag, &mut out));
+        for flag in group.flags {
+            describe(flag, &mut out);
+        }
     }
     out.push_str("\nThe unsafe flags can break the guarantees of consensus.\n");
     out

@@ -114,7 +114,9 @@ fn set_gate(
 ) -> Result<(), ConfigError> {
     let gates = settings.gates("feature-gates");
     if gates.is_named(gate) {
-        let (old, value, on) = (old.name, value.to_string(), gates.enabled(gate));
+        let old = old.name;
+        let value = value.to_string();
+        let on = gates.enabled(gate);
         return Err(ConfigError::FlagAndGate { old, value, gate, on });
     }
     settings.set(find("feature-gates"), &format!("{gate}={value}")).expect("a known gate, and a boolean");

@@ -46,12 +46,16 @@ pub fn reference() -> String {
             out,
             "\n## {title}\n| flag | type | default | variable | key | description |\n|---|---|---|---|---|---|\n"
         );
-        group.flags.iter().for_each(|flag| row(flag, &mut out));
+        for flag in group.flags {
+            row(flag, &mut out);
+        }
     }
     out.push_str("\n## Feature gates\n`--feature-gates=Name=true,Other=false`.\n\n");
     out.push_str("| gate | stage | default | description |\n|---|---|---|---|\n");
     for gate in GATES {
-        let (name, stage, default) = (gate.name, gate.stage.name(), gate.default);
+        let name = gate.name;
+        let stage = gate.stage.name();
+        let default = gate.default;
         let _ = writeln!(out, "| `{name}` | {stage} | {default} | {} |", sentence(gate.help, gate.effect));
     }
     out.push_str("\n## Ignored flags\nFlags of old releases, accepted with any value: ");

@@ -48,7 +48,8 @@ impl Url {
 
     /// This URL with its host replaced; unchanged if `host` is not valid in a URL.
     pub(super) fn with_host(&self, host: &str) -> Url {
-        let (scheme, port) = (self.scheme(), self.port());
+        let scheme = self.scheme();
+        let port = self.port();
         let text = match host.parse::<Ipv6Addr>() {
             Ok(_) => format!("{scheme}://[{host}]:{port}"),
             Err(_) => format!("{scheme}://{host}:{port}"),

@@ -121,7 +121,8 @@ impl Source {
         let engine = data.open_engine(wait)?;
         let replay = Wal::read_newest(&OsDisk, &wal_dir)?;
         let index = meta::applied_in(&*engine)?.index;
-        let (start, last) = (replay.start.index(), replay.entries.last().map(Entry::index));
+        let start = replay.start.index();
+        let last = replay.entries.last().map(Entry::index);
         let before = index.checked_sub(start).and_then(|entries| usize::try_from(entries).ok());
         let term = match before {
             Some(0) => Some(replay.start.term()),

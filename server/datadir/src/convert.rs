@@ -195,7 +195,9 @@ impl Conversion<'_> {
             records.insert(meta::V2_STALE.to_vec(), Vec::new());
         }
         let mut notes = Notes::default();
-        records.iter().for_each(|(key, value)| notes.take(key, value));
+        for (key, value) in records.iter() {
+            notes.take(key, value);
+        }
         let mut done = 0;
         let progress = &mut |bytes| {
             done += bytes;

@@ -196,7 +196,8 @@ mod tests {
             conf_state: Some(br#"{"voters":[5],"auto_leave":false}"#.to_vec()),
             storage_version: Some(version.to_owned()),
         };
-        let (engine, mut batch) = (Memory::new(), Batch::new());
+        let engine = Memory::new();
+        let mut batch = Batch::new();
         notes.put_into(&mut batch);
         batch.put(Table::Members, &b"5"[..], &br#"{"id":5,"peerURLs":["http://a:1"]}"#[..]);
         batch.put(Table::Key, vec![1; 17], vec![2; 100_000]);

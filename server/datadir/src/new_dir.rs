@@ -57,7 +57,8 @@ impl NewDir {
     /// When the member directory is in use, a WAL exists, or a directory cannot be created.
     pub(crate) fn begin(data_dir: &Path, wal_dir: &Path) -> Result<Self, DatadirError> {
         // Strips a trailing `/.`, which `mkdir` rejects.
-        let (data_dir, wal_dir) = (data_dir.components().as_path(), wal_dir.components().as_path());
+        let data_dir = data_dir.components().as_path();
+        let wal_dir = wal_dir.components().as_path();
         // A volume may be mounted at `member` or at the data directory, so either can supply the owner.
         let existing = [data_dir.join("member").metadata(), data_dir.metadata()];
         let mut owners = existing.iter().flatten().map(Ownership::of);
@@ -165,7 +166,9 @@ impl NewDir {
 
 impl Drop for NewDir {
     fn drop(&mut self) {
-        self.wal_files().iter().for_each(|file| drop(fs::remove_file(file)));
+        for file in &self.wal_files() {
+            drop(fs::remove_file(file));
+        }
         let member_dir = self.data_dir.join("member");
         let is_inside = |dir: &&PathBuf| dir.starts_with(&member_dir) && **dir != member_dir;
         let mut inside = self.made.iter().rev().chain(&self.wal_parents).filter(is_inside);
@@ -174,7 +177,9 @@ impl Drop for NewDir {
             let _ = fs::remove_file(member_dir.join(MARK));
         }
         // Other processes may have put files into the other directories, so those are removed only if empty.
-        self.made.iter().rev().for_each(|dir| drop(fs::remove_dir(dir)));
+        for dir in self.made.iter().rev() {
+            drop(fs::remove_dir(dir));
+        }
     }
 }
 
@@ -183,7 +188,8 @@ impl Drop for NewDir {
 pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
     let real_wal_dir = wal_dir.canonicalize().ok();
     let is_expected = |entry: fs::DirEntry| {
-        let (name, path) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let path = entry.path();
         name == LOST_AND_FOUND && entry.file_type().is_ok_and(|kind| kind.is_dir())
             || real_wal_dir.is_some() && path.canonicalize().ok() == real_wal_dir
             || path == crate::Marker::Wiped.path(&dir.join("snap"))

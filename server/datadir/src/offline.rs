@@ -31,8 +31,8 @@ impl Offline {
     /// # Errors
     /// When the data is missing, locked or damaged.
     pub fn locate(data_dir: &Path, wait: Duration) -> Result<Self, DatadirError> {
-        let (data, snap_dir) =
-            (Offline::locate_with(data_dir, wait, EngineHome::open_latest)?, data_dir.join("member/snap"));
+        let data = Offline::locate_with(data_dir, wait, EngineHome::open_latest)?;
+        let snap_dir = data_dir.join("member/snap");
         // Rewriting an engine that has lost data would destroy what is left of it.
         if EngineHome::found_in(&snap_dir).is_some() {
             let applied = meta::applied_in(&*data.open_engine(wait)?)?.index;
@@ -121,7 +121,8 @@ impl Offline {
     /// As [`Offline::open_engine`].
     pub fn total_record_bytes(&self, wait: Duration) -> Result<Option<u64>, DatadirError> {
         let Offline::File(path) = self else { return Ok(None) };
-        let (reader, mut bytes) = (open_reader(path, wait)?, 0);
+        let reader = open_reader(path, wait)?;
+        let mut bytes = 0;
         let damaged = DatadirError::in_database(path);
         for bucket in reader.buckets().map_err(damaged)? {
             let count = |key: &[u8], value: &[u8]| {

@@ -119,7 +119,9 @@ fn walk(path: PathBuf, recursive: bool, found: &mut Vec<(PathBuf, Metadata)>) {
     };
     let entries = (recursive && metadata.is_dir()).then(|| fs::read_dir(&path).ok()).flatten();
     found.push((path, metadata));
-    entries.into_iter().flatten().flatten().for_each(|entry| walk(entry.path(), true, found));
+    for entry in entries.into_iter().flatten().flatten() {
+        walk(entry.path(), true, found);
+    }
 }
 
 fn set(path: &Path, permissions: Ownership) -> Result<(), OwnershipError> {

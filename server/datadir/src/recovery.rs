@@ -157,7 +157,9 @@ fn keys_of(entry: &Entry) -> Vec<Vec<u8>> {
     keys.extend(request.put.map(|put| put.key.to_vec()));
     keys.extend(request.delete_range.map(|delete| delete.key.to_vec()));
     if let Some(txn) = request.txn {
-        txn.success.iter().chain(&txn.failure).for_each(|op| keys_of_op(op, &mut keys));
+        for op in txn.success.iter().chain(&txn.failure) {
+            keys_of_op(op, &mut keys);
+        }
     }
     keys.extend(request.lease_revoke.map(|_| Vec::new()));
     keys
@@ -168,7 +170,9 @@ fn keys_of_op(op: &RequestOp, keys: &mut Vec<Vec<u8>>) {
         Some(Request::RequestPut(put)) => keys.push(put.key.to_vec()),
         Some(Request::RequestDeleteRange(delete)) => keys.push(delete.key.to_vec()),
         Some(Request::RequestTxn(txn)) => {
-            txn.success.iter().chain(&txn.failure).for_each(|op| keys_of_op(op, keys));
+            for op in txn.success.iter().chain(&txn.failure) {
+                keys_of_op(op, keys);
+            }
         }
         _ => {}
     }

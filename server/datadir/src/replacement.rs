@@ -225,7 +225,9 @@ impl FileAccess {
 
     /// Sets them on `file`, as far as the process may.
     pub fn apply(&self, file: &File) {
-        self.attributes.iter().for_each(|(name, value)| set_attribute(file, name, value));
+        for (name, value) in &self.attributes {
+            set_attribute(file, name, value);
+        }
         // Only root may change the owner, and some file systems have none. Neither is a reason to fail a backup.
         let _ = self.ownership.apply(file);
     }

@@ -72,7 +72,8 @@ fn copy_contents(from: &Path, to: &Path) -> std::result::Result<(), DatadirError
     let unreadable = |path: &Path, source| DatadirError::Read { path: path.to_owned(), source };
     for entry in fs::read_dir(from).map_err(|source| unreadable(from, source))? {
         let name = entry.map_err(|source| unreadable(from, source))?.file_name();
-        let (from, to) = (from.join(&name), to.join(&name));
+        let from = from.join(&name);
+        let to = to.join(&name);
         let uncopied = |source| DatadirError::Copy { path: from.clone(), source };
         let kind = from.metadata().map_err(|source| unreadable(&from, source))?.file_type();
         if kind.is_file() {

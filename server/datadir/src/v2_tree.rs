@@ -110,7 +110,8 @@ mod tests {
     #[test]
     fn tree_is_rebuilt_from_snapshot_and_committed_entries() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (wal_dir, snap_dir) = (dir.path().join("member/wal"), dir.path().join("member/snap"));
+        let wal_dir = dir.path().join("member/wal");
+        let snap_dir = dir.path().join("member/snap");
         std::fs::create_dir_all(&snap_dir).expect("a directory");
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
         let mut wal = Wal::create(disk.clone(), &wal_dir, b"", WalOptions::default()).expect("a log");

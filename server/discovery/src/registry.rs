@@ -39,7 +39,8 @@ impl Registered {
     pub(crate) fn of(kvs: &[KeyValue]) -> Registered {
         let member = |kv: &KeyValue| {
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-            let (key, value) = (text(&kv.key), text(&kv.value));
+            let key = text(&kv.key);
+            let value = text(&kv.value);
             if !value.contains('=') {
                 tracing::warn!(
                     member_key = key,
@@ -76,7 +77,8 @@ mod tests {
     use super::*;
 
     fn kv(key: &str, value: &str, create_revision: i64) -> KeyValue {
-        let (key, value) = (key.to_owned().into(), value.to_owned().into());
+        let key = key.to_owned().into();
+        let value = value.to_owned().into();
         KeyValue { key, value, create_revision, ..Default::default() }
     }
 

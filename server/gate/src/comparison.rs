@@ -68,7 +68,8 @@ impl Comparison<'_> {
     pub(crate) async fn round(&self, last: Rank) -> Round {
         let host = self.host;
         let (peers, voters) = host.other_voters();
-        let (revision, scan_time) = (host.revision(), OnceLock::new());
+        let revision = host.revision();
+        let scan_time = OnceLock::new();
         // The local scan runs while the first peers scan.
         let scan = async {
             let began = host.now();
@@ -138,7 +139,8 @@ impl Comparison<'_> {
         own: impl Future<Output = Option<OwnHash>>,
         revision: i64,
     ) -> Outcome {
-        let (host, has_joined) = (self.host, self.stage == Stage::Joined);
+        let host = self.host;
+        let has_joined = self.stage == Stage::Joined;
         // `revision` was read before this linearizable read, so a healthy peer has reached it afterwards.
         if has_joined && !host.catches_up(peer).await {
             return Outcome::NoAnswer;
@@ -192,7 +194,8 @@ impl Comparison<'_> {
     /// cache, and uses the new label. The two would never be comparable. A request for `CURRENT` bypasses the
     /// cache, but gives the hash at the same revision only if nothing was written since.
     async fn rehash_if_cached(&self, peer: &Peer, own: OwnHash, sample: Sample) -> Option<(OwnHash, Sample)> {
-        let (host, revision) = (self.host, own.revision);
+        let host = self.host;
+        let revision = own.revision;
         match (own.compact_revision == revision, sample.compact_revision == revision) {
             _ if !self.compares_hashes => None,
             // This member's hash may be the cached one.

@@ -17,7 +17,8 @@ pub async fn collect<'a, T: Send>(
     query: &(dyn Fn(&'a Peer) -> BoxFuture<'a, T> + Sync),
     suffice: &(dyn Fn(&[T]) -> bool + Sync),
 ) -> Vec<T> {
-    let (mut answers, mut postponed) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut postponed = Vec::new();
     // Finding a peer's rank takes a probe. Each oxetcd member is asked as soon as its own probe returns, so
     // that a peer that hangs does not delay it.
     let mut ours = FuturesUnordered::new();

@@ -57,7 +57,8 @@ impl Gate {
         if !self.settings.is_enabled || host.revision() <= 1 || self.refusal().is_some() {
             return Ok(StartCheck::Finished);
         }
-        let (me, timeout) = (format!("{:x}", host.id()), self.settings.request_timeout);
+        let me = format!("{:x}", host.id());
+        let timeout = self.settings.request_timeout;
         tracing::info!("local-member-id" = me, ?timeout, "starting initial corruption check");
         if !self.settings.is_requested && !host.has_small_store() {
             tracing::info!("the store is large, so its hash will be compared while it serves");

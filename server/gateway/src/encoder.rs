@@ -113,7 +113,8 @@ impl Encoder {
         let (Ok(tag), Ok(value)) = (decode_varint(&mut rest), decode_varint(&mut rest)) else {
             return if input.len() < MAX_HEAD_BYTES { Ok(()) } else { Err(EncodeError::Malformed) };
         };
-        let (number, wire_type) = (tag >> 3, tag & 7);
+        let number = tag >> 3;
+        let wire_type = tag & 7;
         let length = match wire_type {
             VARINT => 0,
             LENGTH_DELIMITED => usize::try_from(value).map_err(|_| EncodeError::Malformed)?,
@@ -218,7 +219,11 @@ mod tests {
             let mut values: Vec<_> = (0..count).map(|_| random_value(field.kind(), depth, random)).collect();
             match field.is_list() {
                 true => message.set_field(&field, Value::List(values)),
-                false => values.pop().into_iter().for_each(|value| message.set_field(&field, value)),
+                false => {
+                    if let Some(value) = values.pop() {
+                        message.set_field(&field, value);
+                    }
+                }
             }
         }
         message
@@ -226,10 +231,13 @@ mod tests {
 
     /// Feeds `step` more bytes whenever the encoder asks for them.
     fn in_pieces(kind: MessageDescriptor, wire: &[u8], step: usize, limit_bytes: usize) -> String {
-        let (mut all, mut from, mut to) = (String::new(), 0, 0);
+        let mut all = String::new();
+        let mut from = 0;
+        let mut to = 0;
         let mut encoder = Encoder::begin(kind, wire.len(), &mut all);
         loop {
-            let (mut input, mut piece) = (&wire[from..to], String::new());
+            let mut input = &wire[from..to];
+            let mut piece = String::new();
             let stop = encoder.write(&mut input, &mut piece, limit_bytes).expect("a valid message");
             assert!(piece.len() < limit_bytes + 128, "{piece}");
             all += &piece;

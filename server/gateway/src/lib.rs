@@ -18,7 +18,7 @@ pub use websocket::wanted as wants_websocket;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use http_body_util::{Full, StreamBody};
-use oxetcd_transport::server::{Account, Charge, Remote, ResponseFuture, boxed, timeout::deadline_exceeded};
+use oxetcd_transport::server::{Account, Remote, ResponseFuture, boxed, timeout::deadline_exceeded};
 use responses::Responses;
 use routes::Route;
 use std::{sync::Arc, time::Instant};
@@ -166,7 +166,9 @@ async fn call(
     *inner.uri_mut() = path.map_err(|error| Status::internal(error.to_string()))?;
     let Ok(response) = (gateway.grpc)(inner, remote).await;
     // Released explicitly: a stream may keep its extensions, and so the charge, for as long as it is open.
-    charge.iter().for_each(Charge::release);
+    for charge in &charge {
+        charge.release();
+    }
     Ok(response)
 }
 
@@ -196,7 +198,8 @@ async fn stream_response(mut responses: Responses) -> Response<Body> {
 }
 
 fn error_line(status: &Status) -> Bytes {
-    let (mut failure, http) = (json::error(status), status_code::of(status.code()));
+    let mut failure = json::error(status);
+    let http = status_code::of(status.code());
     // The fields of etcd 3.5: APISIX's client compares `http_code` with a number.
     failure["grpc_code"] = (status.code() as i32).into();
     failure["http_code"] = http.as_u16().into();

@@ -140,7 +140,9 @@ mod tests {
 
     /// The objects of `text` when it arrives byte by byte.
     fn split(text: &str) -> Result<Vec<String>, NotAnObject> {
-        let (mut scan, mut pending, mut found) = (Scan::default(), Vec::new(), Vec::new());
+        let mut scan = Scan::default();
+        let mut pending = Vec::new();
+        let mut found = Vec::new();
         for byte in text.bytes() {
             pending.push(byte);
             if let Some(end) = scan.end(&pending)? {

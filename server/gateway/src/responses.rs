@@ -116,7 +116,9 @@ impl Responses {
             let limit_bytes = text.len() + PIECE_BYTES;
             self.translate(&mut text, limit_bytes).await?;
             let bytes = if self.is_within_message() { text.len().max(expected_bytes) } else { text.len() };
-            charge.iter().for_each(|charge| charge.lock().resize(bytes));
+            for charge in &charge {
+                charge.lock().resize(bytes);
+            }
         }
         Ok(Bytes::from_owner(Assembled { text, _charge: charge }))
     }

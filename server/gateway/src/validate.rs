@@ -50,7 +50,8 @@ struct Validator<'a> {
 impl<'a> Validator<'a> {
     fn message(&mut self, kind: &MessageDescriptor, value: &'a str) -> Result<(), JsonError> {
         let Some(members) = members(value) else { return Err(self.unexpected(value)) };
-        let (mut seen, mut chosen) = (HashSet::new(), HashSet::new());
+        let mut seen = HashSet::new();
+        let mut chosen = HashSet::new();
         let mut previous_end = self.offset(value) + 1;
         for (name, value) in members {
             let offset = previous_end + self.text[previous_end..].find('"').unwrap_or(0);
@@ -66,7 +67,8 @@ impl<'a> Validator<'a> {
             if let Some(oneof) = field.containing_oneof().filter(|oneof| !oneof.is_synthetic())
                 && !chosen.insert(oneof.full_name().to_owned())
             {
-                let (position, oneof) = (Position::of(self.text, offset), oneof.full_name().to_owned());
+                let position = Position::of(self.text, offset);
+                let oneof = oneof.full_name().to_owned();
                 return Err(JsonError::OneofAlreadySet { position, name, oneof });
             }
             self.field(&field, value)?;
@@ -115,7 +117,8 @@ impl<'a> Validator<'a> {
         if fits {
             return Ok(());
         }
-        let (name, position) = (field.json_name().to_owned(), self.position(value));
+        let name = field.json_name().to_owned();
+        let position = self.position(value);
         Err(JsonError::InvalidValue { position, kind: field.kind(), name, value: value.to_owned() })
     }
 

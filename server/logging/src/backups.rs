@@ -88,7 +88,8 @@ fn compressed(path: &Path) -> PathBuf {
 
 /// Replaces a file by its compressed copy. A copy that is there already is from an attempt that was interrupted.
 fn compress(path: &Path) -> io::Result<()> {
-    let (mut original, target) = (File::open(path)?, compressed(path));
+    let mut original = File::open(path)?;
+    let target = compressed(path);
     remove(&target)?;
     let mut copy = GzEncoder::new(create_like(&target, Some(&original.metadata()?))?, Compression::fast());
     let copied = io::copy(&mut original, &mut copy).and_then(|_| copy.finish()?.sync_all());

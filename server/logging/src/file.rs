@@ -145,7 +145,8 @@ mod tests {
     #[test]
     fn lines_follow_the_path_and_stay_in_the_old_file_while_it_is_blocked() -> io::Result<()> {
         let dir = tempfile::tempdir()?;
-        let (directory, moved) = (dir.path().join("logs"), dir.path().join("moved"));
+        let directory = dir.path().join("logs");
+        let moved = dir.path().join("moved");
         let path = directory.join("log");
         fs::create_dir(&directory)?;
         fs::write(&path, "torn")?;
@@ -172,7 +173,8 @@ mod tests {
     #[test]
     fn a_new_pipe_gets_the_lines_once_it_has_a_reader() -> io::Result<()> {
         let dir = tempfile::tempdir()?;
-        let (path, moved) = (dir.path().join("log"), dir.path().join("moved"));
+        let path = dir.path().join("log");
+        let moved = dir.path().join("moved");
         let mut log = LogFile::open(&path, 0o600)?;
         fs::rename(&path, &moved)?;
         assert!(std::process::Command::new("mkfifo").arg(&path).status()?.success());

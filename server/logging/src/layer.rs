@@ -51,7 +51,9 @@ impl Core {
     }
 
     pub(super) fn flush(&self) {
-        self.sinks.iter().for_each(Sink::flush);
+        for sink in &self.sinks {
+            sink.flush();
+        }
     }
 
     pub(super) fn dropped_lines(&self) -> u64 {
@@ -170,7 +172,10 @@ impl Visit for Parts {
             return self.line.field(field.name(), value);
         }
         if let Some(Fields(fields)) = value.downcast_ref() {
-            return fields.iter().for_each(|(name, value)| self.line.field(name, value));
+            for (name, value) in fields {
+                self.line.field(name, value);
+            }
+            return;
         }
         self.line.field(field.name(), &value.to_string());
     }

@@ -33,7 +33,8 @@ impl RotatingFile {
     /// Opens `path`, which may hold lines already. A file that this user may not write is rotated first.
     pub(super) fn open(path: PathBuf, rule: Rotation, style: LogStyle) -> io::Result<Self> {
         path.parent().map(fs::create_dir_all).transpose()?;
-        let (max_bytes, mut rotated_at) = (rule.max_bytes, UNIX_EPOCH);
+        let max_bytes = rule.max_bytes;
+        let mut rotated_at = UNIX_EPOCH;
         let backups = Backups::of(&path, rule, style);
         let file = match LogFile::open(&path, MODE) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied && path.is_file() => {
@@ -42,7 +43,8 @@ impl RotatingFile {
             }
             opened => opened?,
         };
-        let ((wake, wakes), cleaned) = (bounded(1), backups.clone());
+        let (wake, wakes) = bounded(1);
+        let cleaned = backups.clone();
         let thread = std::thread::Builder::new().name("log-backups".into());
         let cleaner = Some((wake, thread.spawn(move || clean_up(&cleaned, &wakes))?));
         Ok(RotatingFile { path, max_bytes, file, backups, rotated_at, is_failing: false, cleaner })

@@ -55,7 +55,8 @@ impl TextFormatter {
 
     fn line(&mut self, fields: &Map<String, Value>) -> String {
         let field = |name| fields.get(name).and_then(Value::as_str).unwrap_or_default();
-        let (time, message) = (field("ts").get(11..19).unwrap_or_default(), field("msg").trim_end());
+        let time = field("ts").get(11..19).unwrap_or_default();
+        let message = field("msg").trim_end();
         let mut line =
             format!("{time} {} {}", self.level(field("level")), message.replace(char::is_control, " "));
         self.collect(message, fields);

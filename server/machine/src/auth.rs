@@ -26,7 +26,8 @@ pub(crate) fn apply(
     }
     Ok(match request {
         Request::AuthStatus(_) => {
-            let (enabled, auth_revision) = (store.is_enabled(), store.revision());
+            let enabled = store.is_enabled();
+            let auth_revision = store.revision();
             Response::AuthStatus(AuthStatusResponse { header: None, enabled, auth_revision })
         }
         Request::AuthUserList(_) => Response::Names(store.users()),

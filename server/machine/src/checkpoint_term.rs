@@ -55,7 +55,8 @@ impl CheckpointTerm {
 
     /// Whether the leader of `term`, having applied all earlier entries, may continue from the checkpoints.
     pub(crate) fn counts_in(&self, term: u64) -> bool {
-        let (logged_in, current) = (self.logged_in.load(Relaxed), self.current.load(Relaxed));
+        let logged_in = self.logged_in.load(Relaxed);
+        let current = self.current.load(Relaxed);
         // The leader may or may not have applied an entry of its own term yet. Just after a restart
         // `previous` is 0, which matches no checkpoint, so leases get their full TTL.
         let predecessor = if current == term { self.previous.load(Relaxed) } else { current };

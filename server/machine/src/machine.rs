@@ -61,7 +61,8 @@ impl Machine {
         let alarms = Alarms::open(&buffer)?;
         let auth = AuthStore::open(&buffer)?;
         let v2 = V2Records::in_buffer(&buffer)?.to_tree().map_err(|error| Failure::V2(error.to_string()))?;
-        let (leases, v2) = (Mutex::new(leases), Mutex::new(v2));
+        let leases = Mutex::new(leases);
+        let v2 = Mutex::new(v2);
         Ok((Machine { buffer, store, leases, checkpoint_term, members, alarms, auth, v2 }, compaction))
     }
 

@@ -123,10 +123,18 @@ impl Members {
     #[doc(hidden)]
     pub fn replace(&self, step: &Step<'_>, members: BTreeMap<u64, Member>, removed: BTreeSet<u64>) {
         let mut state = self.state.write();
-        state.members.keys().for_each(|id| step.delete(Table::Members, key(*id)));
-        state.removed.iter().for_each(|id| step.delete(Table::MembersRemoved, key(*id)));
-        members.values().for_each(|member| store(step, member));
-        removed.iter().for_each(|id| store_removed(step, *id));
+        for id in state.members.keys() {
+            step.delete(Table::Members, key(*id));
+        }
+        for id in &state.removed {
+            step.delete(Table::MembersRemoved, key(*id));
+        }
+        for member in members.values() {
+            store(step, member);
+        }
+        for id in &removed {
+            store_removed(step, *id);
+        }
         (state.members, state.removed) = (members, removed);
     }
 

@@ -52,7 +52,9 @@ pub(crate) fn set_cluster_version(machine: &Machine, step: &Step<'_>, version: S
 /// them. The index names in-order keys, which would otherwise differ between the members of a mixed cluster.
 pub(crate) fn members_changed(machine: &Machine, step: &Step<'_>, changes: &[Elsewhere]) {
     let mut tree = machine.v2().lock();
-    changes.iter().for_each(|change| tree.count_elsewhere(*change));
+    for change in changes {
+        tree.count_elsewhere(*change);
+    }
     V2Records::store(step, &mut tree);
 }
 

@@ -97,7 +97,8 @@ impl Traffic {
 
 impl Follower {
     fn took(&mut self, time: Duration) {
-        let (before, ms) = (self.successes as f64, time.as_secs_f64() * 1000.0);
+        let before = self.successes as f64;
+        let ms = time.as_secs_f64() * 1000.0;
         self.successes += 1;
         let count = self.successes as f64;
         self.current_ms = ms;

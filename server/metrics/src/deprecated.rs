@@ -19,7 +19,9 @@ mod tests {
 
     #[test]
     fn the_released_function_keeps_its_message() {
-        let (address, service, instance) = ("not an address".to_owned(), String::new(), String::new());
+        let address = "not an address".to_owned();
+        let service = String::new();
+        let instance = String::new();
         let config = TracingConfig { address, service, instance, samples_per_million: 0 };
         let error = Metrics::new(MetricsLevel::Basic).traces.start(&config).expect_err("an invalid address");
         let expected = if cfg!(feature = "otlp") { "cannot send traces to not an address: " } else { "otlp" };

@@ -143,7 +143,8 @@ impl NetworkMetrics {
     pub fn set_known(&self, local: u64, remote: u64, known: bool) {
         let mut exported = self.exported.lock();
         exported.insert(remote);
-        let (local, remote) = (format!("{local:x}"), format!("{remote:x}"));
+        let local = format!("{local:x}");
+        let remote = format!("{remote:x}");
         self.known_peers.with_label_values(&[&local, &remote]).set(i64::from(known));
     }
 
@@ -156,8 +157,10 @@ impl NetworkMetrics {
     pub fn forget(&self, local: u64, remote: u64) {
         let mut exported = self.exported.lock();
         exported.remove(&remote);
-        let (local, remote) = (format!("{local:x}"), format!("{remote:x}"));
-        let (pair, one) = ([local.as_str(), remote.as_str()], [remote.as_str()]);
+        let local = format!("{local:x}");
+        let remote = format!("{remote:x}");
+        let pair = [local.as_str(), remote.as_str()];
+        let one = [remote.as_str()];
         let snapshots = &self.snapshots;
         // Removing a series that does not exist fails, which is harmless.
         let _ = (
@@ -189,8 +192,10 @@ impl NetworkMetrics {
     pub fn peer(&self, local: u64, remote: u64) -> PeerMetrics {
         let mut exported = self.exported.lock();
         exported.insert(remote);
-        let (local, remote) = (format!("{local:x}"), format!("{remote:x}"));
-        let (pair, one) = ([local.as_str(), remote.as_str()], [remote.as_str()]);
+        let local = format!("{local:x}");
+        let remote = format!("{remote:x}");
+        let pair = [local.as_str(), remote.as_str()];
+        let one = [remote.as_str()];
         let snapshots = &self.snapshots;
         PeerMetrics {
             active: self.active_peers.with_label_values(&pair),

@@ -67,11 +67,15 @@ impl PrefixMetrics {
 
     /// Counts a range read that starts at `key`.
     pub fn read(&self, key: &[u8]) {
-        self.of(key).for_each(|one| one.ranges.inc());
+        for one in self.of(key) {
+            one.ranges.inc();
+        }
     }
 
     /// Updates the key counts; `count` returns the number of keys with a prefix.
     pub fn count_keys(&self, count: impl Fn(&[u8]) -> i64) {
-        self.0.iter().for_each(|one| one.keys.set(count(&one.prefix)));
+        for one in &self.0 {
+            one.keys.set(count(&one.prefix));
+        }
     }
 }

@@ -82,7 +82,8 @@ impl Traces {
             .with_resource(resource.build())
             .with_sampler(Sampler::ParentBased(Box::new(ratio)))
             .build();
-        let (tracer, child_tracer) = (provider.tracer("etcd"), provider.tracer("go.etcd.io/etcd"));
+        let tracer = provider.tracer("etcd");
+        let child_tracer = provider.tracer("go.etcd.io/etcd");
         // A member starts once.
         let _ = self.0.set(Running { provider, tracer, child_tracer });
         tracing::info!(

@@ -129,7 +129,8 @@ impl ClusterView {
         question: PeerRequest,
     ) -> BoxFuture<'static, Result<PeerResponse, AskError>> {
         let member = self.member(member_id);
-        let (client, urls) = (self.peer_client.clone(), member.unwrap_or_default().peer_urls);
+        let client = self.peer_client.clone();
+        let urls = member.unwrap_or_default().peer_urls;
         async move { client.ask_any(&urls, &question).await }.boxed()
     }
 

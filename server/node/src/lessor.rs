@@ -287,7 +287,8 @@ impl LeaseHost for LeaseManager {
 
     async fn confirm_leader(&self) -> Result<(), Error> {
         let answered = tokio::time::timeout(self.log.limits().request_timeout, self.log.leader_confirmed());
-        let (term, asked) = (self.log.leadership().seen().term, Instant::now());
+        let term = self.log.leadership().seen().term;
+        let asked = Instant::now();
         // Raft is asked first, because it needs no other connection, and official members answer only that.
         let polled = Box::pin(async move {
             tokio::time::sleep(self.log.leadership().election / 10).await;

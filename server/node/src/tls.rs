@@ -22,7 +22,8 @@ impl Secure {
     /// # Errors
     /// When a file or a setting is unusable.
     pub(crate) fn load(config: &Config) -> Result<Secure, FatalError> {
-        let (listen, security) = (&config.listen, &config.security);
+        let listen = &config.listen;
+        let security = &config.security;
         // An unknown cipher suite is an error even without TLS.
         check_cipher_suites(&security.cipher_suites)?;
         let client = options(config, &security.client, "client", &listen.client)?;
@@ -45,8 +46,8 @@ impl Secure {
             let tls = (encrypted && !options.is_empty()).then(|| ServerTls::new(options.clone()));
             tls.transpose().map_err(FatalError::from)
         };
-        let (to_clients, to_members) =
-            (clients.iter().chain(&listen.metrics).any(Url::is_tls), listen.peer.iter().any(Url::is_tls));
+        let to_clients = clients.iter().chain(&listen.metrics).any(Url::is_tls);
+        let to_members = listen.peer.iter().any(Url::is_tls);
         let needed = !peer.is_empty() || config.cluster.advertise_peer.iter().any(Url::is_tls);
         let calls = needed.then(|| ClientTls::new(peer.clone(), Protocol::Http1));
         let dialer = Dialer {

@@ -40,7 +40,8 @@ impl Srv {
             return Ok(Vec::new());
         }
         let resolver = Resolver::of_system().map_err(StartError::Resolver)?;
-        let (mut found, mut failures) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut failures = Vec::new();
         for scheme in ["https", "http"] {
             match resolver.places(&service("etcd-client", &self.name, scheme), &self.domain).await {
                 Ok(places) => found.extend(places.into_iter().map(|place| (scheme, place))),

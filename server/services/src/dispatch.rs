@@ -91,7 +91,8 @@ impl Dispatch {
             context.with_retries(client_retries(request.headers()))
         };
         let mut memory = CallMemory::take(account, request.extensions_mut());
-        let (this, body) = (self.clone(), request.into_body());
+        let this = self.clone();
+        let body = request.into_body();
         boxed(async move {
             let limits = this.node.limits();
             let (message, outcome) = match memory.receive(body, limits.max_message_bytes()).await {
@@ -212,7 +213,8 @@ impl Dispatch {
         let method = methods::find(request.uri().path());
         let account = account.or_else(|| request.extensions_mut().remove());
         if is_compressed(request.headers()) {
-            let (this, limit_bytes) = (self.clone(), self.node.limits().max_message_bytes());
+            let this = self.clone();
+            let limit_bytes = self.node.limits().max_message_bytes();
             return match account {
                 Some(account) if method.is_some() => Box::pin(async move {
                     let request = inflated_unary(request, limit_bytes, &account).await;

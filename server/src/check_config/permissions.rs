@@ -23,7 +23,8 @@ pub(super) fn denied(config: &Config, is_in_place: bool) -> Vec<Denied> {
         wal_dir.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()).collect();
     segments.retain(|path| is_segment(path));
     segments.sort();
-    let (read_write, list) = (Access::READ_OK | Access::WRITE_OK, Access::READ_OK | Access::EXEC_OK);
+    let read_write = Access::READ_OK | Access::WRITE_OK;
+    let list = Access::READ_OK | Access::EXEC_OK;
     let database = snap_dir.join("db");
     // Each path has the access without which startup always fails.
     let mut paths = vec![

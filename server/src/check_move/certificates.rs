@@ -28,7 +28,8 @@ enum Role {
 
 /// Adds a finding for each certificate that would be rejected. The members are those of `report`'s takeover.
 pub(super) async fn examine(config: &Config, options: &Options, report: &mut Report) {
-    let (listen, peer) = (&config.listen, &config.security.peer.options);
+    let listen = &config.listen;
+    let peer = &config.security.peer.options;
     let has_peers = report.served.as_ref().map(|served| served.members.len() > 1);
     let uses_tls = listen.peer.iter().any(Url::is_tls);
     for (role, is_verified) in

@@ -27,13 +27,15 @@ pub(super) async fn complete(config: &Config, options: &mut Options, report: &mu
     }
     let named =
         |flag, absent: &str| options.file(flag).map_or(absent.to_owned(), |path| path.display().to_string());
-    let (cert, ca) = (named("cert", "no certificate"), named("cacert", "the system's CAs"));
+    let cert = named("cert", "no certificate");
+    let ca = named("cacert", "the system's CAs");
     report.add(Kind::Note, "credentials", format!("the dry run presents {cert}, and trusts {ca}"));
 }
 
 /// `None` stands for the system's CAs. The last resort, the member's certificate itself, may not cover the other members.
 async fn trusted_ca(security: &SecurityConfig) -> Option<PathBuf> {
-    let (client, peer) = (&security.client.options, &security.peer.options);
+    let client = &security.client.options;
+    let peer = &security.peer.options;
     let files = client.trusted_ca_file.iter().chain(&peer.trusted_ca_file).cloned();
     for ca in files.map(Some).chain([None]) {
         if is_trusted(client, ca.clone()).await {
@@ -45,7 +47,8 @@ async fn trusted_ca(security: &SecurityConfig) -> Option<PathBuf> {
 
 /// The first certificate and key that the client listener accepts. A server's need not be valid for a client.
 async fn accepted_pair(security: &SecurityConfig) -> Option<(PathBuf, PathBuf)> {
-    let (client, peer) = (&security.client.options, &security.peer.options);
+    let client = &security.client.options;
+    let peer = &security.peer.options;
     for side in [client, peer] {
         for (cert, key) in
             [(&side.client_cert_file, &side.client_key_file), (&side.cert_file, &side.key_file)]

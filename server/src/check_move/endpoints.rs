@@ -51,7 +51,8 @@ pub(super) async fn for_doctor(
 
 /// The forms of one of the member's URLs that may lead to it from here.
 fn dialable(url: &Url, options: &Options) -> Vec<String> {
-    let (process, scheme) = (options.settings.process.as_ref(), url.scheme());
+    let process = options.settings.process.as_ref();
+    let scheme = url.scheme();
     if let Some((process, (_, path))) = process.filter(|_| url.is_unix()).zip(url.as_str().split_once("://"))
     {
         return vec![format!("{scheme}://{}", process.locate(path))];

@@ -43,7 +43,8 @@ impl Process {
         };
         let name = strings("comm")?.concat().trim().to_owned();
         // Without the right to follow links, a member would seem to have no files open.
-        let (root, cwd) = (link("root")?, link("cwd")?);
+        let root = link("root")?;
+        let cwd = link("cwd")?;
         if !open_files(pid).map_err(failed)?.iter().any(|file| crate::check_config::is_segment(&file.path)) {
             return Err(UsageError::NotAMember { pid, name });
         }
@@ -86,7 +87,8 @@ impl Process {
         {
             return "/dev/null".to_owned();
         }
-        let (mut resolved, mut links_left) = (PathBuf::new(), MAX_LINKS);
+        let mut resolved = PathBuf::new();
+        let mut links_left = MAX_LINKS;
         resolve(root, &mut resolved, &self.working_dir.join(path), &mut links_left);
         root.join(resolved).to_string_lossy().into_owned()
     }

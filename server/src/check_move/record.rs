@@ -59,7 +59,8 @@ pub(super) async fn examine(
         add(are_in_effect, format!("the member is called {}, but --name is {}", record.name, member.name));
     }
     if !are_equal(&cluster.advertise_client, &record.client_urls) {
-        let (recorded, given) = (record.client_urls.join(","), joined(&cluster.advertise_client));
+        let recorded = record.client_urls.join(",");
+        let given = joined(&cluster.advertise_client);
         add(
             are_in_effect,
             format!("the member advertises {recorded}, but --advertise-client-urls is {given}"),

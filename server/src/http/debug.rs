@@ -16,7 +16,8 @@ pub(crate) async fn vars(member: &Node) -> Text {
         .ok()
         .flatten()
         .unwrap_or_default();
-    let (progress, id) = (member.progress(), member.member_id());
+    let progress = member.progress();
+    let id = member.member_id();
     let hex = |id: u64| format!("{id:x}");
     let leads = progress.leader == id;
     let followed = |peer: &MemberProgress| {

@@ -63,8 +63,8 @@ async fn time_to_live(member: &Node, body: Bytes) -> Result<Vec<u8>, Text> {
     let answer = within(limit, member.leases().forwarded_time_to_live(request)).await?;
     let mut answer = answer.map_err(|error| refused(error, StatusCode::INTERNAL_SERVER_ERROR))?;
     answer.header = Some(Default::default());
-    let (items, response) =
-        (answer.keys.len(), LeaseInternalResponse { lease_time_to_live_response: Some(answer) });
+    let items = answer.keys.len();
+    let response = LeaseInternalResponse { lease_time_to_live_response: Some(answer) };
     let encoded = oxetcd_node::offload_unless_small(items, move || response.encode_to_vec()).await;
     encoded.map_err(|error| refused(error, StatusCode::INTERNAL_SERVER_ERROR))
 }

@@ -96,7 +96,8 @@ impl Http {
 
     /// Serves the health and metrics routes; `None` for other paths.
     async fn monitoring_route(&self, request: &Request<Drained>) -> Option<Text> {
-        let (path, query) = (request.uri().path(), request.uri().query().unwrap_or(""));
+        let path = request.uri().path();
+        let query = request.uri().query().unwrap_or("");
         let get = request.method() == Method::GET;
         match path {
             "/health" if get => Some(health::health(&self.member, query).await),
@@ -109,7 +110,8 @@ impl Http {
     /// A scrape takes milliseconds, so scrapes run on another thread, one at a time.
     async fn metrics(&self, request: &Request<Drained>) -> Text {
         static SCRAPING: Semaphore = Semaphore::const_new(1);
-        let (metrics, headers) = (self.member.metrics().clone(), request.headers().clone());
+        let metrics = self.member.metrics().clone();
+        let headers = request.headers().clone();
         let permit = SCRAPING.acquire().await;
         let scrape = move || {
             let _permit = permit;

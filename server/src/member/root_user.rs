@@ -77,7 +77,8 @@ pub(super) async fn enable_users(node: &Node, password: &str) {
 }
 
 async fn try_enable(node: &Node, password: &str) -> Result<(), oxetcd_node::Error> {
-    let (users, context) = (node.users(), &Context::default());
+    let users = node.users();
+    let context = &Context::default();
     if users.is_passwordless(ROOT) {
         // Recreates a passwordless root: changing its password would succeed without effect, and lock the
         // operator out.

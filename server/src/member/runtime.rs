@@ -41,7 +41,9 @@ impl MemberRuntime {
         let (control, renewals) = match (small("control"), small("renewals")) {
             (Ok(control), Ok(renewals)) => (control, renewals),
             (Err(error), other) | (other, Err(error)) => {
-                other.into_iter().chain([runtime]).for_each(Runtime::shutdown_background);
+                for runtime in other.into_iter().chain([runtime]) {
+                    runtime.shutdown_background();
+                }
                 return Err(Error::Runtime(error));
             }
         };
@@ -73,11 +75,16 @@ impl Drop for MemberRuntime {
             closer.request_stop();
         }
         // Tokio does not allow waiting for a runtime inside a task.
-        let ((give, take), (done, closed)) = (mpsc::channel(), mpsc::channel());
+        let (give, take) = mpsc::channel();
+        let (done, closed) = mpsc::channel();
         let body = move || take.recv().map(|runtimes| done.send(close(runtimes, closer)));
         match thread::Builder::new().name("close".into()).spawn(body) {
             Ok(_) => drop(give.send(runtimes)),
-            Err(_) => runtimes.into_iter().for_each(Runtime::shutdown_background),
+            Err(_) => {
+                for runtime in runtimes {
+                    runtime.shutdown_background();
+                }
+            }
         }
         if closed.recv_timeout(CLOSE_TIMEOUT) != Ok(true) {
             tracing::warn!("the member has stopped, but unfinished work may still hold its files");

@@ -38,7 +38,9 @@ impl Sockets {
         let bind = async |urls: &[Url], tls| {
             bind_all(urls.iter().map(Url::as_str), listen.socket.reuse_port, tls).await
         };
-        let (client_tls, metrics_tls, peer_tls) = (node.client_tls(), node.metrics_tls(), node.peer_tls());
+        let client_tls = node.client_tls();
+        let metrics_tls = node.metrics_tls();
+        let peer_tls = node.peer_tls();
         let mut sockets = Sockets {
             client: bind(&listen.client, client_tls.as_ref()).await?,
             client_http: bind(&listen.client_http, client_tls.as_ref()).await?,

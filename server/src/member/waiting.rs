@@ -36,7 +36,8 @@ async fn serve_while_waiting(
     check_auth_tokens(node.config())?;
     // The client sockets are closed at once, so that clients fail over.
     let Sockets { peer, metrics, .. } = Sockets::bind(node, &runtime.control).await?;
-    let (mut servers, over) = (JoinSet::new(), CancellationToken::new());
+    let mut servers = JoinSet::new();
+    let over = CancellationToken::new();
     for (listeners, role) in [(peer, Role::Peer), (metrics, Role::Metrics)] {
         let http = Arc::new(WaitingHttp { room: room.clone(), access: Access::of(node.config()), role });
         for listener in listeners {

@@ -118,7 +118,8 @@ impl TestCluster {
     }
 
     fn leads(&self, candidate: &TestMember, node: &Node) -> bool {
-        let (id, faults) = (node.member_id(), candidate.network.faults.borrow());
+        let id = node.member_id();
+        let faults = candidate.network.faults.borrow();
         let follows = |member: &&TestMember| {
             let link = Link { from: Some(member.number), to: candidate.number };
             !faults.cuts(link)

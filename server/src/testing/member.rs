@@ -93,7 +93,8 @@ impl TestMember {
     /// Starts it, unless it runs. Its proxies run on its own threads, and so end with it.
     pub(super) async fn launch(&mut self) -> io::Result<()> {
         if self.running.is_none() {
-            let (config, runtime) = (self.config()?, MemberRuntime::new(WORKERS).map_err(io::Error::other)?);
+            let config = self.config()?;
+            let runtime = MemberRuntime::new(WORKERS).map_err(io::Error::other)?;
             self.network.serve(&runtime.handle, &self.client, self.number, Traffic::Client)?;
             self.network.serve(&runtime.control, &self.peer, self.number, Traffic::Peer)?;
             self.running = Some(Member::launch_in(runtime, config, None).await.map_err(io::Error::other)?);

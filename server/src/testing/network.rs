@@ -101,7 +101,8 @@ impl Network {
         traffic: Traffic,
     ) -> io::Result<()> {
         let _entered = runtime.enter();
-        let (listener, target) = (bind(route.advertised.address)?.listen(BACKLOG)?, route.listening.address);
+        let listener = bind(route.advertised.address)?.listen(BACKLOG)?;
+        let target = route.listening.address;
         let network = self.clone();
         runtime.spawn(async move {
             loop {
@@ -135,7 +136,8 @@ impl Network {
         let mut member = TcpStream::connect(target).await?;
         caller.set_nodelay(true)?;
         member.set_nodelay(true)?;
-        let ((from_caller, to_caller), (from_member, to_member)) = (caller.split(), member.split());
+        let (from_caller, to_caller) = caller.split();
+        let (from_member, to_member) = member.split();
         let requests = self.copy(link, head, from_caller, to_member);
         let responses = self.copy(link, Vec::new(), from_member, to_caller);
         let mut faults = self.faults.subscribe();

@@ -70,7 +70,8 @@ impl World {
     }
 
     pub async fn add_user(&self, token: Option<&str>, name: &str) -> Result<(), Status> {
-        let (name, password) = (name.to_owned(), PASSWORD.to_owned());
+        let name = name.to_owned();
+        let password = PASSWORD.to_owned();
         let add = pb::AuthUserAddRequest { name, password, ..Default::default() };
         self.auth().user_add(by(token, add)).await.map(drop)
     }

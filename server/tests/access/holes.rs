@@ -23,12 +23,14 @@ async fn cve_2021_28235_no_password_in_log_or_files() {
     let channel = channel.connect().await.expect("connected");
     let mut auth = oxetcd_grpc::etcdserverpb::auth_client::AuthClient::new(channel);
     for name in ["root", "part"] {
-        let (name, password) = (name.to_owned(), PASSWORD.to_owned());
+        let name = name.to_owned();
+        let password = PASSWORD.to_owned();
         auth.user_add(pb::AuthUserAddRequest { name, password, ..Default::default() }).await.expect("added");
     }
     let grant = pb::AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };
     auth.user_grant_role(grant).await.expect("granted");
-    let (changed, wrong) = ("battery staple", "wrong rider");
+    let changed = "battery staple";
+    let wrong = "wrong rider";
     let change = |name: &str, password: &str| pb::AuthUserChangePasswordRequest {
         name: name.into(),
         password: password.into(),
@@ -68,7 +70,8 @@ async fn cve_2021_28235_no_password_in_log_or_files() {
 
 /// All files below a directory: names and contents.
 fn files(directory: &std::path::Path) -> Vec<(String, Vec<u8>)> {
-    let (mut directories, mut found) = (vec![directory.to_owned()], Vec::new());
+    let mut directories = vec![directory.to_owned()];
+    let mut found = Vec::new();
     while let Some(directory) = directories.pop() {
         for entry in
             std::fs::read_dir(directory).expect("a folder").map(|entry| entry.expect("an entry").path())
@@ -122,7 +125,8 @@ async fn cve_2026_33413_calls_without_a_user() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn http_admin_routes_require_root() {
     let world = World::new(&[]).await;
-    let (part, root) = (world.log_in("part").await, world.log_in("root").await);
+    let part = world.log_in("part").await;
+    let root = world.log_in("root").await;
     let level = r#"{"Level":"info"}"#;
     for (method, path, body) in [("POST", "/cluster/version/raise", ""), ("PUT", "/config/local/log", level)]
     {
@@ -168,7 +172,8 @@ async fn ghsa_xg4h_6gfc_h4m8_watch_without_an_end() {
 
 /// Revokes the access of the user `part`, in the way that `how` selects.
 pub async fn take_away(world: &World, root: &str, how: usize) {
-    let (mut auth, root) = (world.auth(), Some(root));
+    let mut auth = world.auth();
+    let root = Some(root);
     let part = || "part".to_owned();
     match how {
         0 => {
@@ -196,7 +201,8 @@ pub async fn take_away(world: &World, root: &str, how: usize) {
 async fn watch_ends_when_permission_is_revoked() {
     for how in 0..4 {
         let world = World::new(&[]).await;
-        let (root, token) = (world.log_in("root").await, world.log_in("part").await);
+        let root = world.log_in("root").await;
+        let token = world.log_in("part").await;
         let mut stream = watch(&world, &token, "b", b"c").await;
         assert!(next(&mut stream).await.created);
         world.put(Some(&root), "b1").await.expect("put");
@@ -218,9 +224,11 @@ async fn watch_ends_when_permission_is_revoked() {
 #[ignore = "full tier"]
 async fn range_stream_ends_when_permission_is_revoked() {
     let world = World::new(&[]).await;
-    let (root, token) = (world.log_in("root").await, world.log_in("part").await);
+    let root = world.log_in("root").await;
+    let token = world.log_in("part").await;
     for number in 0..40 {
-        let (key, value) = (format!("b{number:02}").into(), vec![b'v'; 200_000].into());
+        let key = format!("b{number:02}").into();
+        let value = vec![b'v'; 200_000].into();
         let put = pb::PutRequest { key, value, ..Default::default() };
         world.kv().put(by(Some(&root), put)).await.expect("put");
     }

@@ -24,7 +24,8 @@ async fn revoke(world: &World, token: &str, key: &'static str, end: &'static str
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_grant_lowers_a_permission_or_says_how_to() {
     let world = World::new(&[]).await;
-    let (root, part) = (world.log_in("root").await, world.log_in("part").await);
+    let root = world.log_in("root").await;
+    let part = world.log_in("part").await;
     for (key, end, advice) in [
         (
             "/c",

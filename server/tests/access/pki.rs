@@ -75,7 +75,8 @@ impl Pki {
 
     /// Flags of a server for clients without certificates.
     pub fn open_flags(&self) -> Vec<String> {
-        let (cert, key) = (self.text("server.crt"), self.text("server.key"));
+        let cert = self.text("server.crt");
+        let key = self.text("server.key");
         let url = "https://127.0.0.1:0";
         let flags = [
             "--listen-client-urls",
@@ -92,7 +93,9 @@ impl Pki {
 
     /// Flags towards members.
     pub fn peer_flags(&self) -> Vec<String> {
-        let (cert, key, ca) = (self.text("server.crt"), self.text("server.key"), self.text("ca.crt"));
+        let cert = self.text("server.crt");
+        let key = self.text("server.key");
+        let ca = self.text("ca.crt");
         let flags = [
             "--listen-peer-urls",
             "https://127.0.0.1:0",

@@ -62,7 +62,8 @@ async fn promote_via_follower_accepts_token_and_certificate() {
     let leader = start(&mut members[..1]);
     let root = channel(leader.endpoint(), &pki.caller("root")).await.expect("connected");
     let mut auth = AuthClient::new(root.clone());
-    let (name, password) = ("root".to_owned(), PASSWORD.to_owned());
+    let name = "root".to_owned();
+    let password = PASSWORD.to_owned();
     let login = pb::AuthenticateRequest { name: name.clone(), password: password.clone() };
     auth.user_add(pb::AuthUserAddRequest { name, password, ..Default::default() }).await.expect("added");
     let grant = pb::AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };

@@ -115,7 +115,8 @@ async fn an_anonymous_read_sees_no_write_from_after_auth_enable() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lease_names_no_forbidden_key_that_was_attached_after_the_check() {
     let world = World::new(&[]).await;
-    let (root, token) = (world.log_in("root").await, world.log_in("part").await);
+    let root = world.log_in("root").await;
+    let token = world.log_in("part").await;
     world.lease().lease_grant(by(Some(&root), pb::LeaseGrantRequest { id: 7, ttl: 3600 })).await.unwrap();
     for (key, expected) in [("b", Ok(())), ("secret", Err("etcdserver: permission denied"))] {
         let attach = async {

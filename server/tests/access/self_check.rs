@@ -85,7 +85,8 @@ fn a_certificate_is_reported_from_30_days_before_its_expiry() {
         return;
     }
     let pki = Pki::new();
-    let (cert, key) = (pki.text("short.crt"), pki.text("short.key"));
+    let cert = pki.text("short.crt");
+    let key = pki.text("short.key");
     for (days, is_reported) in [("29", true), ("31", false)] {
         let mut openssl = Command::new("openssl");
         openssl

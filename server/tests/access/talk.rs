@@ -77,9 +77,11 @@ pub async fn refusal(to: &str, options: &TlsOptions) -> String {
 
 /// Opens a gRPC connection.
 pub async fn channel(to: &str, options: &TlsOptions) -> Result<Channel, tonic::transport::Error> {
-    let (to, options) = (Arc::new(to.to_owned()), Arc::new(options.clone()));
+    let to = Arc::new(to.to_owned());
+    let options = Arc::new(options.clone());
     let connector = tower::service_fn(move |_: http::Uri| {
-        let (to, options) = (to.clone(), options.clone());
+        let to = to.clone();
+        let options = options.clone();
         async move { connect(&to, &options, Protocol::Grpc).await.map(TokioIo::new) }
     });
     Endpoint::from_static("http://localhost").connect_with_connector(connector).await

@@ -61,7 +61,8 @@ async fn signed_tokens_of_an_older_revision_are_refused() {
     let secret = dir.path().join("secret");
     std::fs::write(&secret, "a secret").expect("written");
     let world = World::new(&["--auth-token", &hmac(&secret)]).await;
-    let (root, token) = (world.log_in("root").await, world.log_in("part").await);
+    let root = world.log_in("root").await;
+    let token = world.log_in("part").await;
     world.put(Some(&token), "b").await.expect("allowed");
     world.add_user(Some(&root), "new").await.expect("added");
     let refused = world.put(Some(&token), "b").await.expect_err("refused");
@@ -117,7 +118,8 @@ async fn keys_are_read_again_when_their_files_change() {
     let [second, second_public] = keys("es256-other");
     std::fs::write(&private, &first).expect("written");
     std::fs::write(&public, first_public).expect("written");
-    let (private_name, public_name) = (private.display(), public.display());
+    let private_name = private.display();
+    let public_name = public.display();
     let option = format!("jwt,pub-key={public_name},priv-key={private_name},sign-method=ES256,ttl=1h");
     let world = World::new(&["--auth-token", &option]).await;
     let old = world.log_in("part").await;
@@ -241,9 +243,11 @@ async fn deleted_user_cannot_write() {
     for flags in [vec![], vec!["--auth-token".to_owned(), hmac(&secret)]] {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         let world = World::new(&flags).await;
-        let (root, token) = (world.log_in("root").await, world.log_in("part").await);
+        let root = world.log_in("root").await;
+        let token = world.log_in("part").await;
         let write = |number: usize| {
-            let (world, token) = (&world, &token);
+            let world = &world;
+            let token = &token;
             async move { world.put(Some(token), &format!("b{number}")).await }
         };
         let refusal = |outcome: Result<(), Status>| match outcome {

@@ -69,7 +69,9 @@ async fn a_watch_costs_the_same_however_many_its_stream_has() {
     for round in 0..24 {
         let before = cpu_ticks(&world);
         for batch in 0..10 {
-            (0..100).for_each(|number| watches.create(&format!("b/{round}/{batch}/{number}"), 0));
+            for number in 0..100 {
+                watches.create(&format!("b/{round}/{batch}/{number}"), 0);
+            }
             for _ in 0..100 {
                 let answer = watches.next().await;
                 assert!(answer.created && !answer.canceled, "{answer:?}");

@@ -21,7 +21,8 @@ pub(crate) const CHECKS: [&str; 3] = [
 async fn bumped_cluster(program: &Path) -> Cluster {
     let mut cluster = Cluster::start_with(program, 3, &CHECKS).await;
     cluster.put_everywhere("key", "value").await;
-    let (file, all) = (cluster.backup(0).await, cluster.indices());
+    let file = cluster.backup(0).await;
+    let all = cluster.indices();
     cluster.restore(&file, &all, &BUMP);
     cluster.start_together(&all).await;
     cluster

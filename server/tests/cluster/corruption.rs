@@ -54,7 +54,8 @@ async fn a_damaged_member_does_not_start() {
     let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
     let victim = cluster.others(&[leader])[0];
-    let (id, url) = (cluster.id(victim).await, cluster.member(leader).url());
+    let id = cluster.id(victim).await;
+    let url = cluster.member(leader).url();
     cluster.put_everywhere("key", "value").await;
     cluster.member(victim).terminate().await;
     damage(&cluster.member(victim).data_dir());
@@ -75,7 +76,8 @@ async fn a_damaged_member_is_found_while_it_runs() {
     let mut cluster = Cluster::start_steady(3, &FLAGS).await;
     let leader = cluster.leader().await;
     let victim = cluster.others(&[leader])[0];
-    let (id, url) = (cluster.id(victim).await, cluster.member(leader).url());
+    let id = cluster.id(victim).await;
+    let url = cluster.member(leader).url();
     cluster.put_everywhere("key", "value").await;
     cluster.member(victim).terminate().await;
     damage(&cluster.member(victim).data_dir());
@@ -104,7 +106,8 @@ async fn a_damaged_member_is_found_while_it_runs() {
 async fn a_member_that_missed_the_compaction_of_an_emptied_store_starts() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    let (absent, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+    let absent = cluster.others(&[leader])[0];
+    let url = cluster.member(leader).url();
     cluster.put_everywhere("key", "value").await;
     ask_until(|| compact(&url)).await;
     let delete = DeleteRangeRequest { key: "key".into(), ..Default::default() };
@@ -128,7 +131,8 @@ async fn a_large_store_is_hashed_only_in_the_background_or_on_request() {
     }
     let mut cluster = Cluster::start_limited(3, "small_store_bytes=1", &[LONG_ELECTION_TIMEOUT]).await;
     let leader = cluster.leader().await;
-    let (victim, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+    let victim = cluster.others(&[leader])[0];
+    let url = cluster.member(leader).url();
     ask_until(|| ask::put(&url, "first", "value")).await;
     // The hash that a compaction leaves is as of the previous compacted revision.
     let compact_and_hash = async || {
@@ -260,7 +264,8 @@ async fn damage_is_found_in_a_store_that_is_idle_since_its_compaction() {
     }
     let mut cluster = Cluster::start_steady(3, &[]).await;
     let leader = cluster.leader().await;
-    let (victim, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+    let victim = cluster.others(&[leader])[0];
+    let url = cluster.member(leader).url();
     cluster.put_everywhere("key", "value").await;
     ask_until(|| compact(&url)).await;
     for index in cluster.indices() {
@@ -278,7 +283,9 @@ async fn a_refused_member_tells_no_hash_to_a_leaders_check() {
     }
     let mut cluster = Cluster::start(3).await;
     cluster.put_everywhere("key", "value").await;
-    cluster.indices().into_iter().for_each(|index| cluster.kill(index));
+    for index in cluster.indices() {
+        cluster.kill(index);
+    }
     let member = cluster.member(0);
     std::fs::write(member.data_dir().join("member/snap/refused.diverged"), "").unwrap();
     member.launch();

@@ -16,7 +16,8 @@ pub(crate) const KEY: &str = "on-the-damaged-page";
 
 /// Writes some pages of keys, and zeroes the one with [`KEY`] in the file of member `index`.
 pub(crate) async fn lose_page(cluster: &mut Cluster, index: Index) {
-    let (url, value) = (cluster.member(index).url(), "v".repeat(1000));
+    let url = cluster.member(index).url();
+    let value = "v".repeat(1000);
     for number in 0..40 {
         let key = if number == 20 { KEY.to_owned() } else { number.to_string() };
         ask_until(|| ask::put(&url, &key, &value)).await;

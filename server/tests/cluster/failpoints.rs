@@ -28,7 +28,8 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
         oxetcd_failpoints::NAMES.iter().filter(|name| name.contains("Snap") || name.contains("WALRelease"))
     {
         let leader = cluster.leader().await;
-        let (follower, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+        let follower = cluster.others(&[leader])[0];
+        let url = cluster.member(leader).url();
         cluster.kill(follower);
         let far_enough = ask::status(&url).await.unwrap().raft_applied_index + 100;
         let end = Instant::now() + LIMIT;
@@ -134,15 +135,17 @@ async fn a_follower_that_applies_slowly_keeps_to_its_budget_and_catches_up() {
     }
     let mut cluster = Cluster::start_steady(3, &["--memory-budget-bytes=16777216"]).await;
     let leader = cluster.leader().await;
-    let (slow, control) =
-        (cluster.others(&[leader])[0], format!("127.0.0.1:{}", oxetcd_testkit::free_port()));
+    let slow = cluster.others(&[leader])[0];
+    let control = format!("127.0.0.1:{}", oxetcd_testkit::free_port());
     cluster.kill(slow);
     cluster.member(slow).env = vec![("GOFAIL_HTTP", control.clone())];
     cluster.restart(slow).await;
-    let (url, slow_url) = (cluster.member(leader).url(), cluster.member(slow).url());
+    let url = cluster.member(leader).url();
+    let slow_url = cluster.member(slow).url();
     let follower = &*cluster.member(slow);
     let held_mib = || (follower.metric("process_resident_memory_bytes", "") as u64) >> 20;
-    let (before, value) = (held_mib(), "v".repeat(1 << 20));
+    let before = held_mib();
+    let value = "v".repeat(1 << 20);
     oxetcd_testkit::http::http(&control, "PUT", POINT, r#"sleep("1s")"#);
     for _ in 0..MEGABYTES {
         // On a busy machine a put may time out.

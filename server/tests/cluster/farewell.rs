@@ -46,7 +46,8 @@ async fn no_request_fails_when_the_leader_is_told_to_stop() {
         let (stop, stopped) = watch::channel(false);
         let (calls, mut called) = watch::channel(0);
         let calls = Arc::new(calls);
-        let (mut through_others, mut through_leader) = (JoinSet::new(), JoinSet::new());
+        let mut through_others = JoinSet::new();
+        let mut through_leader = JoinSet::new();
         for index in cluster.indices() {
             let url = cluster.member(index).url();
             let clients = if index == leader { &mut through_leader } else { &mut through_others };

@@ -165,7 +165,9 @@ async fn the_advice_to_a_wiped_majority_recovers_the_cluster() {
     let (mut cluster, survivor) = cluster_and_victim().await;
     cluster.put_everywhere("key", "value").await;
     let wiped = cluster.others(&[survivor]);
-    wiped.iter().for_each(|index| cluster.kill(*index));
+    for index in &wiped {
+        cluster.kill(*index);
+    }
     let member = cluster.member(wiped[0]);
     fs::remove_dir_all(member.data_dir()).expect("removed");
     member.initial.1 = "existing";

@@ -42,7 +42,8 @@ async fn the_survivor_of_two_remembers_a_confirmed_removal() {
     cluster.version_is_decided().await;
     let survivor = cluster.leader().await;
     let removed = cluster.others(&[survivor])[0];
-    let (id, url) = (cluster.id(removed).await, cluster.member(survivor).url());
+    let id = cluster.id(removed).await;
+    let url = cluster.member(survivor).url();
     ask::cluster(&url).await.unwrap().member_remove(MemberRemoveRequest { id }).await.unwrap();
     cluster.kill(survivor);
     cluster.discard(removed);

@@ -148,7 +148,8 @@ async fn paused_ex_leader_renews_no_revoked_lease() {
     // These requests race with the successor's messages when the old leader resumes.
     let asked: Vec<_> = ENDED
         .map(|id| {
-            let (mut told, mut renewed) = (leases.clone(), leases.clone());
+            let mut told = leases.clone();
+            let mut renewed = leases.clone();
             tokio::spawn(async move {
                 let left = told.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await;
                 let requests = tokio_stream::iter([LeaseKeepAliveRequest { id }]);

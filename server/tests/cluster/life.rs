@@ -119,7 +119,8 @@ impl Life {
         let lookout = env::var_os("OXETCD_MINUTES").map(|_| Lookout::start(&self.cluster.running_urls()));
         while !events.is_empty() {
             let event = events.swap_remove(self.rng.usize(..events.len()));
-            let (leader, any) = (self.cluster.leader().await, self.any_but(&[]));
+            let leader = self.cluster.leader().await;
+            let any = self.any_but(&[]);
             let index = if self.rng.usize(..3) == 0 { leader } else { any };
             let ours = self.ours();
             eprintln!("{event:?}: m{index} of {:?}, ours {ours:?}, m{leader} leads", self.cluster.indices());
@@ -131,7 +132,9 @@ impl Life {
             }
             self.load.more(CALLS).await;
             self.all_catch_up().await;
-            lookout.iter().for_each(|lookout| lookout.follow(&self.cluster.running_urls()));
+            for lookout in &lookout {
+                lookout.follow(&self.cluster.running_urls());
+            }
         }
         if let Some(lookout) = lookout {
             lookout.finish().await;

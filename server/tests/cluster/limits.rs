@@ -74,7 +74,8 @@ async fn sizes_around_each_limit_reach_all_members_or_none() {
     let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
     let leader = cluster.leader().await;
     let followers = cluster.others(&[leader]);
-    let (url, away) = (cluster.member(followers[0]).url(), followers[1]);
+    let url = cluster.member(followers[0]).url();
+    let away = followers[1];
     // The first v2 write needs an answer of every member.
     assert!(answered(&url, "PUT", "/v2/keys/first?value=v").await.status < 300);
     cluster.kill(away);
@@ -150,8 +151,10 @@ impl Case {
 
     async fn send(&self, url: &str) -> Result<(), Status> {
         let channel = ask::connect(url).await?;
-        let (mut kv, mut auth) = (KvClient::new(channel.clone()), AuthClient::new(channel));
-        let (name, size) = (self.name(), self.size);
+        let mut kv = KvClient::new(channel.clone());
+        let mut auth = AuthClient::new(channel);
+        let name = self.name();
+        let size = self.size;
         let put = |key: String| Op::RequestPut(pb::PutRequest { key: key.into(), ..Default::default() });
         match self.kind {
             Kind::TxnLevels => {
@@ -173,7 +176,8 @@ impl Case {
                 within(ANSWER_LIMIT, auth.role_add(pb::AuthRoleAddRequest { name })).await.map(drop)
             }
             Kind::PeerUrls => {
-                let (host, port) = ("http://127.0.0.1:", oxetcd_testkit::free_port().to_string());
+                let host = "http://127.0.0.1:";
+                let port = oxetcd_testkit::free_port().to_string();
                 let padded = [host, &"0".repeat(size - host.len() - port.len()), &port].concat();
                 let learner = pb::MemberAddRequest { peer_ur_ls: vec![padded], is_learner: true };
                 within(ANSWER_LIMIT, ask::cluster(url).await?.member_add(learner)).await.map(drop)

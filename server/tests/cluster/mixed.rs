@@ -87,7 +87,8 @@ async fn migrates_from_etcd_and_back_in_place_with_peer_tls_external() {
         std::fs::write(&path, text).expect("a file can be written");
         path.display().to_string()
     };
-    let (ca, crl) = (authority.cert(), authority.revoke(&[2]).expect("a list"));
+    let ca = authority.cert();
+    let crl = authority.revoke(&[2]).expect("a list");
     change_and_change_back(&[
         "--peer-cert-file",
         &file("peer.crt", &issued.cert),

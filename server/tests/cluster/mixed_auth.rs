@@ -42,7 +42,8 @@ impl Caller<'_> {
     }
 
     async fn add_user(&self, name: &str, password: &str, role: &str) {
-        let (name, password) = (name.to_owned(), password.to_owned());
+        let name = name.to_owned();
+        let password = password.to_owned();
         let grant = pb::AuthUserGrantRoleRequest { user: name.clone(), role: role.to_owned() };
         let add = pb::AuthUserAddRequest { name, password, ..Default::default() };
         let mut auth = self.auth().await;
@@ -55,7 +56,8 @@ impl Caller<'_> {
         let add = pb::AuthRoleAddRequest { name: name.to_owned() };
         within(ANSWER_LIMIT, auth.role_add(self.by(add))).await.expect("added");
         for (perm_type, key, end) in grants {
-            let (key, range_end) = (key.to_string().into(), end.to_string().into());
+            let key = key.to_string().into();
+            let range_end = end.to_string().into();
             let perm = Some(Permission { perm_type: *perm_type, key, range_end });
             let grant = pb::AuthRoleGrantPermissionRequest { name: name.to_owned(), perm };
             within(ANSWER_LIMIT, auth.role_grant_permission(self.by(grant))).await.expect("granted");
@@ -98,10 +100,11 @@ impl Caller<'_> {
         let mut verdicts = Vec::new();
         let outcome = |outcome: Result<(), Status>| outcome.map_err(|status| status.message().to_owned());
         for (key, end) in [("k1", ""), ("k9", ""), ("k1", "k5"), ("k", "l"), ("x", ""), ("k5", "\0")] {
-            let (key, range_end): (bytes::Bytes, bytes::Bytes) =
-                (key.to_owned().into(), end.to_owned().into());
+            let key: bytes::Bytes = key.to_owned().into();
+            let range_end: bytes::Bytes = end.to_owned().into();
             for serializable in [false, true] {
-                let (key, range_end) = (key.clone(), range_end.clone());
+                let key = key.clone();
+                let range_end = range_end.clone();
                 let range = pb::RangeRequest { key, range_end, serializable, ..Default::default() };
                 let done = within(ANSWER_LIMIT, kv.range(self.by(range))).await;
                 verdicts.push(outcome(done.map(drop)));
@@ -220,7 +223,8 @@ async fn users_and_roles_are_the_same_everywhere_external() {
     cluster.move_leader(indices[0]).await;
     at(0).add_role("writer", &[(1, "k", "l"), (0, "k4", "k6"), (2, "\0", "a")]).await;
     at(1).add_user("bob", "another", "writer").await;
-    let (name, password) = ("bob".to_owned(), "of bob".to_owned());
+    let name = "bob".to_owned();
+    let password = "of bob".to_owned();
     let change = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
     within(ANSWER_LIMIT, at(0).auth().await.user_change_password(change)).await.expect("changed");
 

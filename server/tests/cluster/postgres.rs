@@ -53,8 +53,10 @@ async fn sole_survivor_serves_and_all_members_are_replaceable() {
     let mut load = cluster.load();
     load.more(50).await;
     let leader = cluster.leader().await;
-    let (other, survivor) = (cluster.others(&[leader])[0], cluster.others(&[leader])[1]);
-    let (url, id) = (cluster.member(survivor).url(), cluster.id(survivor).await);
+    let other = cluster.others(&[leader])[0];
+    let survivor = cluster.others(&[leader])[1];
+    let url = cluster.member(survivor).url();
+    let id = cluster.id(survivor).await;
     cluster.kill(leader);
     cluster.kill(other);
     load.more(50).await;
@@ -111,7 +113,8 @@ async fn an_outage_fails_calls_and_ends_no_lease() {
     const TTL_S: i64 = 10;
     let Some(database) = own_database() else { return };
     let (mut cluster, _route) = Cluster::start_on(&database.url(), 2, &[]).await;
-    let (url, mut holder) = (cluster.member(0).url(), client(&mut cluster, 0).await);
+    let url = cluster.member(0).url();
+    let mut holder = client(&mut cluster, 0).await;
     let lease =
         ask_until(|| async { holder.clone().lease_grant(TTL_S, None).await.map_err(unknown) }).await.id();
     let leased = || Some(PutOptions::new().with_lease(lease));

@@ -53,15 +53,18 @@ async fn assert_round(url: &str, round: usize) {
 
 /// Reads the history from `start_revision` until it has shown round 1 of every key, after round 0.
 async fn assert_previous_values(url: &str, start_revision: i64) {
-    let (key, range_end) = ("k".into(), "l".into());
+    let key = "k".into();
+    let range_end = "l".into();
     let create = WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
     let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     let requests = futures::stream::iter([request]).chain(futures::stream::pending());
     let mut client = WatchClient::new(ask::connect(url).await.unwrap()).max_decoding_message_size(usize::MAX);
-    let (mut responses, mut updated) = (client.watch(requests).await.unwrap().into_inner(), 0);
+    let mut responses = client.watch(requests).await.unwrap().into_inner();
+    let mut updated = 0;
     while updated < KEYS {
         for event in responses.message().await.unwrap().expect("the watch goes on").events {
-            let (kv, previous) = (event.kv.unwrap(), event.prev_kv.expect("a previous value"));
+            let kv = event.kv.unwrap();
+            let previous = event.prev_kv.expect("a previous value");
             // A put may have been repeated.
             if kv.value != previous.value {
                 let key = std::str::from_utf8(&kv.key).unwrap();

@@ -68,8 +68,10 @@ async fn cluster_survives_random_faults() {
     let (mut cluster, _route) = Cluster::planned_on(&database.url(), &FLAGS).await;
     cluster.set_env("OXETCD_LIMITS", &format!("{seed},{FULL_SCANS}"));
     cluster.start_empty_members(3).await;
-    let (mut load, mut steps) = (cluster.load(), Vec::new());
-    let (began, count) = (Instant::now(), env_number("OXETCD_STEPS").unwrap_or(STEPS));
+    let mut load = cluster.load();
+    let mut steps = Vec::new();
+    let began = Instant::now();
+    let count = env_number("OXETCD_STEPS").unwrap_or(STEPS);
     let seconds = env_number::<u64>("OXETCD_CHAOS_S");
     for _ in
         (0..).take_while(|done| seconds.map_or(*done < count, |seconds| began.elapsed().as_secs() < seconds))
@@ -79,7 +81,8 @@ async fn cluster_survives_random_faults() {
             rng.shuffle(&mut steps);
         }
         let step = steps.pop().expect("refilled");
-        let (leader, any) = (cluster.leader().await, rng.choice(cluster.indices()).expect("three members"));
+        let leader = cluster.leader().await;
+        let any = rng.choice(cluster.indices()).expect("three members");
         let victim = if rng.u8(..4) == 0 { any } else { leader };
         eprintln!("m{victim}: {step:?}");
         match step {

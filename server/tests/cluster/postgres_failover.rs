@@ -40,7 +40,8 @@ pub(crate) async fn readiness_becomes(cluster: &mut Cluster, index: Index, statu
 #[ignore = "full tier"]
 async fn a_stale_server_is_not_taken_for_lost_data() {
     let Some(old) = own_database() else { return };
-    let (new, endpoint) = (block_in_place(|| old.synchronous_standby()), old.url());
+    let new = block_in_place(|| old.synchronous_standby());
+    let endpoint = old.url();
     let is_halted = format!("SELECT halted IS NOT NULL FROM {}.head", Postgres::schema_of(&endpoint));
     let (mut cluster, route) = Cluster::start_on(&endpoint, 2, &[]).await;
     block_in_place(|| new.promote());
@@ -91,7 +92,8 @@ async fn members_on_copied_and_original_database_ignore_each_other() {
     let (mut cluster, _route) = Cluster::start_on(&endpoint, 3, &[]).await;
     put_at(&mut cluster, &[0], "precious", "original").await;
     let leader = cluster.leader().await;
-    let (follower, mover) = (cluster.others(&[leader])[0], cluster.others(&[leader])[1]);
+    let follower = cluster.others(&[leader])[0];
+    let mover = cluster.others(&[leader])[1];
     let tables = ["cluster", "head", "log", "progress", "readers", "records", "state"].map(|table| {
         format!("CREATE TABLE copy.{table} (LIKE {schema}.{table} INCLUDING ALL); INSERT INTO copy.{table} TABLE {schema}.{table};")
     });
@@ -104,7 +106,9 @@ async fn members_on_copied_and_original_database_ignore_each_other() {
     // The moved member keeps its id and address, so the original's leader, which the copy also lists, keeps
     // sending to it.
     cluster.kill(mover);
-    cluster.member(mover).flags.iter_mut().for_each(|flag| *flag = flag.replace(schema, "copy"));
+    for flag in &mut cluster.member(mover).flags {
+        *flag = flag.replace(schema, "copy");
+    }
     cluster.member(mover).launch();
     put_at(&mut cluster, &[leader, follower], "later", "original").await;
     cluster.member(mover).ready().await;
@@ -130,7 +134,8 @@ async fn partitioned_leader_steps_down_and_database_loss_fails_readiness() {
     let leader = cluster.leader_among(&others).await;
     cluster.member(leader).logs("reaches the database, but not this leader", 1).await;
     // The isolated member follows the log in the database, so it does not block compactions.
-    let (url, revision) = (cluster.member(cut).url(), revision_at(&cluster.member(leader).url()).await);
+    let url = cluster.member(cut).url();
+    let revision = revision_at(&cluster.member(leader).url()).await;
     ask_until(|| async { (revision_at(&url).await >= revision).then_some(()).ok_or(unknown("behind")) })
         .await;
 

@@ -37,7 +37,8 @@ async fn leader_without_record_access_steps_down() {
         "CREATE TRIGGER fail BEFORE UPDATE ON {{s}}.readers FOR EACH ROW WHEN (NEW.id = {reader}) EXECUTE FUNCTION fail()"
     );
     sql(&database, &endpoint, &cut);
-    let (url, id) = (cluster.member(1).url(), cluster.id(1).await);
+    let url = cluster.member(1).url();
+    let id = cluster.id(1).await;
     ask_until(|| async { (ask::status(&url).await?.leader == id).then_some(()).ok_or(unknown("follows")) })
         .await;
     ask_until(|| ask::put(&url, "key", "value")).await;
@@ -58,14 +59,14 @@ async fn a_leader_that_cannot_apply_renews_no_revoked_lease() {
     cluster.member(0).terminate().await;
     cluster.restart(0).await;
     let mut client = Client::connect([&url], None).await.unwrap();
-    let (revoked, kept) = (
-        client.lease_grant(600, None).await.unwrap().id(),
-        client.lease_grant(600, None).await.unwrap().id(),
-    );
+    let revoked = client.lease_grant(600, None).await.unwrap().id();
+    let kept = client.lease_grant(600, None).await.unwrap().id();
     // As for a shard that is down, reads of records fail, and applying waits for them.
     sql(&database, &endpoint, "REVOKE SELECT ON {s}.records FROM etcd");
     let committed = async || ask_until(|| ask::status(&url)).await.raft_index;
-    let (mut deleter, mut revoker, before) = (client.clone(), client.clone(), committed().await);
+    let mut deleter = client.clone();
+    let mut revoker = client.clone();
+    let before = committed().await;
     let reaches = async |index| {
         ask_until(|| async { (committed().await >= index).then_some(()).ok_or(unknown("not committed")) })
             .await
@@ -95,7 +96,8 @@ async fn a_large_append_may_outlast_the_request_timeout() {
             'BEGIN PERFORM pg_sleep(4); RAISE WARNING ''slow''; PERFORM pg_sleep(3.5); RETURN NEW; END'; \
         CREATE TRIGGER slow BEFORE INSERT ON {s}.log FOR EACH ROW WHEN (octet_length(NEW.data) > 100000) EXECUTE FUNCTION slow()";
     sql(&database, &endpoint, slow);
-    let (url, large) = (cluster.member(0).url(), "v".repeat(200_000));
+    let url = cluster.member(0).url();
+    let large = "v".repeat(200_000);
     // A put may also fail before it reaches the database.
     ask_until(|| async {
         assert!(ask::put(&url, "large", &large).await.is_err());
@@ -115,7 +117,8 @@ async fn no_member_is_ready_until_a_full_disk_has_room() {
     let fill = "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END'; \
         CREATE TRIGGER fail BEFORE INSERT ON {s}.log FOR EACH ROW WHEN (octet_length(NEW.data) > 8000) EXECUTE FUNCTION fail()";
     sql(&database, &endpoint, fill);
-    let (url, value) = (cluster.member(0).url(), "v".repeat(20_000));
+    let url = cluster.member(0).url();
+    let value = "v".repeat(20_000);
     // A put may also fail before it reaches the database.
     ask_until(|| async {
         assert!(ask::put(&url, "key", &value).await.is_err());

@@ -12,7 +12,8 @@ use std::{fs, path::PathBuf};
 
 /// Returns the path and the contents of the restored database.
 async fn restore_under(cluster: &mut Cluster, index: Index) -> (PathBuf, Vec<u8>) {
-    let (backup, dir) = (cluster.backup(index).await, cluster.member(index).data_dir());
+    let backup = cluster.backup(index).await;
+    let dir = cluster.member(index).data_dir();
     let restored = dir.with_extension("new");
     etcdutl(&program(), &["snapshot", "restore", &backup.to_string_lossy()], &restored);
     let contents = fs::read(restored.join("member/snap/db")).expect("read");
@@ -45,7 +46,8 @@ async fn a_snapshot_from_the_leader_leaves_the_restored_database_alone() {
     let flags = ["--backend", "bolt", "--snapshot-count", "5", "--snapshot-catchup-entries", "1"];
     let mut cluster = Cluster::start_with(&program(), 3, &flags).await;
     let leader = cluster.leader().await;
-    let (follower, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+    let follower = cluster.others(&[leader])[0];
+    let url = cluster.member(leader).url();
     cluster.put_everywhere("key", "value").await;
     cluster.isolate(follower, Fault::Refused);
     let snapshots = |cluster: &mut Cluster| cluster.member(leader).log().matches("saved snapshot").count();

@@ -168,7 +168,9 @@ async fn a_learner_that_is_forced_into_a_new_cluster_votes() {
     let mut cluster = Cluster::start(1).await;
     cluster.put_everywhere("before", "1").await;
     let learner = cluster.add_learner(&program()).await;
-    cluster.indices().into_iter().for_each(|index| cluster.kill(index));
+    for index in cluster.indices() {
+        cluster.kill(index);
+    }
     cluster.force_new(learner).await;
     cluster.crash_and_restart_all().await;
     cluster.assert_everywhere("before", Some("1")).await;

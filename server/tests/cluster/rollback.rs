@@ -16,15 +16,21 @@ pub(crate) const AHEAD: Index = 2;
 pub(crate) async fn rolled_back(mut cluster: Cluster) -> Cluster {
     cluster.put_everywhere("shared", "value").await;
     let all = cluster.indices();
-    all.iter().for_each(|index| cluster.kill(*index));
+    for index in &all {
+        cluster.kill(*index);
+    }
     let dirs = MAJORITY.map(|index| cluster.member(index).data_dir());
-    dirs.iter().for_each(|dir| copy_dir(dir, &dir.with_extension("old")));
+    for dir in &dirs {
+        copy_dir(dir, &dir.with_extension("old"));
+    }
     cluster.start_together(&all).await;
     for number in 0..10 {
         cluster.put_everywhere(&format!("lost{number}"), "value").await;
     }
     let its_term = term(&mut cluster, AHEAD).await;
-    MAJORITY.iter().for_each(|index| cluster.kill(*index));
+    for index in &MAJORITY {
+        cluster.kill(*index);
+    }
     cluster.member(AHEAD).terminate().await;
     for dir in &dirs {
         fs::remove_dir_all(dir).expect("removed");

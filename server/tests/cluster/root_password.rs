@@ -60,7 +60,8 @@ async fn bad_file_is_reported_and_existing_root_gets_the_password() {
         return;
     }
     let mut cluster = Cluster::start_with(&program(), 1, &["--bcrypt-cost=4"]).await;
-    let (url, file) = (cluster.member(0).url(), cluster.member(0).data_dir().with_file_name("password"));
+    let url = cluster.member(0).url();
+    let file = cluster.member(0).data_dir().with_file_name("password");
     let add = AuthUserAddRequest { name: "root".into(), password: "earlier".into(), ..Default::default() };
     AuthClient::new(connect(&url).await.expect("connected")).user_add(add).await.expect("added");
     cluster.kill(0);

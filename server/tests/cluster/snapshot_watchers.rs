@@ -73,7 +73,8 @@ async fn watchers_resume_after_snapshot_or_report_compaction() {
     let mut cluster = Cluster::start_steady(3, &FLAGS).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader])[0];
-    let (leader, url) = (cluster.member(leader).url(), cluster.member(follower).url());
+    let leader = cluster.member(leader).url();
+    let url = cluster.member(follower).url();
     ask::put(&leader, "k", "first").await.expect("written");
     // Make the follower apply the first put before the watch starts.
     ask::get(&url, "k").await.expect("read");

@@ -50,9 +50,15 @@ fn forget_ttl(value: &mut serde_json::Value) {
     match value {
         serde_json::Value::Object(fields) => {
             fields.remove("ttl");
-            fields.values_mut().for_each(forget_ttl);
+            for value in fields.values_mut() {
+                forget_ttl(value);
+            }
         }
-        serde_json::Value::Array(nodes) => nodes.iter_mut().for_each(forget_ttl),
+        serde_json::Value::Array(nodes) => {
+            for value in nodes.iter_mut() {
+                forget_ttl(value);
+            }
+        }
         _ => {}
     }
 }
@@ -96,7 +102,8 @@ async fn histories(cluster: &mut Cluster) -> Vec<Vec<String>> {
     let mut all = Vec::new();
     for url in &urls {
         answered(url, "GET", "/v2/keys/last?quorum=true").await;
-        let (mut history, mut at) = (Vec::new(), last.saturating_sub(20).max(1));
+        let mut history = Vec::new();
+        let mut at = last.saturating_sub(20).max(1);
         while at <= last {
             let path = format!("/v2/keys?wait=true&recursive=true&waitIndex={at}");
             let event = v2::first_line(url, &path).await.expect("an answer").expect("a change");
@@ -174,7 +181,8 @@ async fn a_wait_gets_a_change_from_a_snapshot_or_fails() {
     let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader])[0];
-    let (url, behind) = (cluster.member(leader).url(), cluster.member(follower).url());
+    let url = cluster.member(leader).url();
+    let behind = cluster.member(follower).url();
     // The history keeps 1,000 changes.
     for (others_per_writer, is_in_history) in [(10, true), (55, false)] {
         answered(&behind, "GET", "/v2/keys?quorum=true").await;

@@ -71,7 +71,8 @@ impl Browser {
             return Ok(None);
         }
         let turn = BROWSERS.acquire().await?;
-        let (port, dir) = (oxetcd_testkit::free_port(), tempfile::tempdir()?);
+        let port = oxetcd_testkit::free_port();
+        let dir = tempfile::tempdir()?;
         let mut command = Command::new("chromedriver");
         command.arg(format!("--port={port}")).env("TMPDIR", dir.path()).process_group(0);
         command.envs(home.map(|home| ("HOME", home)));

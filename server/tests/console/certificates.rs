@@ -22,15 +22,18 @@ struct Secured {
 
 impl Secured {
     async fn start() -> Outcome<Secured> {
-        let (dir, authority) = (tempfile::tempdir()?, Authority::new("test")?);
+        let dir = tempfile::tempdir()?;
+        let authority = Authority::new("test")?;
         fs::write(dir.path().join("ca.crt"), authority.cert())?;
         for (serial, name) in (1..).zip(["server", "root", "alice", "healthcheck", "nameless"]) {
-            let (common_name, hosts) = (name.replace("nameless", ""), vec!["127.0.0.1".into()]);
+            let common_name = name.replace("nameless", "");
+            let hosts = vec!["127.0.0.1".into()];
             let issued = authority.issue(&Subject { common_name, hosts, expired: false, serial })?;
             fs::write(dir.path().join(format!("{name}.crt")), issued.cert)?;
             fs::write(dir.path().join(format!("{name}.key")), issued.key)?;
         }
-        let (url, at) = (free_url().replace("http", "https"), dir.path().display());
+        let url = free_url().replace("http", "https");
+        let at = dir.path().display();
         let mut member = Member::start(&[
             &format!("--listen-client-urls={},{url}", free_url()),
             &format!("--cert-file={at}/server.crt"),

@@ -85,7 +85,8 @@ async fn lag_is_shown_and_the_leader_is_moved() -> Outcome {
         if shown.contains(&row) { Ok(()) } else { Err(format!("no {row:?} in {shown}").into()) }
     })
     .await?;
-    let (dir, cluster) = (tempfile::tempdir()?, format!("{cluster},two={}", peers[1]));
+    let dir = tempfile::tempdir()?;
+    let cluster = format!("{cluster},two={}", peers[1]);
     let second =
         Server::start(dir.path(), &[&flags(1)[..], &[&cluster, "--initial-cluster-state=existing"]].concat());
     eventually(async || Ok(first.client.clone().member_promote(id).await?)).await?;

@@ -57,7 +57,8 @@ fn judge(Sample { text, base64, expected }: &Sample, way: usize, reading: &Readi
 #[ignore = "full tier"]
 async fn etcdctl_reads_the_samples() -> Outcome {
     let member = Member::start(&["--unsafe-no-fsync"]).await?;
-    let (program, path) = (oxetcd_testkit::beside("oxetcd-cli", "etcdctl"), member.dir.path().join("file"));
+    let program = oxetcd_testkit::beside("oxetcd-cli", "etcdctl");
+    let path = member.dir.path().join("file");
     for (at, sample) in samples::all().iter().enumerate() {
         for (way, file) in saved(&sample.text).iter().enumerate() {
             std::fs::write(&path, file)?;
@@ -66,7 +67,8 @@ async fn etcdctl_reads_the_samples() -> Outcome {
             import.args(["--command-timeout=100s", "--endpoints", &member.url, "import"]).arg(&path);
             import.args(["--leases=drop", "--prefix=", "--dest-prefix", &prefix]);
             import.args((!sample.base64.is_empty()).then(|| format!("--base64={}", sample.base64)));
-            let (output, stored) = (import.output()?, member.folder(&prefix).await?);
+            let output = import.output()?;
+            let stored = member.folder(&prefix).await?;
             assert!(output.status.success() || stored.is_empty(), "{}", sample.text);
             let pairs = stored.iter().map(|(key, value)| pair(key, value)).collect();
             let message = String::from_utf8(output.stderr)?;

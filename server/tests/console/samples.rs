@@ -186,7 +186,8 @@ fn keys_only() -> Vec<Sample> {
     const WARNED: Expected = Warned(PAIRS, &["--keys-only"]);
     let kvs = [r#"{"key":"YQ==","mod_revision":2}"#, r#"{"key":"Yg==","value":"MQ==","mod_revision":2}"#]
         .map(String::from);
-    let (bare, full) = (response(HEADER, &kvs[..1]), response(HEADER, &kvs[1..]));
+    let bare = response(HEADER, &kvs[..1]);
+    let full = response(HEADER, &kvs[1..]);
     vec![
         sample([&*bare, &full].join("\n"), WARNED),
         sample([&*full, &bare].join("\n"), WARNED),
@@ -204,7 +205,8 @@ fn appended() -> Vec<Sample> {
     const BOTH: Pairs = &[("/app/db/name", b"shop"), ("/app/db/port", b"5432"), ("L2FwcC94", b"b24=")];
     const VALUE: Pairs = &[("/app/db/name", b"shop"), ("/app/db/port", b"5432"), ("/app/x", b"b24=")];
     const SETTLE: Words = &["look like base64", "on their own", "which are base64"];
-    let (etcd, consul) = (r#"{"key":"L2FwcC94","value":"b24="}"#, r#"{"key":"/app/x","value":"b24="}"#);
+    let etcd = r#"{"key":"L2FwcC94","value":"b24="}"#;
+    let consul = r#"{"key":"/app/x","value":"b24="}"#;
     let three = LAST.replace('2', "3");
     vec![
         sample([FIRST, NAME, PORT, LAST, etcd].join("\n"), Warned(BOTH, SETTLE)),
@@ -303,7 +305,8 @@ fn code_pages() -> Vec<Sample> {
 fn leases() -> Vec<Sample> {
     const ROUNDED: Expected = Warned(APP, &["rounded"]);
     let kvs = |id: &str| objects(BASE64_KEYS, BASE64_VALUES, &format!(r#","mod_revision":2,"lease":{id}"#));
-    let (exact, round) = (kvs("7587869785207165191"), kvs("7587869785207165000"));
+    let exact = kvs("7587869785207165191");
+    let round = kvs("7587869785207165000");
     vec![
         sample(response(HEADER, &exact), Read(APP)),
         sample(response(HEADER, &round), Read(APP)),

@@ -83,7 +83,9 @@ async fn a_million_keys_external() -> Outcome {
     load(&member, 1_000_000).await?;
     // A user's browser does not share the member's cores.
     setpriority_pgrp(Some(page.driver.group()), 19)?;
-    let (mut trees, mut alone, mut beside) = (Vec::new(), Vec::new(), Vec::new());
+    let mut trees = Vec::new();
+    let mut alone = Vec::new();
+    let mut beside = Vec::new();
     for _ in 0..7 {
         page.client.goto("about:blank").await?;
         alone.push(put_p99_ms(&member).await?);

@@ -46,7 +46,8 @@ async fn unlisted_cors_origins_cannot_write() -> Outcome {
 #[ignore = "full tier"]
 async fn console_works_over_tls_and_honours_client_cert_auth() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
-    let (dir, authority) = (tempfile::tempdir()?, Authority::new("test")?);
+    let dir = tempfile::tempdir()?;
+    let authority = Authority::new("test")?;
     let subject =
         Subject { common_name: "server".into(), hosts: vec!["127.0.0.1".into()], expired: false, serial: 1 };
     let issued = authority.issue(&subject)?;
@@ -54,7 +55,8 @@ async fn console_works_over_tls_and_honours_client_cert_auth() -> Outcome {
         let path = dir.path().join(flag);
         std::fs::write(&path, pem).map(|()| format!("--{flag}={}", path.display()))
     };
-    let (cert, key) = (file("cert-file", &issued.cert)?, file("key-file", &issued.key)?);
+    let cert = file("cert-file", &issued.cert)?;
+    let key = file("key-file", &issued.key)?;
     let flags =
         ["--listen-client-urls=https://127.0.0.1:0", "--cors=https://listed.example:443", &cert, &key];
     let open = Server::start(&dir.path().join("open"), &flags);

@@ -50,14 +50,15 @@ async fn after_a_failed_start_repairing_the_file_brings_everything_back() {
         {
             let dir = copy(original.path());
             let path = dir.path().join(path.strip_prefix(original.path()).expect("below it"));
-            let (mut damaged, at) = (bytes.clone(), rng.usize(..bytes.len().min(10_000)));
+            let mut damaged = bytes.clone();
+            let at = rng.usize(..bytes.len().min(10_000));
             damaged[at] ^= 1 << rng.u8(..8);
             damaged.truncate(if damage == "cut" { at } else { usize::MAX });
             if damage == "gone" { fs::remove_file(&path) } else { fs::write(&path, damaged) }
                 .expect("damaged");
             let Err(refusal) = Server::try_start(dir.path(), &FLAGS) else { continue };
-            let (case, said) =
-                (format!("{damage} at {at} of {path:?}"), refusal.output.lines().last().unwrap_or_default());
+            let case = format!("{damage} at {at} of {path:?}");
+            let said = refusal.output.lines().last().unwrap_or_default();
             assert!(said.contains(&*dir.path().join(&data).to_string_lossy()), "{case}: {said}");
             if engine != "bolt" {
                 convert_engine(dir.path(), "bolt", Duration::ZERO, &mut |_, _| {}).expect_err(&case);
@@ -93,7 +94,8 @@ async fn a_damaged_export_blocks_neither_the_start_nor_a_conversion() {
 #[ignore = "full tier"]
 async fn a_damaged_database_that_the_engine_cannot_replace_is_kept() {
     for engine in engines().into_iter().skip(1) {
-        let (dir, aside) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+        let dir = tempfile::tempdir().expect("a folder");
+        let aside = tempfile::tempdir().expect("a folder");
         // As if etcd had run since the engine was last used.
         assert!(Server::start(aside.path(), &["--backend", engine]).terminate().success());
         killed_member(dir.path(), "bolt").await;
@@ -117,7 +119,8 @@ async fn a_damaged_database_that_the_engine_cannot_replace_is_kept() {
 async fn a_start_that_fails_after_an_import_stays_on_bolt() {
     let dir = tempfile::tempdir().expect("a folder");
     let state = killed_member(dir.path(), "bolt").await;
-    let (before, wrong_wal) = (names(dir.path()), dir.path().join("elsewhere"));
+    let before = names(dir.path());
+    let wrong_wal = dir.path().join("elsewhere");
     for engine in engines().into_iter().skip(1) {
         let flags = ["--backend", engine, "--wal-dir", &wrong_wal.to_string_lossy()];
         let refusal = Server::try_start(dir.path(), &flags).err().expect("it does not start");
@@ -135,7 +138,9 @@ async fn logged_advice_recovers_damaged_engine_after_clean_stop() {
         let state = killed_member(dir.path(), engine).await;
         assert!(Server::start(dir.path(), &FLAGS).terminate().success());
         let path = snap(dir.path()).join(engine);
-        contents(&path).keys().for_each(|file| fs::write(file, "junk").expect("written"));
+        for file in contents(&path).keys() {
+            fs::write(file, "junk").expect("written");
+        }
         let refusal = Server::try_start(dir.path(), &FLAGS).err().expect("it does not start");
         assert!(refusal.output.contains("move that engine's directory out"), "{}", refusal.output);
         fs::rename(path, dir.path().join("damaged")).expect("moved");

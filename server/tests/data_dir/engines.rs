@@ -43,7 +43,8 @@ async fn conversion_between_all_engines_keeps_data() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut server = Server::start(dir.path(), &FLAGS);
     let mut source = "bolt";
-    let (there, back) = (engines().into_iter().skip(1), engines().into_iter().rev());
+    let there = engines().into_iter().skip(1);
+    let back = engines().into_iter().rev();
     for (round, target) in there.chain(["bolt"]).chain(back).enumerate().filter(|_| engines().len() > 1) {
         let channel = connect(&server.url()).await;
         assert_eq!(http(server.endpoint(), "PUT", &format!("/v2/keys/{round}?value=v"), "").status, 201);
@@ -83,7 +84,8 @@ async fn nospace_ends_after_delete_compact_defrag_and_disarm() -> Result<(), Box
         let server = Server::start(dir.path(), &flags);
         let mut client = Client::connect([server.url()], None).await?;
         for round in 0..2 {
-            let (mut value, mut taken) = (vec![0; 64 << 10], 0);
+            let mut value = vec![0; 64 << 10];
+            let mut taken = 0;
             let refusal = loop {
                 rng.fill(&mut value);
                 match client.put(format!("fill/{taken}"), value.clone(), None).await {

@@ -65,11 +65,15 @@ fn a_failed_purge_is_logged_once_and_repeated() {
         dir.path().join("member/snap/0000000000000001.snap.db"),
     ];
     fs::remove_file(&obstacles[0]).expect("removed");
-    obstacles.iter().for_each(|path| fs::create_dir(path).expect("created"));
+    for path in &obstacles {
+        fs::create_dir(path).expect("created");
+    }
     put_until_logged(&server, "failed to purge", obstacles.len());
     put_until_logged(&server, "saved snapshot", server.process().log().matches("saved snapshot").count() + 2);
     assert_eq!(server.process().log().matches("failed to purge").count(), obstacles.len());
-    obstacles.iter().for_each(|path| fs::remove_dir(path).expect("removed"));
+    for path in &obstacles {
+        fs::remove_dir(path).expect("removed");
+    }
     put_until_logged(&server, "purging old files works again", obstacles.len());
 }
 
@@ -82,7 +86,8 @@ fn a_start_keeps_a_leftover_that_is_the_only_copy_of_the_database() {
     put_until_logged(&server, "saved snapshot", 2);
     assert!(server.terminate().success());
     // The name under which etcd defragments.
-    let (path, copy) = (dir.path().join("member/snap/db"), dir.path().join("member/snap/db.tmp.123"));
+    let path = dir.path().join("member/snap/db");
+    let copy = dir.path().join("member/snap/db.tmp.123");
     fs::rename(&path, &copy).expect("moved");
     for _ in 0..2 {
         assert!(Server::try_start(dir.path(), &flags).is_err());

@@ -85,7 +85,8 @@ async fn every_clean_stop_leaves_a_database_unless_told_not_to() {
     assert!(!path.exists());
     // The export times out, which is logged but is not a failure.
     let server = Server::start(dir.path(), &["--stop-export-timeout", "1ns"]);
-    let (pid, state) = (server.pid(), state_of(&server).await);
+    let pid = server.pid();
+    let state = state_of(&server).await;
     let said = server.terminate_and_read();
     assert!(
         said.contains("there was not enough time") && said.contains("--stop-export-timeout"),

@@ -27,8 +27,8 @@ fn assert_works(mut server: Server, dir: &Path, writes: u32) {
 /// The newest segment, and the end of its records.
 fn newest_segment(dir: &Path) -> (File, u64) {
     let path = files(&dir.join("member/wal"), "wal").pop().unwrap();
-    let (mut file, mut bytes) =
-        (File::options().read(true).write(true).open(path).unwrap(), vec![0; 1 << 16]);
+    let mut file = File::options().read(true).write(true).open(path).unwrap();
+    let mut bytes = vec![0; 1 << 16];
     file.read_exact(&mut bytes).unwrap();
     (file, (bytes.iter().rposition(|byte| *byte != 0).unwrap() as u64 + 1).next_multiple_of(8))
 }
@@ -37,13 +37,17 @@ fn newest_segment(dir: &Path) -> (File, u64) {
 #[ignore = "full tier"]
 fn after_a_clean_stop_a_sole_member_loses_nothing() {
     for seed in 0..16 {
-        let (dir, mut random) = (tempfile::tempdir().unwrap(), fastrand::Rng::with_seed(seed));
+        let dir = tempfile::tempdir().unwrap();
+        let mut random = fastrand::Rng::with_seed(seed);
         let server = Server::start(dir.path(), &["--snapshot-count", ["9", "1000"][random.usize(..2)]]);
         let writes = random.u32(15..30);
-        (0..writes).for_each(|_| put(&server));
+        for _ in 0..writes {
+            put(&server);
+        }
         assert!(server.terminate().success());
         let (file, end) = newest_segment(dir.path());
-        let (at, junk) = (end - random.u64(1..1500), Vec::from_iter((0..100).map(|_| random.u8(..))));
+        let at = end - random.u64(1..1500);
+        let junk = Vec::from_iter((0..100).map(|_| random.u8(..)));
         match seed % 4 {
             0 => file.write_all_at(&junk, end),
             1 => file.write_all_at(&[0; 2048], at - at % 512),
@@ -65,14 +69,18 @@ fn after_a_clean_stop_a_sole_member_loses_nothing() {
 fn a_log_that_ends_before_the_database_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
-    (0..20).for_each(|_| put(&server));
+    for _ in 0..20 {
+        put(&server);
+    }
     // Commits the engine.
     assert_eq!(http(server.endpoint(), "POST", "/v3/maintenance/defragment", "{}").status, 200);
     server.kill();
     let (file, end) = newest_segment(dir.path());
     file.set_len(end - 1000).unwrap();
     // As in the copy of a log that was closed cleanly.
-    files(&dir.path().join("member/wal"), "tmp").iter().for_each(|file| fs::remove_file(file).unwrap());
+    for file in &files(&dir.path().join("member/wal"), "tmp") {
+        fs::remove_file(file).unwrap();
+    }
     for flags in [&[][..], &["--force-new-cluster"]] {
         let exited = Server::try_start(dir.path(), flags).err().expect("acknowledged writes may be lost");
         assert!(exited.output.contains("etcdutl snapshot restore"), "{}", exited.output);
@@ -99,7 +107,8 @@ fn corrupt_wal_tail_is_refused_with_advice_for_each_engine() {
     for (engine, advice) in
         [("bolt", "etcdutl snapshot restore"), ("memory", "memory engine has no database")]
     {
-        let (dir, flags) = (tempfile::tempdir().unwrap(), ["--backend", engine]);
+        let dir = tempfile::tempdir().unwrap();
+        let flags = ["--backend", engine];
         let server = Server::start(dir.path(), &flags);
         put(&server);
         server.kill();

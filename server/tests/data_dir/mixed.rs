@@ -26,7 +26,8 @@ pub(crate) fn launch(
     more: &[&str],
     name: &str,
 ) -> Server {
-    let (client, peer) = (format!("http://127.0.0.1:{}", ports.0), format!("http://127.0.0.1:{}", ports.1));
+    let client = format!("http://127.0.0.1:{}", ports.0);
+    let peer = format!("http://127.0.0.1:{}", ports.1);
     let cluster = format!("m={peer}");
     let flags = [
         "--name",

@@ -95,13 +95,15 @@ fn check_with_bbolt(official: &Path, dir: &Path, seen: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn etcd_and_oxetcd_alternate_after_kills_external() {
-    let (turns, seed): (u64, u64) =
-        (env_number("OXETCD_TURNS").unwrap_or(8), env_number("OXETCD_SEED").unwrap_or(1));
-    let (official, dir) = (official(), tempfile::tempdir().expect("a folder"));
+    let turns: u64 = env_number("OXETCD_TURNS").unwrap_or(8);
+    let seed: u64 = env_number("OXETCD_SEED").unwrap_or(1);
+    let official = official();
+    let dir = tempfile::tempdir().expect("a folder");
     // Before 3.5.3 etcd itself loses writes when it is killed.
     let is_fragile = ["3.5.0", "3.5.1", "3.5.2"].contains(&&*version(&official));
     let ports = (oxetcd_testkit::free_port(), oxetcd_testkit::free_port());
-    let (mut told, mut rng) = (Told::default(), Rng::with_seed(seed));
+    let mut told = Told::default();
+    let mut rng = Rng::with_seed(seed);
     for turn in 0..=turns {
         let program = (turn % 2 == 0).then_some(&*official);
         let seen =

@@ -83,7 +83,9 @@ async fn unresolved_membership_mismatch_is_reported_while_serving() {
     let (state, _) = go_data_dir(dir.path(), &[]).await;
     alter(dir.path(), &[(Table::Members, "ab", SURPLUS.as_bytes())]);
     // Neither a snapshot file nor the log's first entries are left to prove anything.
-    files(&snap(dir.path()), "snap").into_iter().for_each(|path| std::fs::remove_file(path).unwrap());
+    for path in files(&snap(dir.path()), "snap") {
+        std::fs::remove_file(path).unwrap();
+    }
     drop_first_entries(dir.path());
     let server = Server::start(dir.path(), &[]);
     assert_eq!(state_of(&server).await, state);

@@ -22,7 +22,9 @@ async fn is_installed(backend: &str) {
     let database = kill_before_install(dir.path(), index);
     fs::write(snap(dir.path()).join("db.tmp.received-1-0"), "half of a database").expect("written");
     let others = ["tmp4711-0", "db.tmp.123456789"].map(|name| snap(dir.path()).join(name));
-    others.iter().for_each(|path| fs::write(path, [0; 4096]).expect("written"));
+    for path in &others {
+        fs::write(path, [0; 4096]).expect("written");
+    }
     for _ in 0..2 {
         let server = Server::start(dir.path(), &flags);
         assert!(!others.iter().any(|path| path.exists()));

@@ -33,7 +33,9 @@ impl Site {
     fn new() -> Self {
         beside("oxetcd-cli", "etcdctl");
         let site = Site(tempfile::tempdir().unwrap());
-        ["members", "scratch"].iter().for_each(|name| fs::create_dir(site.path(name)).unwrap());
+        for name in &["members", "scratch"] {
+            fs::create_dir(site.path(name)).unwrap();
+        }
         site
     }
 
@@ -248,7 +250,9 @@ async fn both_checks_refuse_the_stopped_directories_that_a_start_refuses() {
         ("is corrupt at offset", &|| fs::write(&segment, [7; 4096]).unwrap()),
     ];
     for (cause, damage) in faults {
-        intact.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
+        for (bytes, path) in &intact {
+            fs::write(path, bytes).unwrap();
+        }
         damage();
         mark_as_etcds(&dir);
         let before = contents(&dir);

@@ -41,7 +41,8 @@ pub(crate) async fn write(channel: &Channel, name: &str) {
     let grant = LeaseGrantRequest { ttl: 5000, id: 0 };
     let lease = LeaseClient::new(channel.clone()).lease_grant(grant).await.expect("granted").into_inner().id;
     for number in 0..KEYS {
-        let (key, value) = (format!("{name}/{number}").into(), format!("value {number}").into());
+        let key = format!("{name}/{number}").into();
+        let value = format!("value {number}").into();
         let lease = if number == 7 { lease } else { 0 };
         kv.put(PutRequest { key, value, lease, ..Default::default() }).await.expect("written");
     }
@@ -101,7 +102,8 @@ fn note_snapshot(dir: &Path) -> u64 {
     let disk: Arc<dyn Disk> = Arc::new(OsDisk);
     SnapStore::new(disk.clone(), &snap(dir)).save(&snapshot).expect("written");
     let wal = Wal::open_newest(disk, &dir.join("member/wal"), WalOptions::default());
-    let (mut wal, record) = (wal.expect("a log").0, snapshot_record(&snapshot));
+    let mut wal = wal.expect("a log").0;
+    let record = snapshot_record(&snapshot);
     wal.save_snapshot(&record).and_then(|()| wal.close()).expect("written");
     record.index()
 }

@@ -36,7 +36,8 @@ fn slow() -> Txn {
 
 /// Overfills the apply queue, and runs `vital`. Returns whether a put was refused, and the result of `vital`.
 async fn overload<T>(client: &Client, vital: impl AsyncFnOnce() -> T) -> (bool, T) {
-    let (mut first, mut puts) = (client.clone(), JoinSet::new());
+    let mut first = client.clone();
+    let mut puts = JoinSet::new();
     let slow = tokio::spawn(async move { first.txn(slow()).await.map(drop) });
     for number in 0..PUTS {
         let mut client = client.clone();
@@ -65,8 +66,8 @@ async fn revoke_and_compact_pass_under_overload() -> Outcome {
     prepare(&mut client).await?;
     let began = Instant::now();
     loop {
-        let (kept, ended) =
-            (client.lease_grant(600, None).await?.id(), client.lease_grant(600, None).await?.id());
+        let kept = client.lease_grant(600, None).await?.id();
+        let ended = client.lease_grant(600, None).await?.id();
         let revision = client.get("slow", None).await?.header().ok_or("a header")?.revision();
         let vital = async || {
             let mut client = client.clone();

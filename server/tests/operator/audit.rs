@@ -154,7 +154,8 @@ async fn a_streamed_range_is_timed_by_its_pages() -> Outcome {
     let puts: Vec<_> = (0..100).map(|number| TxnOp::put(format!("k{number}"), "v", None)).collect();
     client.txn(Txn::new().and_then(puts)).await?;
     let mut kv = KvClient::new(Channel::from_shared(server.url())?.connect().await?);
-    let (mut stream, mut pages) = (kv.range_stream(RangeRequest::prefix("k")).await?.into_inner(), 0);
+    let mut stream = kv.range_stream(RangeRequest::prefix("k")).await?.into_inner();
+    let mut pages = 0;
     while stream.message().await?.is_some() {
         pages += 1;
     }

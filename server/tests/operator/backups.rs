@@ -51,7 +51,9 @@ fn streams_are_verified_in_chunks_of_any_size() {
     let snapshot = appender.finish().unwrap();
     for chunk_bytes in 1..=snapshot.len() {
         let mut verifier = Verifier::default();
-        snapshot.chunks(chunk_bytes).for_each(|chunk| verifier.update(chunk));
+        for chunk in snapshot.chunks(chunk_bytes) {
+            verifier.update(chunk);
+        }
         assert_eq!(verifier.finish(), Verdict::Valid, "{chunk_bytes}");
     }
 }

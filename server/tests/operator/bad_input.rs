@@ -93,7 +93,8 @@ async fn a_flipped_byte_in_the_log_is_refused() {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn a_log_and_an_engine_of_different_members_are_refused() {
-    let (one, other) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
+    let one = tempfile::tempdir().expect("a directory");
+    let other = tempfile::tempdir().expect("a directory");
     let server = Server::start(one.path(), &["--initial-cluster-token", "one"]);
     put(&server, "k", "v".into()).await.expect("a put");
     server.terminate();
@@ -199,7 +200,8 @@ async fn a_full_disk_stops_the_member_and_loses_nothing() {
     let mut client = KvClient::new(connect(&server).await);
     let mut acknowledged = 0;
     loop {
-        let (key, value) = (format!("k{acknowledged}").into(), vec![7; 1 << 20].into());
+        let key = format!("k{acknowledged}").into();
+        let value = vec![7; 1 << 20].into();
         if client.put(PutRequest { key, value, ..Default::default() }).await.is_err() {
             break;
         }

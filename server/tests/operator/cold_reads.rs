@@ -15,7 +15,9 @@ const KEYS: u8 = 9;
 
 fn drop_page_cache(path: &Path) {
     if path.is_dir() {
-        path.read_dir().unwrap().for_each(|entry| drop_page_cache(&entry.unwrap().path()));
+        for entry in path.read_dir().unwrap() {
+            drop_page_cache(&entry.unwrap().path());
+        }
     } else if let Ok(file) = File::open(path) {
         file.sync_data().unwrap();
         oxetcd_storage::fs::drop_page_cache(&file, 0, 0).unwrap();

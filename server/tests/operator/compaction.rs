@@ -47,7 +47,8 @@ async fn a_compaction_that_pauses_does_not_keep_a_member_from_stopping()
 #[ignore = "full tier"]
 async fn scattered_deletions_are_compacted_on_a_full_disk() -> Result<(), Box<dyn std::error::Error>> {
     for engine in crate::support::engines().into_iter().filter(|engine| ["bolt", "lmdb"].contains(engine)) {
-        let (dir, wal) = (tempfile::tempdir()?, tempfile::tempdir()?);
+        let dir = tempfile::tempdir()?;
+        let wal = tempfile::tempdir()?;
         // Too small for bolt to allocate more than its reserve in advance.
         let mount = format!(
             r#"exec unshare -rm sh -c 'mount -t tmpfs -o size=16m none "$0" && exec "$@"' {:?}"#,
@@ -91,7 +92,8 @@ async fn scattered_deletions_are_compacted_on_a_full_disk() -> Result<(), Box<dy
 async fn a_compaction_on_a_tight_disk_waits_for_the_check_after_a_restart()
 -> Result<(), Box<dyn std::error::Error>> {
     const LIMITS: &str = "small_store_bytes=100";
-    let (original, disk) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let original = tempfile::tempdir()?;
+    let disk = tempfile::tempdir()?;
     // A start uses the index cache only with more than 256 MiB free.
     let mount = format!(r#"mount -t tmpfs -o size=500m none {:?}"#, disk.path());
     if !Command::new("unshare").args(["-rm", "sh", "-c", &mount]).status()?.success() {

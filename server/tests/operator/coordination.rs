@@ -30,7 +30,8 @@ async fn lease(channel: &Channel) -> Result<i64, Status> {
 
 /// The number of keys in the wait queue `name`.
 async fn line(channel: &Channel, name: &str) -> Result<i64, Status> {
-    let (key, range_end) = (format!("{name}/").into(), format!("{name}0").into());
+    let key = format!("{name}/").into();
+    let range_end = format!("{name}0").into();
     let request = RangeRequest { key, range_end, count_only: true, ..Default::default() };
     Ok(KvClient::new(channel.clone()).range(request).await?.into_inner().count)
 }
@@ -62,7 +63,9 @@ async fn lock_passes_to_next_waiter() -> Outcome {
     let channel = connect(&server).await?;
     let mut locks = LockClient::new(channel.clone());
     let request = |lease| LockRequest { name: "gate".into(), lease };
-    let (first, second, third) = (lease(&channel).await?, lease(&channel).await?, lease(&channel).await?);
+    let first = lease(&channel).await?;
+    let second = lease(&channel).await?;
+    let third = lease(&channel).await?;
     let held = locks.lock(request(first)).await?.into_inner();
     assert_eq!(held.key, format!("gate/{first:x}").as_bytes());
     assert!(held.header.is_some_and(|header| header.revision > 0));
@@ -138,7 +141,8 @@ async fn leadership_passes_to_next_candidate() -> Outcome {
         let request = CampaignRequest { name: "chair".into(), lease, value: value.into() };
         tokio::spawn(async move { elections.campaign(request).await })
     };
-    let (first, second) = (lease(&channel).await?, lease(&channel).await?);
+    let first = lease(&channel).await?;
+    let second = lease(&channel).await?;
     let won = campaign(first, "a").await??.into_inner().leader.ok_or("a leader key")?;
     let wanted =
         LeaderKey { name: "chair".into(), key: format!("chair/{first:x}").into(), lease: first, ..won };

@@ -60,7 +60,8 @@ async fn scraped() -> Result<String, Box<dyn std::error::Error>> {
     let founder = ["--initial-advertise-peer-urls", mine, "--initial-cluster", &cluster];
     let files = tempfile::tempdir()?;
     let (cert, key) = oxetcd_tls::self_signed(files.path(), &["127.0.0.1".to_owned()], 1)?;
-    let (cert, key) = (cert.to_string_lossy(), key.to_string_lossy());
+    let cert = cert.to_string_lossy();
+    let key = key.to_string_lossy();
     let flags = ["--metrics", "extensive", "--peer-cert-file", &cert, "--peer-key-file", &key];
     let server = Server::start(dir.path(), &[&founder[..], &flags].concat());
     let mut client = Client::connect([server.url()], None).await?;
@@ -125,14 +126,16 @@ async fn queried_series_exist_and_are_documented() -> Outcome {
 /// The labels that the result of a query keeps: `None` for a scalar, else its aggregation's clause, or "all".
 /// Panics where an operator joins vectors with different labels, whose result is always empty.
 fn labels_of(query: &str) -> Option<String> {
-    let (query, mut depth) = (query.trim(), 0);
+    let query = query.trim();
+    let mut depth = 0;
     for (at, letter) in query.char_indices() {
         depth += i32::from(letter == '(') - i32::from(letter == ')');
         let mut operators = [" + ", " - ", " * ", " / ", " > ", " < ", " == "].into_iter();
         if let Some(right) =
             operators.find_map(|operator| query[at..].strip_prefix(operator)).filter(|_| depth == 0)
         {
-            let (left, right) = (labels_of(&query[..at]), labels_of(right));
+            let left = labels_of(&query[..at]);
+            let right = labels_of(right);
             assert!(
                 left.is_none() || right.is_none() || left == right,
                 "{query}: {left:?} against {right:?}"

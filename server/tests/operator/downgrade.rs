@@ -51,7 +51,8 @@ async fn downgrade_survives_restart_and_can_be_cancelled() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let mut client = Client::connect([server.url()], None).await?;
-    let (format, target) = ("wrong downgrade target version format", "invalid downgrade target version");
+    let format = "wrong downgrade target version format";
+    let target = "invalid downgrade target version";
     for (version, text) in [("one", format), ("3.7", target), ("3.5.0", target)] {
         assert_eq!(ask(&client, validate(version)).await, refused(3, text));
         assert_eq!(ask(&client, enable(version)).await, refused(3, text));

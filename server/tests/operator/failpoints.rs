@@ -34,7 +34,8 @@ async fn work(client: &mut Client, acknowledged: &mut Vec<String>) -> Result<(),
 #[tokio::test]
 #[ignore = "full tier"]
 async fn a_crash_at_any_point_keeps_what_was_acknowledged() -> Result<(), Error> {
-    let (dir, mut acknowledged) = (tempfile::tempdir()?, Vec::new());
+    let dir = tempfile::tempdir()?;
+    let mut acknowledged = Vec::new();
     let (mut server, mut control) = start(dir.path());
     let mut client = Client::connect([server.url()], None).await?;
     let of_other_tests = [

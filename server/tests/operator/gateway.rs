@@ -33,9 +33,15 @@ fn strip(value: &mut serde_json::Value) {
     match value {
         serde_json::Value::Object(fields) => {
             fields.remove("header");
-            fields.values_mut().for_each(strip);
+            for value in fields.values_mut() {
+                strip(value);
+            }
         }
-        serde_json::Value::Array(items) => items.iter_mut().for_each(strip),
+        serde_json::Value::Array(items) => {
+            for value in items.iter_mut() {
+                strip(value);
+            }
+        }
         _ => {}
     }
 }
@@ -278,7 +284,8 @@ fn a_large_response_is_sent_while_it_is_translated() {
 #[ignore = "full tier"]
 fn responses_that_are_written_in_pieces_keep_the_order_of_fields() -> Result<(), Box<dyn std::error::Error>> {
     use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
-    let (dir, pool) = (tempfile::tempdir()?, DescriptorPool::decode(oxetcd_api::DESCRIPTORS)?);
+    let dir = tempfile::tempdir()?;
+    let pool = DescriptorPool::decode(oxetcd_api::DESCRIPTORS)?;
     let server = Server::start(dir.path(), &[]);
     for key in ["YQ==", "YQ==", "Yg==", "Yw==", "ZA=="] {
         let put = format!(r#"{{"key":"{key}","value":"{}"}}"#, "dmFs".repeat(200_000));

@@ -294,7 +294,9 @@ fn refusals_are_logged_and_counted() {
         // No method.
         let malformed = |stream| frame(HEADERS, END_HEADERS | END_STREAM, stream, b"\x86\x84");
         connection.send(&(1..2000).step_by(2).flat_map(malformed).collect::<Vec<u8>>());
-        (0..1000).for_each(|_| while connection.next().0 != RST_STREAM {});
+        for _ in 0..1000 {
+            while connection.next().0 != RST_STREAM {}
+        }
         connection.send(&frame(DATA, 0, 0, b"x"));
         connection.expect(GOAWAY, 0);
         let _ = connection.0.read_to_end(&mut Vec::new());

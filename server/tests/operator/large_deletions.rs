@@ -23,7 +23,8 @@ async fn previous_values_need_the_read_permission_and_arrive_whole() -> Result<(
     admin.role_grant_permission("writer", Permission::write("k").with_prefix()).await?;
     admin.auth_enable().await?;
     let login = |name| Client::connect([server.url()], Some(ConnectOptions::new().with_user(name, "secret")));
-    let (mut root, mut writer) = (login("root").await?, login("writer").await?);
+    let mut root = login("root").await?;
+    let mut writer = login("writer").await?;
     let value = |number| vec![number as u8; 100_000];
     for is_in_txn in [false, true] {
         let mut revision = 0;

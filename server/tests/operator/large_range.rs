@@ -101,7 +101,8 @@ async fn filled(dir: &std::path::Path, keys: usize) -> (Server, KvClient<Channel
 }
 
 fn descending(target: SortTarget, limit: i64) -> RangeRequest {
-    let (sort_target, sort_order) = (target.into(), SortOrder::Descend.into());
+    let sort_target = target.into();
+    let sort_order = SortOrder::Descend.into();
     RangeRequest { sort_target, sort_order, limit, ..RangeRequest::prefix("key") }
 }
 

@@ -77,7 +77,8 @@ async fn blocked_log_output_does_not_block_server() -> Outcome {
 #[test]
 fn rotated_files_are_compressed_and_times_are_local() -> Outcome {
     let dir = tempfile::tempdir()?;
-    let (file, old) = (dir.path().join("etcd.log"), "x".repeat(1 << 20) + "\n");
+    let file = dir.path().join("etcd.log");
+    let old = "x".repeat(1 << 20) + "\n";
     std::fs::write(&file, &old)?;
     std::fs::write(dir.path().join("etcd-2001-01-01T00-00-00.000.log.gz"), "one too many")?;
     let outputs = format!("--log-outputs=stderr,{}", file.display());
@@ -120,7 +121,8 @@ fn a_stream_for_another_member_is_logged_in_etcds_words() -> Outcome {
     let added: serde_json::Value = serde_json::from_str(&added)?;
     let hex =
         |id: &serde_json::Value| id.as_str().unwrap_or_default().parse().map(|id: u64| format!("{id:x}"));
-    let (cluster, from) = (hex(&added["header"]["cluster_id"])?, hex(&added["member"]["ID"])?);
+    let cluster = hex(&added["header"]["cluster_id"])?;
+    let from = hex(&added["member"]["ID"])?;
     let headers = [
         ("X-Etcd-Cluster-ID", &*cluster),
         ("X-Server-Version", "3.7.1"),

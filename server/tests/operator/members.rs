@@ -103,7 +103,8 @@ async fn learners_are_limited_to_one_and_need_not_be_up() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier"]
 async fn join_without_member_add_is_refused() -> Outcome {
-    let (dir, joining) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let dir = tempfile::tempdir()?;
+    let joining = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let join = |cluster: &str| {
         let dir = joining.path().to_string_lossy().into_owned();

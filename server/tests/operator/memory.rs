@@ -265,7 +265,8 @@ async fn the_responses_of_writes_overdraw_the_budget_by_a_few_at_most() {
     ] {
         let (_dir, server) = start(3).await;
         KvClient::new(connect(&server).await).put(PutRequest::new("v", vec![0; MIB * 5 / 4])).await.unwrap();
-        let (clients, mut peak_bytes) = (join_all((0..100).map(|_| unread(&server, method, &message))), 0);
+        let clients = join_all((0..100).map(|_| unread(&server, method, &message)));
+        let mut peak_bytes = 0;
         let observer = until("an eviction", || {
             peak_bytes = peak_bytes.max(metric(&server, CHARGED));
             metric(&server, STALLED) > 0

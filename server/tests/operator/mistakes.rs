@@ -50,7 +50,8 @@ fn valid_config_passes_as_file_and_as_flags() {
 #[test]
 fn listeners_and_log_files_that_would_fail_a_start_fail_a_check() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let (missing, new) = (dir.path().join("missing/log"), dir.path().join("log"));
+    let missing = dir.path().join("missing/log");
+    let new = dir.path().join("log");
     let check = |flags: &str| run(&flags.split(' ').map(str::to_owned).collect::<Vec<_>>(), &[]);
     for (flags, expected) in [
         ("--listen-peer-urls=https://127.0.0.1:2380".to_owned(), "KeyFile and CertFile are not presented"),

@@ -140,7 +140,8 @@ async fn throttled_user_appears_in_log_but_not_metrics() -> Result<(), etcd_clie
 async fn idle_client_does_not_throttle_a_writer() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--memory-budget-bytes=1073741824", "--unsafe-no-fsync"]);
-    let (writer, mut prober) = (KvClient::new(connect(&server).await), KvClient::new(connect(&server).await));
+    let writer = KvClient::new(connect(&server).await);
+    let mut prober = KvClient::new(connect(&server).await);
     prober.range(RangeRequest::key("health")).await.unwrap();
     let put = async |_| writer.clone().put(PutRequest::new("k", &MEGABYTE[..100_000])).await.unwrap();
     join_all((0..200).map(put)).await;

@@ -48,7 +48,8 @@ async fn followers_ask_the_leader_about_leases() -> Result<(), etcd_client::Erro
     let dir = tempfile::tempdir().expect("a directory");
     let server = Server::start(dir.path(), &[]);
     // A keep-alive and a time-to-live request for lease 7, in protobuf.
-    let (renewal, question) = ("\x08\x07", "\x0a\x04\x08\x07\x10\x01");
+    let renewal = "\x08\x07";
+    let question = "\x0a\x04\x08\x07\x10\x01";
     let ask = |path: &str, body: &str| {
         let answer = http(server.peer(), "POST", path, body);
         (answer.status, answer.body)

@@ -82,7 +82,9 @@ async fn liveness_stays_green_beside_a_defragmentation_many_writes_and_endless_s
         assert_eq!(answer, (200, "ok\n".to_owned()));
     }
     defragmented.await??;
-    scanners.iter().for_each(tokio::task::JoinHandle::abort);
+    for task in &scanners {
+        task.abort();
+    }
     for writer in writers {
         writer.await??;
     }

@@ -19,7 +19,8 @@ pub(crate) struct Between {
 
 impl Between {
     fn start(subcommand: &str, ready: &str, flags: &[&str]) -> Between {
-        let (address, mut command) = (free_address().to_string(), Command::new(server_program()));
+        let address = free_address().to_string();
+        let mut command = Command::new(server_program());
         command.args([subcommand, "start", "--listen-addr", &address]).args(flags);
         let process = Process::spawn(command);
         process.wait_for_log(ready);
@@ -158,8 +159,8 @@ async fn a_proxy_answers_every_service() -> Outcome {
     assert_eq!(list.members()[0].client_urls(), ["127.0.0.1:23790"], "the address that is advertised");
     client.user_add("u", "p", None).await?;
     assert_eq!(client.user_list().await?.users(), ["u"]);
-    let (address, healthy) =
-        (proxy.address.clone(), (200, "{\"health\":\"true\",\"reason\":\"\"}".to_owned()));
+    let address = proxy.address.clone();
+    let healthy = (200, "{\"health\":\"true\",\"reason\":\"\"}".to_owned());
     let pages = tokio::task::spawn_blocking(move || {
         ["/health", "/proxy/health", "/metrics", "/proxy/metrics", "/nothing"]
             .map(|page| http_get(&address, page))
@@ -200,7 +201,8 @@ async fn proxy_coalesces_watchers_without_losing_events() -> Outcome {
     }
     for (number, stream) in watchers.iter_mut().enumerate() {
         let from_the_past = usize::from(number % 3 == 2);
-        let (mut revisions, mut deletes) = (Vec::new(), 0);
+        let mut revisions = Vec::new();
+        let mut deletes = 0;
         while revisions.len() < WRITES + from_the_past {
             let answer = tokio::time::timeout(PATIENCE, stream.message()).await??.ok_or("an answer")?;
             for event in answer.events() {
@@ -347,7 +349,8 @@ async fn proxy_cache_from_before_auth_enable_neither_leaks_nor_blocks() -> Outco
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--bcrypt-cost=4"]);
     let proxy = proxy(&server, &["--experimental-leasing-prefix=owners/", "--namespace=n/"]);
-    let (mut direct, mut anonymous) = (Client::connect([server.url()], None).await?, proxy.client().await?);
+    let mut direct = Client::connect([server.url()], None).await?;
+    let mut anonymous = proxy.client().await?;
     direct.user_add("root", "p", None).await?;
     direct.role_add("root").await?;
     direct.user_grant_role("root", "root").await?;

@@ -121,7 +121,8 @@ fn a_cluster_forms_grows_and_reconnects() {
     let dir = tempfile::tempdir().unwrap();
     let socket = UdpSocket::bind("127.0.0.1:53").unwrap();
     thread::spawn(move || serve_names(&socket, LATENCY));
-    let (dir, ports) = (dir.path(), [free_port(), free_port(), free_port()]);
+    let dir = dir.path();
+    let ports = [free_port(), free_port(), free_port()];
     let ready = |process| Server::ready(process).unwrap();
     let [first, second] = [0, 1].map(|number| member(dir, number, &ports[..2], "new")).map(ready);
     let add = format!(r#"{{"peerURLs":["http://m2.cluster.test:{}"]}}"#, ports[2]);
@@ -143,8 +144,8 @@ fn a_cluster_forms_grows_and_reconnects() {
 
     // A restored sole member still has the old --initial-cluster.
     first.kill();
-    let (data_dir, peer_urls) =
-        (dir.join("restored/0"), vec![format!("http://m0.cluster.test:{}", ports[0])]);
+    let data_dir = dir.join("restored/0");
+    let peer_urls = vec![format!("http://m0.cluster.test:{}", ports[0])];
     let restore = Restore {
         snapshot: dir.join("2/member/snap/db"),
         wal_dir: data_dir.join("member/wal"),

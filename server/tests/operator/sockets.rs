@@ -107,7 +107,8 @@ fn pings(endpoint: &str, at_least: usize) -> std::io::Result<usize> {
     // The connection preface, then an empty SETTINGS frame.
     socket.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0")?;
     socket.write_all(&[&PING[..], b"question"].concat())?;
-    let (mut asked, mut answers) = (0, 0);
+    let mut asked = 0;
+    let mut answers = 0;
     while answers < QUESTIONS || asked < at_least {
         let mut head = [0; 9];
         socket.read_exact(&mut head)?;
@@ -263,7 +264,8 @@ async fn idle_peer_and_metrics_connections_do_not_block_new_ones() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server =
         Server::start_after("ulimit -n 200", dir.path(), &["--listen-metrics-urls=http://127.0.0.1:0"]);
-    let (peer, metrics) = (server.peer(), server.metrics().ok_or("a metrics port")?);
+    let peer = server.peer();
+    let metrics = server.metrics().ok_or("a metrics port")?;
     let mut idle = Vec::new();
     for sent in
         ["", "GET /version HT", "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n", HALF_A_BODY].repeat(40)

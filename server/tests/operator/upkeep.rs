@@ -24,8 +24,10 @@ struct Writer {
 impl Writer {
     async fn start(url: String) -> Result<Writer, etcd_client::Error> {
         let mut client = Client::connect([url], None).await?;
-        let (is_over, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicI64::new(0)));
-        let (over, count) = (is_over.clone(), written.clone());
+        let is_over = Arc::new(AtomicBool::new(false));
+        let written = Arc::new(AtomicI64::new(0));
+        let over = is_over.clone();
+        let count = written.clone();
         let task = tokio::spawn(async move {
             let mut number = 0;
             while !over.load(Ordering::Relaxed) {

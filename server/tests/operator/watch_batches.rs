@@ -38,7 +38,8 @@ struct Watched {
 
 impl Watched {
     async fn start(budget_mib: usize) -> Watched {
-        let (dir, engine) = (tempfile::tempdir().unwrap(), Cold::default());
+        let dir = tempfile::tempdir().unwrap();
+        let engine = Cold::default();
         let (member, channel) = launch(dir.path(), &engine, budget_mib).await;
         let mut kv = KvClient::new(channel);
         for put in (0..PODS).map(pod).chain([PutRequest::new("gate", "hangs")]) {

@@ -64,7 +64,8 @@ async fn idle_streams_keep_no_buffer_of_a_large_event() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
     let proxy = proxy(&server, &[]);
-    let (mut direct, proxied) = (Client::connect([server.url()], None).await?, proxy.client().await?);
+    let mut direct = Client::connect([server.url()], None).await?;
+    let proxied = proxy.client().await?;
     direct.put("k", vec![0; VALUE_BYTES], None).await?;
     direct.put("other", "", None).await?;
     check_idle("gRPC", server.pid(), async || over_grpc(&direct).await).await?;

@@ -26,7 +26,8 @@ const FREED_BYTES: u64 = 150_000_000;
 
 /// Puts a new key, and returns whether the put was acknowledged.
 async fn put(channel: Channel, number: usize, bytes: usize) -> bool {
-    let (key, value) = (format!("k{number:06}").into(), vec![7; bytes].into());
+    let key = format!("k{number:06}").into();
+    let value = vec![7; bytes].into();
     KvClient::new(channel).put(PutRequest { key, value, ..Default::default() }).await.is_ok()
 }
 
@@ -83,7 +84,8 @@ async fn a_full_disk_loses_nothing() {
         Ok(disk) => disk,
         Err(why) => return skip(&why),
     };
-    let (data_dir, ballast) = (disk.path().join("data"), disk.path().join("ballast"));
+    let data_dir = disk.path().join("data");
+    let ballast = disk.path().join("ballast");
     let reserved = fs::File::create(&ballast).expect("made");
     rustix::fs::fallocate(reserved, rustix::fs::FallocateFlags::empty(), 0, FREED_BYTES)
         .expect("there is room");

@@ -25,7 +25,8 @@ pub(crate) struct Load {
 
 impl Load {
     pub(crate) async fn start(server: &Server, seed: u64) -> Load {
-        let (acknowledged, is_running) = (watch::Sender::new(0), watch::Sender::new(false));
+        let acknowledged = watch::Sender::new(0);
+        let is_running = watch::Sender::new(false);
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             let client = KvClient::new(connect(server).await);
@@ -37,7 +38,8 @@ impl Load {
 
     /// Lets the clients write, and waits until they have for a while.
     pub(crate) async fn resume(&self) {
-        let (goal, mut acknowledged) = (self.acknowledged() + WRITES_A_CUT, self.acknowledged.subscribe());
+        let goal = self.acknowledged() + WRITES_A_CUT;
+        let mut acknowledged = self.acknowledged.subscribe();
         self.is_running.send_replace(true);
         let reached = tokio::time::timeout(PATIENCE, acknowledged.wait_for(|revision| *revision >= goal));
         assert!(reached.await.is_ok(), "the member takes no writes");

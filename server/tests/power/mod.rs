@@ -40,9 +40,11 @@ fn number(name: &str, otherwise: u64) -> u64 {
 /// Lives of a member, one after the other, whose power is cut again and again.
 async fn nothing_is_lost(engine: &str) {
     let usual_cuts = if engine == "rocksdb" { ROCKSDB_CUTS } else { CUTS };
-    let (cuts, seed) = (number("OXETCD_CUTS", usual_cuts), number("OXETCD_SEED", 1));
+    let cuts = number("OXETCD_CUTS", usual_cuts);
+    let seed = number("OXETCD_SEED", 1);
     let flags = [&["--backend", engine][..], &FLAGS].concat();
-    let (mut done, file_systems) = (0, disk::file_systems());
+    let mut done = 0;
+    let file_systems = disk::file_systems();
     while done < cuts {
         let file_system = file_systems[(done / CUTS_A_LIFE) as usize % file_systems.len()];
         let disk = match Disk::with(file_system, BYTES) {

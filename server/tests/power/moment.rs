@@ -65,7 +65,8 @@ impl Moment {
             }),
             Moment::Rotating => {
                 let newest = || files(&data_dir.join("member/wal"), "wal").pop();
-                let (before, mut client) = (newest(), KvClient::new(channel));
+                let before = newest();
+                let mut client = KvClient::new(channel);
                 while newest() == before {
                     put(&mut client, "large".to_owned(), LARGE_BYTES, rng).await;
                 }

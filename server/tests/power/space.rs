@@ -79,15 +79,21 @@ fn bolt_takes_deletions_in_pieces_instead_of_the_last_free_space() {
     // About 8 MiB. Deleting every ninth key copies all of its pages.
     let keys: Vec<_> = (0..18_000_u32).map(|number| number.to_be_bytes().to_vec()).collect();
     let mut batch = Batch::new();
-    keys.iter().for_each(|key| _ = batch.put(Table::Key, key.clone(), vec![1; 400]));
+    for key in &keys {
+        _ = batch.put(Table::Key, key.clone(), vec![1; 400]);
+    }
     engine.commit(&batch, Durability::Synced).unwrap();
     let delete = |keys: &[Vec<u8>]| {
         let mut batch = Batch::new();
-        keys.iter().step_by(9).for_each(|key| _ = batch.delete(Table::Key, key.clone()));
+        for key in keys.iter().step_by(9) {
+            _ = batch.delete(Table::Key, key.clone());
+        }
         engine.commit(&batch, Durability::Synced)
     };
     assert!(matches!(delete(&keys), Err(Error::Full(_))));
-    keys.chunks(1800).for_each(|keys| delete(keys).unwrap());
+    for keys in keys.chunks(1800) {
+        delete(keys).unwrap();
+    }
     assert!(free_mib(&disk) >= 4, "{} MiB are left", free_mib(&disk));
 }
 
@@ -99,7 +105,9 @@ fn lmdb_compaction_leaves_the_free_space() {
     let server = Server::start(&disk.path().join("data"), &["--backend=lmdb", "--max-txn-ops=1000"]);
     let post = |path, body: &str| assert_eq!(http(server.endpoint(), "POST", path, body).status, 200);
     let puts: Vec<_> = (0..1000).map(|key| format!(r#"{{"request_put":{{"key":"{key:04}"}}}}"#)).collect();
-    (0..3).for_each(|_| post("/v3/kv/txn", &format!(r#"{{"success":[{}]}}"#, puts.join(","))));
+    for _ in 0..3 {
+        post("/v3/kv/txn", &format!(r#"{{"success":[{}]}}"#, puts.join(",")));
+    }
     leave_free(&disk, 16);
     post("/v3/kv/compaction", r#"{"revision":4,"physical":true}"#);
     assert!(free_mib(&disk) >= 12, "{} MiB are left", free_mib(&disk));

@@ -20,7 +20,8 @@ pub(crate) async fn of(
 ) {
     let found = Server::try_start(&copy.path().join("data"), flags);
     let found = found.unwrap_or_else(|refusal| panic!("{seen}: it does not start: {}", refusal.output));
-    let (found_channel, live_channel) = (connect(&found).await, connect(live).await);
+    let found_channel = connect(&found).await;
+    let live_channel = connect(live).await;
     let revision = revision(found_channel.clone()).await;
     assert!(revision >= acknowledged, "{seen}: it ends at {revision}, clients were told of {acknowledged}");
     let mut hashes = Vec::new();

@@ -32,7 +32,8 @@ impl Tree {
         if request.time() != 0 {
             self.last_time = self.last_time.max(request.time());
         }
-        let (now, path) = (self.last_time, request.path());
+        let now = self.last_time;
+        let path = request.path();
         let condition = Condition { prev_value: request.prev_value(), prev_index: request.prev_index() };
         let conditional = condition != Condition::default();
         let at = Some(request.expiration()).filter(|at| *at != 0);

@@ -25,7 +25,8 @@ impl Tree {
 
     /// The node at a clean path.
     pub(crate) fn find(&self, path: &str) -> Result<&Node, V2Error> {
-        let (mut node, mut above) = (&self.root, "/");
+        let mut node = &self.root;
+        let mut above = "/";
         for (at, name) in path::steps(path) {
             let children = node.children().ok_or_else(|| self.error(Code::NotDir, above))?;
             node = children.get(name).ok_or_else(|| self.error(Code::KeyNotFound, at))?;
@@ -131,7 +132,8 @@ impl Tree {
         now: i64,
     ) -> Result<Event, V2Error> {
         let before = self.find(path)?;
-        let (prev_node, old_expires) = (before.view(path, now), before.expires);
+        let prev_node = before.view(path, now);
+        let old_expires = before.expires;
         let old_bytes = before.bytes(path);
         self.index += 1;
         let index = self.index;

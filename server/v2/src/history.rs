@@ -31,7 +31,8 @@ impl History {
 
     /// Evicts the oldest events until `event` fits, and returns them.
     pub(crate) fn evict_for(&mut self, event: &Event) -> Vec<Arc<Event>> {
-        let (mut removed, more) = (Vec::new(), event.bytes());
+        let mut removed = Vec::new();
+        let more = event.bytes();
         while self.events.len() >= CAPACITY || self.bytes + more > limits::V2_HISTORY_BYTES {
             let Some(old) = self.events.pop_front() else { break };
             self.bytes -= old.bytes();

@@ -77,7 +77,9 @@ impl Hub {
     pub(crate) fn drop_waiting_before(&mut self, index: u64) {
         let watchers = self.by_path.values().flatten();
         let ids: Vec<_> = watchers.filter(|(_, watcher)| watcher.since < index).map(|(id, _)| *id).collect();
-        ids.into_iter().for_each(|id| self.remove(id));
+        for id in ids {
+            self.remove(id);
+        }
     }
 
     /// Notifies the watchers of a past event. The contents of a removed directory are no longer known, so the watchers of
@@ -87,7 +89,9 @@ impl Hub {
             let prefix = format!("{dir}/");
             let below: Vec<_> =
                 self.by_path.keys().filter(|path| path.starts_with(&prefix)).cloned().collect();
-            below.iter().for_each(|path| self.notify_at(event, path, true));
+            for path in &below {
+                self.notify_at(event, path, true);
+            }
         }
         self.notify(event);
     }

@@ -96,7 +96,9 @@ impl Tree {
     pub fn from_records<'a>(
         records: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
     ) -> Result<Tree, DecodeError> {
-        let (mut tree, mut nodes, mut events) = (Tree::default(), Vec::new(), Vec::new());
+        let mut tree = Tree::default();
+        let mut nodes = Vec::new();
+        let mut events = Vec::new();
         for (key, value) in records {
             match change::kind(key) {
                 Some(Kind::Head) => {
@@ -151,7 +153,8 @@ impl Tree {
         events.resize_with(CAPACITY, || None);
         let queue = GoQueue { events, size, front: 0, back: size % CAPACITY, capacity: CAPACITY };
         let event_history = GoHistory { queue, start_index, last_index };
-        let (current_index, current_version) = (self.index, 2);
+        let current_index = self.index;
+        let current_version = 2;
         let stats = self.stats;
         let hub = GoHub { event_history };
         Ok(crate::to_json(&GoStore { root, watcher_hub: hub, current_index, stats, current_version }))
@@ -185,7 +188,8 @@ impl Tree {
     fn take(&mut self, node: SavedNode) -> Result<(), DecodeError> {
         let SavedNode { path: at, created, modified, expires, value } = node;
         let mut names = path::steps(&at).map(|(_, name)| name);
-        let (first, second) = (names.next(), names.next());
+        let first = names.next();
+        let second = names.next();
         let is_namespace = second.is_none() && first.is_none_or(|name| NAMESPACES.contains(&name));
         if is_namespace || first == Some(NAMESPACES[0]) {
             return Ok(());

@@ -46,7 +46,9 @@ struct ClusterNode {
 
 /// Writes a node up to its children, leaving their object open if it is a directory.
 fn begin(out: &mut String, at: &str, node: &Node) {
-    let (created_index, modified_index, expire_time) = (node.created, node.modified, node.expires);
+    let created_index = node.created;
+    let modified_index = node.modified;
+    let expire_time = node.expires;
     let head = Head { path: at, created_index, modified_index, expire_time, value: node.value() };
     let head = crate::to_json(&head);
     out.push_str(head.strip_suffix('}').unwrap_or(&head));
@@ -57,7 +59,8 @@ fn begin(out: &mut String, at: &str, node: &Node) {
 pub(crate) fn write(root: &Node, cluster: Option<&str>) -> Result<String, DecodeError> {
     let cluster = cluster.map(serde_json::from_str::<ClusterNode>).transpose()?;
     let cluster = cluster.map(|cluster| crate::to_json(&cluster));
-    let (mut out, mut at) = (String::new(), "/".to_owned());
+    let mut out = String::new();
+    let mut at = "/".to_owned();
     begin(&mut out, &at, root);
     let mut open = vec![(root, root.each(), at.len())];
     while let Some((node, below, length)) = open.last_mut() {

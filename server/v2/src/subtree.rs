@@ -35,7 +35,8 @@ mod tests {
         let set =
             |tree: &mut Tree, path, value| tree.set(path, Some(value), Expiry::default(), 0).expect("a file");
         set(&mut tree, "/1/d/e/a", "old");
-        let (before, subtree) = (tree.get("/1/d", true, 0), tree.begin_get("/1/d").expect("it exists"));
+        let before = tree.get("/1/d", true, 0);
+        let subtree = tree.begin_get("/1/d").expect("it exists");
         set(&mut tree, "/1/d/e/a", "new");
         set(&mut tree, "/1/d/b", "new");
         assert_eq!(subtree.get(true, 0), before);

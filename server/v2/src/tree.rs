@@ -298,7 +298,8 @@ impl Tree {
         since: u64,
         sink: Box<dyn Sink>,
     ) -> Result<Watch, V2Error> {
-        let (path, start_index) = (path::clean(path), self.index);
+        let path = path::clean(path);
+        let start_index = self.index;
         let since = if since == 0 { start_index + 1 } else { since };
         let found = self.history.scan(&path, recursive, since);
         let found = found.map_err(|error| V2Error { index: start_index, ..error })?;

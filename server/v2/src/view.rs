@@ -76,7 +76,9 @@ impl NodeView {
     /// A copy without children.
     fn without_children(&self) -> NodeView {
         let NodeView { dir, expiration, ttl, modified_index, created_index, .. } = *self;
-        let (key, value, nodes) = (self.key.clone(), self.value.clone(), Vec::new());
+        let key = self.key.clone();
+        let value = self.value.clone();
+        let nodes = Vec::new();
         NodeView { key, value, dir, expiration, ttl, nodes, modified_index, created_index }
     }
 

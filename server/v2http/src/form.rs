@@ -16,7 +16,8 @@ impl Form {
         let mut form = Form::default();
         for pair in parts.iter().flat_map(|part| part.split(['&', ';'])).filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let (name, value) = (unescape_query(name)?, unescape_query(value)?);
+            let name = unescape_query(name)?;
+            let value = unescape_query(value)?;
             form.0.entry(name).or_insert(value);
         }
         Ok(form)

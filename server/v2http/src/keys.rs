@@ -65,7 +65,8 @@ async fn answered(
                 // A read barrier suffices; no log entry is needed.
                 member.v2().sync().await.map_err(to_v2)?;
             }
-            let (path, recursive) = (request.path(), request.recursive());
+            let path = request.path();
+            let recursive = request.recursive();
             let read = || member.v2().get_encoded(path, recursive, |event| event_response(event, false));
             build_charged(account.as_ref(), read, V2Response::body_bytes).await.map_err(to_v2)?
         }
@@ -78,7 +79,8 @@ async fn answered(
             (event_response(Arc::unwrap_or_clone(event), no_value), None)
         }
     };
-    let (progress, body_bytes) = (member.progress(), response.body_bytes());
+    let progress = member.progress();
+    let body_bytes = response.body_bytes();
     let response = response
         .of_cluster(member.cluster_id())
         .with("x-raft-index", progress.committed)

@@ -50,7 +50,8 @@ fn is_zero(rate: &f64) -> bool {
 
 /// This member's identity, its leader, and its append counters.
 pub(super) fn own(member: &Node) -> V2Response {
-    let (id, leader) = (member.member_id(), member.progress().leader);
+    let id = member.member_id();
+    let leader = member.progress().leader;
     let appends = &member.metrics().appends;
     let led_for = member.leader_since().map_or(Duration::ZERO, |since| since.elapsed());
     let (received, sent): (Rate, Rate) = appends.rates();

@@ -118,7 +118,8 @@ impl<S: ReadAt> Check<'_, S> {
     /// Marks the pages of the free list at `list` as visited.
     fn listed_pages(&mut self, list: u64) -> Result<()> {
         let damage = |problem| Error::Page { page: list, problem };
-        let (source, bounds) = (self.reader.source(), self.reader.bounds());
+        let source = self.reader.source();
+        let bounds = self.reader.bounds();
         let header = bounds.header(source, list)?;
         if header.kind != FREE_LIST {
             return Err(damage("not a free list"));

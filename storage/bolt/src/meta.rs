@@ -135,7 +135,8 @@ impl Meta {
 
     /// Id and bytes of the page that commits this meta: transactions use pages 0 and 1 in turn.
     pub(crate) fn signed_page(&self) -> (u64, Vec<u8>) {
-        let (id, mut page) = (self.transaction % 2, Vec::new());
+        let id = self.transaction % 2;
+        let mut page = Vec::new();
         self.encode(id, &mut page);
         page[SIGNATURE_AT..][..SIGNATURE.len()].copy_from_slice(SIGNATURE);
         (id, page)

@@ -234,7 +234,8 @@ impl Page {
         if hint == 0 || !before(self.key(hint - 1)) {
             return self.partition(before);
         }
-        let (mut low, mut step) = (hint, 1);
+        let mut low = hint;
+        let mut step = 1;
         while low + step <= self.count && before(self.key(low + step - 1)) {
             (low, step) = (low + step, step * 2);
         }

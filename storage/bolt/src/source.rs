@@ -138,7 +138,8 @@ impl LockedFile {
 
     /// Whether `path` names this file.
     pub(crate) fn is_at(&self, path: &Path) -> io::Result<bool> {
-        let (locked, named) = (self.file().metadata()?, path.metadata()?);
+        let locked = self.file().metadata()?;
+        let named = path.metadata()?;
         Ok((locked.dev(), locked.ino()) == (named.dev(), named.ino()))
     }
 

@@ -96,13 +96,17 @@ impl Node {
 
     /// Appends another node's children.
     fn append(&mut self, other: &Node) {
-        other.children().for_each(|(key, page)| self.push(key, page));
+        for (key, page) in other.children() {
+            self.push(key, page);
+        }
     }
 
     /// Splits off the children from `at` on.
     fn split_off(&mut self, at: usize) -> Node {
         let mut rest = Node::new();
-        self.children().skip(at).for_each(|(key, page)| rest.push(key, page));
+        for (key, page) in self.children().skip(at) {
+            rest.push(key, page);
+        }
         self.keys.truncate(self.begin(at));
         self.children.truncate(at);
         rest

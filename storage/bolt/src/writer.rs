@@ -186,7 +186,8 @@ fn overflow(used_bytes: usize) -> u32 {
 impl<W: Write> Pages for Emitting<W> {
     fn element(&mut self, flags: u32, key: &[u8], value: &[u8]) {
         // Both lengths are below 2^31: the builder checks them.
-        let (key_bytes, value_bytes) = (key.len() as u32, value.len() as u32);
+        let key_bytes = key.len() as u32;
+        let value_bytes = value.len() as u32;
         self.elements.push(Element { flags, key_bytes, value_bytes });
         self.data.extend_from_slice(key);
         self.data.extend_from_slice(value);

@@ -43,7 +43,8 @@ impl Filled {
         let engine = Bolt::open(dir.path().join("db")).unwrap();
         let rounds = total_bytes as usize / pattern.iter().map(|bytes| bytes + 24).sum::<usize>();
         let lengths = pattern.repeat(rounds.clamp(2, 5000));
-        let (mut batch, mut batch_bytes) = (Batch::new(), 0);
+        let mut batch = Batch::new();
+        let mut batch_bytes = 0;
         for (number, &bytes) in lengths.iter().enumerate() {
             batch.put(Table::Key, key(number), value(number, bytes));
             batch_bytes += bytes as u64;
@@ -61,7 +62,9 @@ impl Filled {
     /// Deletes as a compaction does, and checks what is left. Returns the sizes before and after, and the peak of memory.
     fn compact(self, is_deleted: impl Fn(usize) -> bool) -> (Size, Size, u64) {
         let mut batch = Batch::new();
-        (0..self.lengths.len()).filter(|n| is_deleted(*n)).for_each(|n| _ = batch.delete(Table::Key, key(n)));
+        for n in (0..self.lengths.len()).filter(|n| is_deleted(*n)) {
+            _ = batch.delete(Table::Key, key(n));
+        }
         batch.put(Table::Meta, "finished", "yes");
         let before = self.engine.size().unwrap();
         let memory_bytes = added_memory(|| {
@@ -170,12 +173,16 @@ fn only_a_compaction_is_committed_in_pieces_and_its_other_changes_are_last() {
     for (leaves, is_compaction, is_divided) in [(7, true, false), (20, true, true), (20, false, false)] {
         let Filled { dir, engine, .. } = Filled::new(&[1_000_000, 4], leaves * MIB, true);
         let mut batch = Batch::new();
-        (0..leaves as usize).for_each(|leaf| _ = batch.delete(Table::Key, key(2 * leaf + 1)));
+        for leaf in 0..leaves as usize {
+            _ = batch.delete(Table::Key, key(2 * leaf + 1));
+        }
         batch.put(Table::Key, key(1000), "new").put(Table::Alarm, "first", "").put(Table::Meta, "last", "");
-        let (old, mut new) = (Model::read(&engine), Model::read(&engine));
+        let old = Model::read(&engine);
+        let mut new = Model::read(&engine);
         new.apply(&batch);
         let pinned = engine.checkpoint().unwrap();
-        let (first, commit) = (transaction(&dir), |batch: &Batch| engine.commit(batch, Durability::Synced));
+        let first = transaction(&dir);
+        let commit = |batch: &Batch| engine.commit(batch, Durability::Synced);
         if is_compaction { commit_in_pieces(&batch, &commit) } else { commit(&batch) }.unwrap();
         assert_eq!(transaction(&dir) - first > 1, is_divided, "{leaves} leaves");
         assert!(Model::read(&engine) == new, "after the last piece");

@@ -66,7 +66,8 @@ fn every_commit_leaves_a_sound_file() {
 }
 
 fn open_with(path: &Path, key: &'static str) -> Bolt {
-    let (engine, mut batch) = (Bolt::open(path).unwrap(), Batch::new());
+    let engine = Bolt::open(path).unwrap();
+    let mut batch = Batch::new();
     batch.put(Table::Key, key, vec![7; 10_000]).put(Table::Meta, key, "");
     engine.commit(&batch, Durability::Synced).unwrap();
     engine
@@ -88,7 +89,8 @@ fn a_bind_mounted_file_survives() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let (path, volume) = (dir.path().join("db"), dir.path().join("volume"));
+    let path = dir.path().join("db");
+    let volume = dir.path().join("volume");
     drop((open_with(&volume, "first"), File::create(&path).unwrap()));
     let mounted = |command: &[&str]| {
         let mut unshare = Command::new("unshare");

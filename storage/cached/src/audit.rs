@@ -26,7 +26,8 @@ pub(crate) struct Audit {
 impl Audit {
     /// Computes the expected length. `progress` must have been read before this call.
     pub(crate) fn new(store: &dyn RecordStore, progress: Progress) -> Result<Audit, StoreError> {
-        let (mut from, mut bytes) = (Revision::new(progress.revision + 1, 0), progress.record_bytes);
+        let mut from = Revision::new(progress.revision + 1, 0);
+        let mut bytes = progress.record_bytes;
         loop {
             let page = store.list(from, i64::MAX, PAGE_RECORDS)?;
             bytes = bytes.saturating_sub(page.iter().map(|record| record.len as u64).sum());
@@ -42,7 +43,8 @@ impl Audit {
         if found_bytes >= self.bytes {
             return Ok(());
         }
-        let (began, patience) = (Instant::now(), shared.call(|store| store.recovery_time())?);
+        let began = Instant::now();
+        let patience = shared.call(|store| store.recovery_time())?;
         if !patience.is_zero() {
             tracing::warn!(
                 ?patience,

@@ -82,7 +82,9 @@ impl CachedEngine {
     pub fn roster(&self) -> (u64, Vec<(u64, Registration)>) {
         let control = self.shared.control.lock();
         let registration = |reader: &Reader| {
-            let (session, beat, is_following) = (reader.session, reader.beat, reader.is_following());
+            let session = reader.session;
+            let beat = reader.beat;
+            let is_following = reader.is_following();
             (reader.id, Registration { session, beat, is_following })
         };
         (control.heartbeats, control.readers.iter().map(registration).collect())
@@ -243,7 +245,8 @@ impl Remote for CachedEngine {
             // The first scan also builds the summaries that later scans are checked against. They are valid
             // only if the scan is complete, and no record was committed since the engine was opened.
             let mut audit = self.audit.lock().take().filter(|audit| audit.revision == newest_main);
-            let (mut found_bytes, mut usage) = (0, self.shared.local.read().usage.part());
+            let mut found_bytes = 0;
+            let mut usage = self.shared.local.read().usage.part();
             let mut census = Census::default();
             let mut history = History::default();
             let compacted = self.shared.local.read().compacted;
@@ -279,7 +282,8 @@ impl Remote for CachedEngine {
     fn prefetch(&self, keys: &[&[u8]]) -> Result<()> {
         // Budget only half the probation queue, because the last group fetched may overshoot by a whole budget.
         let budget_bytes = self.shared.local.read().cache.probation_share() / 2;
-        let (slots, mut bytes) = (self.shared.slots(keys), 0);
+        let slots = self.shared.slots(keys);
+        let mut bytes = 0;
         let _ =
             self.shared.read(slots, (Purpose::Prefetch, budget_bytes.min(GROUP_BYTES)), &mut |_, data| {
                 bytes += data.map_or(0, |data| data.weight());

@@ -142,7 +142,8 @@ impl Leader {
         }
         let Some(flush) = &self.flush else { return Ok(Outcome::Idle) };
         let next_record = self.last_inserted.map(format::successor).unwrap_or_default();
-        let (from, mut bytes) = (next_record.max(Revision::new(local.flushed.revision + 1, 0)), 0);
+        let from = next_record.max(Revision::new(local.flushed.revision + 1, 0));
+        let mut bytes = 0;
         let piece = local.recent(from).take(Limit::DatastorePieceRecords.cap(PIECE_RECORDS)).take_while(
             |(revision, data)| {
                 let fits = bytes < PIECE_BYTES;
@@ -151,7 +152,8 @@ impl Leader {
             },
         );
         let piece: Vec<_> = piece.map(|(revision, data)| (revision, data.clone())).collect();
-        let (known, fence) = (local.flushed, Fence { index: flush.index, ..self.fence });
+        let known = local.flushed;
+        let fence = Fence { index: flush.index, ..self.fence };
         drop(local);
         let records: Vec<Record> =
             piece.into_iter().map(|(revision, data)| data.into_record(revision)).collect();
@@ -184,7 +186,8 @@ impl Leader {
         self.rewind_lost_pieces()?;
         let shared = &self.shared;
         let local = shared.local.read();
-        let (known, oldest) = (local.flushed, local.removed.oldest().cloned());
+        let known = local.flushed;
+        let oldest = local.removed.oldest().cloned();
         drop(local);
         // The compaction must be flushed, or a starting member would load a state that still needs its
         // records. And every running member must have finished it, and have no older view open.

@@ -110,8 +110,10 @@ impl Local {
     /// Applies all of `batch`, or nothing.
     pub(crate) fn commit(&mut self, batch: &Batch) -> Result<()> {
         // Validate the whole batch before anything is changed.
-        let (mut tables, mut records) = (Vec::new(), Vec::with_capacity(batch.ops().len()));
-        let (mut index, mut compacted) = (self.index, self.compacted);
+        let mut tables = Vec::new();
+        let mut records = Vec::with_capacity(batch.ops().len());
+        let mut index = self.index;
+        let mut compacted = self.compacted;
         let mut last = Revision::new(self.newest_main, i64::MAX);
         for op in batch.ops() {
             match (op.table, &op.key[..], &op.value) {
@@ -134,7 +136,9 @@ impl Local {
         self.tables.commit(&tables, Durability::Buffered)?;
         // A commit that does not advance the applied index is flushed with the next log entry.
         let flushed_with = index.max(self.index + 1);
-        tables.ops().iter().for_each(|op| self.note_change(op, flushed_with));
+        for op in tables.ops() {
+            self.note_change(op, flushed_with);
+        }
         self.commits += 1;
         for (revision, data) in records {
             match data {
@@ -265,7 +269,8 @@ impl Local {
     /// The size of the small tables and the records. Records that are compacted but not yet deleted from the database
     /// count in `total_bytes`, but not in `in_use_bytes`.
     pub(crate) fn size(&self) -> Result<Size> {
-        let (tables, in_use) = (self.tables.size()?.in_use_bytes, self.usage.bytes(self.compacted));
+        let tables = self.tables.size()?.in_use_bytes;
+        let in_use = self.usage.bytes(self.compacted);
         let stored = self.flushed.record_bytes + self.unflushed_bytes as u64;
         Ok(Size { total_bytes: tables + stored.max(in_use), in_use_bytes: tables + in_use })
     }

@@ -95,7 +95,9 @@ impl MemoryStore {
     /// Lets the delayed calls of all clients take effect, the newest first.
     pub fn run_delayed(&self) {
         let delayed = std::mem::take(&mut *self.delayed.lock());
-        delayed.into_iter().rev().for_each(|call| call(&mut self.tables.lock()));
+        for call in delayed.into_iter().rev() {
+            call(&mut self.tables.lock());
+        }
     }
 
     /// Runs `work` on the tables.

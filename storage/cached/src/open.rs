@@ -24,7 +24,8 @@ use std::{
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn load(store: Arc<dyn RecordStore>, options: Options) -> Result<(Shared, Audit), Error> {
-    let (session, pause) = (Registration::new_session(fastrand::u64(..)), options.retry_interval());
+    let session = Registration::new_session(fastrand::u64(..));
+    let pause = options.retry_interval();
     if !retry(pause, || store.register(options.reader, session))? {
         return Err(Error::Restoring);
     }
@@ -54,7 +55,9 @@ pub(crate) fn retry<T>(pause: Duration, call: impl Fn() -> Result<T, StoreError>
 
 /// Builds the in-memory state from the stored tables.
 fn local(Stored { progress, state, last_deleted }: Stored, options: &Options) -> Result<Local, Error> {
-    let (mut batch, mut index, mut compaction) = (Batch::new(), 0, None);
+    let mut batch = Batch::new();
+    let mut index = 0;
+    let mut compaction = None;
     for (table, key, value) in state {
         match (table, &key[..]) {
             (Table::Meta, SCHEDULED_COMPACTION | FINISHED_COMPACTION) => {
@@ -82,6 +85,8 @@ fn local(Stored { progress, state, last_deleted }: Stored, options: &Options) ->
     tables.commit(&batch, Durability::Buffered).map_err(|error| StoreError::new(Severity::Fatal, error))?;
     let mut local = Local::new(tables, progress, options.cache_bytes);
     local.usage = Usage::resuming(compaction);
-    last_deleted.into_iter().for_each(|revision| _ = local.removed.add(revision, 0));
+    for revision in last_deleted {
+        _ = local.removed.add(revision, 0);
+    }
     Ok(local)
 }

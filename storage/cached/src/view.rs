@@ -96,7 +96,8 @@ impl View {
         let last_main = last_main.min(self.newest_main);
         let mut cursor = Cursor { next, last_main, window, with_values };
         let is_whole = next == Revision::default() && last_main == self.newest_main;
-        let (mut expected, mut found) = (self.census.filter(|_| is_whole), Census::default());
+        let mut expected = self.census.filter(|_| is_whole);
+        let mut found = Census::default();
         let mut visit = |revision: Revision, data: &Data, len| {
             found.add(revision);
             let key = revision.to_tombstone_bytes();
@@ -113,11 +114,13 @@ impl View {
     fn page(&self, cursor: &mut Cursor, visit: &mut VisitRecord<'_>) -> Result<ControlFlow<()>> {
         let local = self.shared.local.read();
         if cursor.next.main <= local.stored_main {
-            let (stored_main, generation) = (local.stored_main, local.removed.generation);
+            let stored_main = local.stored_main;
+            let generation = local.removed.generation;
             drop(local);
             return self.stored_page(cursor, stored_main, generation, visit);
         }
-        let (mut page, mut last) = (Vec::new(), None);
+        let mut page = Vec::new();
+        let mut last = None;
         let in_range =
             local.recent(cursor.next).take_while(|(revision, _)| revision.main <= cursor.last_main);
         for (revision, data) in in_range.take(PAGE_RECORDS / 4) {
@@ -141,7 +144,8 @@ impl View {
         generation: u64,
         visit: &mut VisitRecord<'_>,
     ) -> Result<ControlFlow<()>> {
-        let (shared, from) = (&self.shared, cursor.next);
+        let shared = &self.shared;
+        let from = cursor.next;
         let limit = Limit::DatastorePageRecords.cap(if cursor.with_values {
             PAGE_RECORDS
         } else {
@@ -227,7 +231,9 @@ impl Cursor {
 /// The main revision of a scan bound, which may be any byte string: its first eight bytes, padded with zeros.
 fn main_of(bound: &[u8]) -> i64 {
     let mut main = [0; 8];
-    main.iter_mut().zip(bound).for_each(|(to, from)| *to = *from);
+    for (to, from) in main.iter_mut().zip(bound) {
+        *to = *from;
+    }
     i64::try_from(u64::from_be_bytes(main)).unwrap_or(i64::MAX)
 }
 

@@ -56,7 +56,9 @@ impl Worker {
         loop {
             let mut control = shared.control.lock();
             control.is_woken = false;
-            let (term, is_closed, has_failed) = (control.leader_term, control.is_closed, control.has_failed);
+            let term = control.leader_term;
+            let is_closed = control.is_closed;
+            let has_failed = control.has_failed;
             drop(control);
             if term != self.leader.as_ref().map(Leader::term) {
                 self.leader = term.map(|term| Leader::new(shared.clone(), term));

@@ -25,7 +25,8 @@ struct Chunk {
 pub(crate) fn copy(old: &Env, txn: &ReadTxn, new: &Env, map_limit_bytes: u64) -> Result<()> {
     // The copy's commits need no sync: the file is not read before it is renamed into place.
     new.set_sync(false)?;
-    let (mut chunk, mut pace) = (Chunk::default(), SyncPace::default());
+    let mut chunk = Chunk::default();
+    let mut pace = SyncPace::default();
     for part in Part::all() {
         let mut records = old.walk(txn, part, b"")?;
         while let Some((key, value)) = records.next().map_err(|code| old.error(code))? {

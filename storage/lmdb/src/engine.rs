@@ -232,7 +232,8 @@ fn apply(txn: &mut WriteTxn<'_>, env: &Env, ops: &[Op]) -> raw::Result<()> {
     for op in ops {
         let has_appended = appends[op.table.index()] && op.value.is_some();
         env.touched_by_writer(if has_appended { op.key.len() } else { SEEK_BYTES });
-        let (dbi, appends) = (env.dbis().part(op.table.into()), &mut appends[op.table.index()]);
+        let dbi = env.dbis().part(op.table.into());
+        let appends = &mut appends[op.table.index()];
         match (long_keys::tail(&op.key), &op.value) {
             (Some(tail), value) => {
                 let head = long_keys::head(&op.key);

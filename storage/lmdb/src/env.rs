@@ -221,7 +221,9 @@ impl Env {
     ) -> Result<()> {
         let failed = |code| self.error(code);
         let mut records = self.walk(txn, table.into(), long_keys::head(from))?;
-        let (mut whole, mut scratch, page_bytes) = (Vec::new(), Scratch::default(), self.pages.page_bytes());
+        let mut whole = Vec::new();
+        let mut scratch = Scratch::default();
+        let page_bytes = self.pages.page_bytes();
         while let Some((key, value)) = records.next().map_err(failed)? {
             let flow = if long_keys::is_bucket(key) {
                 long_keys::scan(key, value, from, to, visit).map_err(failed)?

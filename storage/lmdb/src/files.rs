@@ -111,7 +111,8 @@ impl Dir {
 
     /// Durably renames a complete generation into place. It may be open.
     pub(crate) fn publish(&self, generation: u64) -> Result<PathBuf> {
-        let (from, to) = (self.temporary_path(generation), self.data_path(generation));
+        let from = self.temporary_path(generation);
+        let to = self.data_path(generation);
         folder::refuse_existing(NAME, &to)?;
         if generation > 1 {
             generations::mark_replacing(&to)?;

@@ -86,7 +86,8 @@ impl<'p> Page<'p> {
 
     /// Binary search: the first node from `first` on whose key is at least `key`, and whether it equals `key`.
     pub(crate) fn search(self, first: usize, key: &[u8]) -> Result<(usize, bool), Code> {
-        let (mut low, mut high) = (first, self.len());
+        let mut low = first;
+        let mut high = self.len();
         while low < high {
             let middle = low.midpoint(high);
             match self.key(middle)?.cmp(key) {

@@ -159,7 +159,8 @@ impl<'v> View<'v> {
     /// The record that describes a named database; `None` for one that does not exist.
     pub(crate) fn describe(&self, name: &str) -> Result<Option<&[u8]>> {
         const MAIN_DBI: ffi::MDB_dbi = 1;
-        let (mut key, mut value) = (to_val(name.as_bytes()), empty_val());
+        let mut key = to_val(name.as_bytes());
+        let mut value = empty_val();
         // SAFETY: live transaction and handle; LMDB only reads `key`. The map is held by `self`.
         unsafe {
             let code = ffi::mdb_get(self.txn.0, MAIN_DBI, &mut key, &mut value);
@@ -220,7 +221,8 @@ impl<'v> Cursor<'v> {
     }
 
     fn go(&mut self, key: &[u8], op: c_uint) -> Result<Option<Record<'v>>> {
-        let (mut key, mut value) = (to_val(key), empty_val());
+        let mut key = to_val(key);
+        let mut value = empty_val();
         // SAFETY: a live cursor; what it returns lies in the map, which the view holds for `'v`.
         unsafe {
             let code = ffi::mdb_cursor_get(self.cursor, &mut key, &mut value, op);
@@ -262,7 +264,8 @@ impl<'e> WriteTxn<'e> {
 
     /// The value of `key`; a copy, since the next write may move it.
     pub(crate) fn get(&mut self, dbi: Dbi, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        let (mut key, mut value) = (to_val(key), empty_val());
+        let mut key = to_val(key);
+        let mut value = empty_val();
         // SAFETY: live transaction and handle; the slice is copied before anything else happens.
         unsafe {
             let code = ffi::mdb_get(self.txn, dbi.0, &mut key, &mut value);
@@ -285,7 +288,8 @@ impl<'e> WriteTxn<'e> {
     }
 
     fn put_with(&mut self, dbi: Dbi, key: &[u8], value: &[u8], flags: c_uint) -> Result<()> {
-        let (mut key, mut value) = (to_val(key), to_val(value));
+        let mut key = to_val(key);
+        let mut value = to_val(value);
         // SAFETY: live transaction and handle; without RESERVE, LMDB only reads both.
         check(unsafe { ffi::mdb_put(self.txn, dbi.0, &mut key, &mut value, flags) })
     }

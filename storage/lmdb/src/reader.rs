@@ -87,7 +87,8 @@ impl Lookup<'_> {
         if key.is_empty() {
             return Ok(None);
         }
-        let (env, pages) = (self.env, self.env.pages());
+        let env = self.env;
+        let pages = self.env.pages();
         let found = lookup::find(pages, self.tree, long_keys::head(key), self.scratch);
         let Some(location) = found.map_err(|code| env.error(code))? else { return Ok(None) };
         if let Some(tail) = long_keys::tail(key) {

@@ -129,7 +129,8 @@ impl<'e> Values<'e> {
             self.dbis.note_pieces(txn)?;
             self.has_pieces = true;
         }
-        let (dbi, mut keys) = (self.dbis.part(Part::Rest), Keys::of(table, key));
+        let dbi = self.dbis.part(Part::Rest);
+        let mut keys = Keys::of(table, key);
         for (number, piece) in (0..).zip(rest.chunks(self.piece_bytes)) {
             self.appends = self.appends && txn.append(dbi, keys.piece(number), piece)?;
             if !self.appends {
@@ -143,7 +144,8 @@ impl<'e> Values<'e> {
         if !self.has_pieces || key.len() > KEY_MAX {
             return Ok(());
         }
-        let (dbi, mut keys) = (self.dbis.part(Part::Rest), Keys::of(table, key));
+        let dbi = self.dbis.part(Part::Rest);
+        let mut keys = Keys::of(table, key);
         for number in 0.. {
             if !txn.delete(dbi, keys.piece(number))? {
                 break;

@@ -38,7 +38,9 @@ struct Level {
 impl<'p> Scan<'p> {
     /// Positions at the first record at or after `from`. The caller keeps the snapshot's transaction open.
     pub(crate) fn new(pages: &'p Pages, tree: Tree, from: &[u8]) -> Result<Self, Code> {
-        let (path, run, big) = (Vec::new(), Vec::new(), Vec::new());
+        let path = Vec::new();
+        let run = Vec::new();
+        let big = Vec::new();
         let mut scan = Scan { pages, tree, path, run, run_number: 0, leaf: 0, node: 0, run_max: 1, big };
         let Some((top, branches)) = tree.top() else { return Ok(scan) };
         scan.descend(top, branches, |page| page.search_child(from))?;

@@ -80,7 +80,8 @@ fn the_length_of_an_extended_file_is_synced() {
     let trace = Trace::of(|root| {
         let engine = Lmdb::open(root, Options::default())?;
         put(&engine, Durability::Synced)?;
-        let (mut batch, keys) = (Batch::new(), (0..1000).map(|number| format!("key{number:04}")));
+        let mut batch = Batch::new();
+        let keys = (0..1000).map(|number| format!("key{number:04}"));
         for key in keys.clone() {
             batch.put(Table::Key, key, vec![1; 500]);
         }

@@ -230,7 +230,8 @@ impl Driver {
     ) -> Result<T> {
         self.warnings.clear();
         self.health = Health::Busy;
-        let (mut call, mut silence) = (pin!(call), pin!(sleep(limit)));
+        let mut call = pin!(call);
+        let mut silence = pin!(sleep(limit));
         let result = poll_fn(|context| {
             // The call queues its request for the socket, which then queues the response for the call.
             if let Poll::Ready(result) = call.as_mut().poll(context) {

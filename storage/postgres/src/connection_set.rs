@@ -98,7 +98,8 @@ pub(crate) struct ConnectionSets {
 
 impl ConnectionSets {
     pub(crate) fn add(&self) -> Arc<ConnectionSet> {
-        let (connections, mut all) = (Arc::default(), self.all.lock());
+        let connections = Arc::default();
+        let mut all = self.all.lock();
         all.retain(|connections| connections.strong_count() > 0);
         all.push(Arc::downgrade(&connections));
         connections

@@ -139,7 +139,8 @@ impl Hosts {
         }
         if state.primary.replace(server).is_some_and(|old| old != server) {
             state.generation += 1;
-            let (host, timeline) = (self.name(server.address), server.timeline);
+            let host = self.name(server.address);
+            let timeline = server.timeline;
             tracing::info!(host, timeline, "connected to another database server");
         }
         Ok((connection, state.generation))
@@ -153,14 +154,18 @@ impl Hosts {
         State { primary, is_suspect, searches, .. }: State,
     ) -> Result<(Connection, Server)> {
         let trusted = primary.filter(|_| !is_suspect).map(|primary| primary.address);
-        let (mut lookups, mut attempts) = (FuturesUnordered::new(), FuturesUnordered::new());
+        let mut lookups = FuturesUnordered::new();
+        let mut attempts = FuturesUnordered::new();
         // All names are resolved right away, because the resolver may be slow during a failover.
         for (at, host) in self.settings.hosts.iter().enumerate() {
             let addresses = host.addresses();
             lookups.push(async move { (at, addresses.await) });
         }
-        let (mut waiting, mut failures, mut writable) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut has_head_start, mut deadline) = (trusted.is_some(), Instant::now() + HEAD_START);
+        let mut waiting = Vec::new();
+        let mut failures = Vec::new();
+        let mut writable = Vec::new();
+        let mut has_head_start = trusted.is_some();
+        let mut deadline = Instant::now() + HEAD_START;
         let grace = GRACE * (1 << primary.map_or(MAX_DOUBLINGS, |_| searches.min(MAX_DOUBLINGS)));
         // Prefer the newest timeline. On a tie, keep the known primary; but if no write has succeeded since the last
         // search, rotate to the next address.
@@ -219,7 +224,8 @@ impl Hosts {
         mut newest: (Connection, Server),
         others: Vec<(Connection, Server)>,
     ) -> (Connection, Server) {
-        let (schema, timeline) = (Schema::named(&self.settings.schema), newest.1.timeline);
+        let schema = Schema::named(&self.settings.schema);
+        let timeline = newest.1.timeline;
         for (mut connection, server) in
             others.into_iter().rev().filter(|(_, other)| other.timeline < timeline)
         {

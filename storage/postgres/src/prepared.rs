@@ -66,7 +66,9 @@ mod tests {
         let insert = |name: &str| {
             Prepared::new(0, |guard| format!("INSERT INTO runs SELECT '{name}' WHERE {guard} RETURNING name"))
         };
-        let (first, misled, forgotten) = (insert("first"), insert("misled"), insert("forgotten"));
+        let first = insert("first");
+        let misled = insert("misled");
+        let forgotten = insert("forgotten");
         for statement in [&first, &first, &forgotten] {
             statement.query(&mut connection, SILENCE_TIMEOUT, &[]).await?;
         }

@@ -71,7 +71,8 @@ impl Schema {
     /// Checks a result that starts with the columns of the table `cluster`, and returns its first row.
     pub(crate) fn verify<'a>(&self, rows: &'a [Row]) -> Result<&'a Row> {
         let row = rows.first().map_or_else(|| self.only(rows), Ok)?;
-        let (format, found) = (self.get(row, 0)?, self.unsigned(row, 1)?);
+        let format = self.get(row, 0)?;
+        let found = self.unsigned(row, 1)?;
         if format != FORMAT {
             return Err(Error::Format { schema: self.quoted.clone(), found: format, supported: FORMAT });
         }

@@ -94,8 +94,9 @@ pub(crate) async fn inspect(connection: &mut Connection, name: &str) -> Result<F
         };
     }
     let table = |row| {
-        let (is_logged, is_usable, is_marker) =
-            (schema.get(row, 1)?, schema.get(row, 2)?, schema.get(row, 3)?);
+        let is_logged = schema.get(row, 1)?;
+        let is_usable = schema.get(row, 2)?;
+        let is_marker = schema.get(row, 3)?;
         Ok(Table { name: schema.get(row, 0)?, is_logged, is_usable, is_marker })
     };
     let tables = rows.iter().map(table).collect::<Result<Vec<_>>>()?;

@@ -37,7 +37,8 @@ impl Uplink {
         bytes: usize,
         call: impl FnOnce(Duration) -> F,
     ) -> Result<T> {
-        let (bytes, began) = (bytes as u64, Instant::now());
+        let bytes = bytes as u64;
+        let began = Instant::now();
         let result =
             call(SILENCE_TIMEOUT + Duration::from_secs(bytes / self.0.load(Ordering::Relaxed))).await;
         if bytes >= MIN_SAMPLE_BYTES && matches!(result, Ok(_) | Err(Error::Timeout(_))) {

@@ -123,7 +123,8 @@ impl RocksDb {
     fn encode(&self, batch: &Batch) -> Result<(WriteBatch, u64)> {
         let last: BTreeMap<_, _> =
             batch.ops().iter().map(|op| (full_key(op.table, &op.key), &op.value)).collect();
-        let (mut changes, mut live_bytes) = (WriteBatch::default(), self.live_bytes.load(Ordering::Relaxed));
+        let mut changes = WriteBatch::default();
+        let mut live_bytes = self.live_bytes.load(Ordering::Relaxed);
         let has_checkpoint = size::has_checkpoint(&self.shared);
         for (key, value) in last {
             let old = self.shared.db.get_pinned(&key).map_err(|error| self.shared.failed(error))?;
@@ -226,7 +227,8 @@ impl Engine for RocksDb {
             return Err(engine("a key must not be empty"));
         }
         let shared = &self.shared;
-        let (writer, is_synced) = (self.writer.lock(), durability == Durability::Synced);
+        let writer = self.writer.lock();
+        let is_synced = durability == Durability::Synced;
         if batch.is_empty() {
             shared.db.flush_wal(is_synced).map_err(|error| shared.failed(error))?;
         } else {

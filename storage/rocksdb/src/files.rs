@@ -37,7 +37,8 @@ impl Dir {
 
     /// The path of the database. If there is none, `make` creates it at a temporary path first.
     pub(crate) fn database(&self, make: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
-        let (path, temporary) = (self.path.join("db"), self.path.join("db.tmp"));
+        let path = self.path.join("db");
+        let temporary = self.path.join("db.tmp");
         let failed = |error: io::Error| from_io(&error, &temporary);
         if path.try_exists().map_err(|error| from_io(&error, &path))? {
             check_format(&path)?;

@@ -95,7 +95,8 @@ impl CurrentFiles {
     /// defeat the quota.
     fn of(shared: &Shared) -> Result<Self> {
         let mut levels = BTreeMap::<i32, u64>::new();
-        let (mut entries, mut unknown_bytes) = (0, 0);
+        let mut entries = 0;
+        let mut unknown_bytes = 0;
         for file in shared.db.live_files().map_err(|error| shared.failed(error))? {
             let sum = if file.num_entries == 0 {
                 &mut unknown_bytes

@@ -54,7 +54,8 @@ impl Space<'_> {
 
     /// Checks that there is space to flush `memtable_bytes`, and to compact files that hold `in_use_bytes`.
     pub(crate) fn check_defragment(&self, in_use_bytes: u64, memtable_bytes: u64) -> Result<()> {
-        let (needs, left) = (in_use_bytes.min(COMPACTION_BYTES) + memtable_bytes, self.left_on_device());
+        let needs = in_use_bytes.min(COMPACTION_BYTES) + memtable_bytes;
+        let left = self.left_on_device();
         if left < needs {
             let path = self.path.display();
             return Err(Error::Full(format!(

@@ -33,9 +33,11 @@ oxetcd_storage::engine_contract!(OnRocksDb, durable, strict, robust, bounded);
 
 /// An engine with 4 MB of repetitive records in one SST file, and that file.
 fn compacted(dir: &Path) -> (RocksDb, PathBuf) {
-    let (engine, mut batch) = (OnRocksDb.open(dir).expect("it opens"), Batch::new());
-    (0..4000_u32)
-        .for_each(|number| _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), "value".repeat(200)));
+    let engine = OnRocksDb.open(dir).expect("it opens");
+    let mut batch = Batch::new();
+    for number in 0..4000_u32 {
+        _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), "value".repeat(200));
+    }
     engine.commit(&batch, Durability::Synced).and_then(|()| engine.defragment()).expect("written");
     let files = fs::read_dir(dir.join("db")).expect("listed").flatten().map(|entry| entry.path());
     // The engine's own record has another file.
@@ -184,7 +186,8 @@ fn defragmenting_a_damaged_file_fails() {
 #[test]
 fn a_database_of_format_1_is_measured_and_upgraded() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (path, mut options) = (dir.path().join("db"), rocksdb::Options::default());
+    let path = dir.path().join("db");
+    let mut options = rocksdb::Options::default();
     options.create_if_missing(true);
     let old = rocksdb::DB::open(&options, &path).expect("created");
     old.put([Table::Key as u8, b'k'], [7; 998]).expect("written");
@@ -232,7 +235,9 @@ fn open_after_reading(files: u8, extra_files: u16) -> usize {
     drop(db);
     let member = oxetcd_storage_rocksdb::MemberOptions { extra_files, keeps_token: false };
     let engine = RocksDb::open_for_member(dir.path(), Options::default(), member).expect("it opens");
-    (0..files).for_each(|key| assert!(engine.get(Table::Key, &[key]).expect("read").is_some()));
+    for key in 0..files {
+        assert!(engine.get(Table::Key, &[key]).expect("read").is_some());
+    }
     let descriptors = fs::read_dir("/proc/self/fd").expect("listed").flatten();
     let open = descriptors.flat_map(|descriptor| fs::read_link(descriptor.path()));
     open.filter(|path| path.starts_with(dir.path()) && path.extension() == Some("sst".as_ref())).count()

@@ -147,7 +147,8 @@ impl Dir {
         let names = folder::names(&self.path)?;
         let numbers = names.iter().filter_map(|name| generations::number(name, "db.", ""));
         let path = |number| self.db_path(number);
-        let (mut leftovers, mut complete) = (Vec::new(), Vec::new());
+        let mut leftovers = Vec::new();
+        let mut complete = Vec::new();
         for number in numbers.filter(|number| !path(*number).is_file()) {
             if is_leftover(&path(number))? { leftovers.push(number) } else { complete.push(number) }
         }

@@ -134,7 +134,8 @@ impl Journal {
             .and_then(|()| File::open(self.path.with_file_name("."))?.sync_all());
         // The error is never `Error::Full`, which would tell the caller that the old journal is intact.
         finished.map_err(|error| {
-            let (temporary, path) = (temporary.display(), self.path.display());
+            let temporary = temporary.display();
+            let path = self.path.display();
             Error::Io(io::Error::other(format!("cannot durably rename {temporary} to {path}: {error}")))
         })
     }
@@ -152,7 +153,8 @@ impl Journal {
         let mut header = [0; HEADER_BYTES];
         self.file.read_exact_at(&mut header, at)?;
         let mut header = &header[..];
-        let (length, stated) = (header.get_u64_le(), header.get_u32_le());
+        let length = header.get_u64_le();
+        let stated = header.get_u32_le();
         if length > left {
             return Ok(None);
         }
@@ -169,8 +171,11 @@ impl Journal {
 
 /// Whether `start` is a plausible frame header followed by a change header. This cheap test avoids most checksums.
 fn may_begin_frame(mut start: &[u8]) -> bool {
-    let (length, _checksum, table) = (start.get_u64_le(), start.get_u32_le(), start.get_u8());
-    let (key_bytes, value_bytes) = (start.get_u32_le(), start.get_u32_le());
+    let length = start.get_u64_le();
+    let _checksum = start.get_u32_le();
+    let table = start.get_u8();
+    let key_bytes = start.get_u32_le();
+    let value_bytes = start.get_u32_le();
     let value_bytes = if value_bytes == DELETION { 0 } else { value_bytes };
     usize::from(table) < Table::ALL.len()
         && CHANGE_HEADER_BYTES as u64 + u64::from(key_bytes) + u64::from(value_bytes) <= length
@@ -201,7 +206,8 @@ fn decode(mut changes: Bytes) -> Option<Vec<Op>> {
     let mut ops = Vec::new();
     while let Ok(table) = changes.try_get_u8() {
         let table = *Table::ALL.get(usize::from(table))?;
-        let (key_bytes, value_bytes) = (changes.try_get_u32_le().ok()?, changes.try_get_u32_le().ok()?);
+        let key_bytes = changes.try_get_u32_le().ok()?;
+        let value_bytes = changes.try_get_u32_le().ok()?;
         let mut take =
             |bytes: u32| (bytes as usize <= changes.len()).then(|| changes.split_to(bytes as usize));
         let key = take(key_bytes)?;

@@ -321,7 +321,8 @@ impl Store {
 
     /// Hands all records that `view` sees to `take`, in batches of bounded size.
     pub(crate) fn each_chunk(&self, view: &View, mut take: impl FnMut(&Batch) -> Result<()>) -> Result<()> {
-        let (mut chunk, mut bytes) = (Batch::new(), 0);
+        let mut chunk = Batch::new();
+        let mut bytes = 0;
         for table in Table::ALL {
             let mut taken = Ok(());
             self.scan(view, table, b"", None, &mut |key, value| {

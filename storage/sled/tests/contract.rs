@@ -96,7 +96,8 @@ fn a_journal_that_ends_within_its_last_synced_commit_is_damaged() {
 fn after_a_clean_close_a_damaged_file_is_rebuilt() {
     for name in ["db", "journal"] {
         let dir = tempfile::tempdir().expect("a folder");
-        let (model, path) = (commit(dir.path(), 7, 100), dir.path().join("db.1").join(name));
+        let model = commit(dir.path(), 7, 100);
+        let path = dir.path().join("db.1").join(name);
         let mut bytes = fs::read(&path).expect("read");
         bytes[400] ^= 1;
         fs::write(&path, bytes).expect("written");

@@ -34,7 +34,9 @@ pub fn revisions(first: u64, records: u64) -> Batch {
 /// A batch that deletes every second of `records` revisions from `first` on, as compaction does.
 pub fn compaction(first: u64, records: u64) -> Batch {
     let mut batch = Batch::new();
-    (first..first + records).step_by(2).for_each(|revision| _ = batch.delete(Table::Key, key(revision)));
+    for revision in (first..first + records).step_by(2) {
+        _ = batch.delete(Table::Key, key(revision));
+    }
     batch
 }
 

@@ -50,7 +50,9 @@ fn check(engine: &dyn Engine) -> u64 {
     let found = Model::read(engine);
     let last = last(&found);
     let mut wanted = Model::new();
-    (1..=last).for_each(|n| wanted.apply(&numbered(n)));
+    for n in 1..=last {
+        wanted.apply(&numbered(n));
+    }
     found.assert_is(&wanted, &format!("after {last} batches"));
     last
 }
@@ -107,7 +109,9 @@ pub(super) fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Sub
             Some((batch.parse::<u64>().ok()?, rounds.parse::<usize>().ok()?))
         });
         let first = reports.next().expect("the child failed: see its output");
-        let (mut seen, mut left, began) = (entries(dir.path()), changes, Instant::now());
+        let mut seen = entries(dir.path());
+        let mut left = changes;
+        let began = Instant::now();
         let rounds = AtomicUsize::new(0);
         let (reported, _) = std::thread::scope(|scope| {
             let reader =

@@ -9,7 +9,9 @@ use std::{
 
 fn commit_something(engine: &dyn Engine) -> Model {
     let mut batch = Batch::new();
-    (0..200_u8).for_each(|n| _ = batch.put(Table::Key, vec![n], vec![n; 500]));
+    for n in 0..200_u8 {
+        _ = batch.put(Table::Key, vec![n], vec![n; 500]);
+    }
     engine.commit(&batch, Durability::Synced).expect("commit");
     Model::read(engine)
 }

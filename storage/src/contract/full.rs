@@ -175,7 +175,9 @@ fn free<S: Subject>(subject: &S, engine: &S::Engine, model: &mut Model) {
     let keys: Vec<_> = model.table(Table::Key).keys().cloned().collect();
     for keys in keys[..keys.len() / 2].chunks(200) {
         let mut batch = Batch::new();
-        keys.iter().for_each(|key| _ = batch.delete(Table::Key, key.clone()));
+        for key in keys {
+            _ = batch.delete(Table::Key, key.clone());
+        }
         batch.put(Table::Meta, "compacted", keys[0].clone());
         engine
             .commit(&batch, Durability::Synced)

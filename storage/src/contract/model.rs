@@ -345,7 +345,9 @@ pub(super) fn same<T: fmt::Debug + PartialEq>(
     found: impl IntoIterator<Item = T>,
     wanted: impl IntoIterator<Item = T>,
 ) -> Result<(), Violation> {
-    let (mut found, mut wanted, mut at) = (found.into_iter(), wanted.into_iter(), 0);
+    let mut found = found.into_iter();
+    let mut wanted = wanted.into_iter();
+    let mut at = 0;
     loop {
         match (found.next(), wanted.next()) {
             (None, None) => return Ok(()),

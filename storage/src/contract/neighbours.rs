@@ -65,7 +65,9 @@ fn fork_and_linger() {
 pub(super) fn hold_replaced_files<S: Subject>(subject: &S, dir: &Path) {
     report(STARTED);
     let engine = subject.open(dir).expect("an empty directory");
-    (0..5).for_each(|part| fill_from(&engine, part << 32));
+    for part in 0..5 {
+        fill_from(&engine, part << 32);
+    }
     let open_large = || -> Vec<_> {
         entries(dir)
             .iter()

@@ -53,7 +53,9 @@ pub(super) fn scans_keep_their_bounds<S: Subject>(subject: &S) {
 pub(super) fn lookups_answer_in_order<S: Subject>(subject: &S) {
     let (_dir, engine) = open_new(subject);
     let mut batch = Batch::new();
-    (0..100_u8).for_each(|n| _ = batch.put(Table::Key, vec![n], vec![n; usize::from(n) * 100]));
+    for n in 0..100_u8 {
+        _ = batch.put(Table::Key, vec![n], vec![n; usize::from(n) * 100]);
+    }
     engine.commit(&batch, Durability::Buffered).expect("commit");
     let wanted: [u8; 7] = [99, 0, 200, 50, 50, 1, 201];
     let keys: Vec<&[u8]> = wanted.iter().map(std::slice::from_ref).collect();
@@ -97,7 +99,9 @@ pub(super) fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
     batch.put(Table::Key, "empty value", "").put(Table::Key, "large", patterned(10 << 20));
     let lengths = [1, 254, 255, 256, 510, 511, 512, 513, 1023, 2000, 4096, 32 << 10];
     // Each is a prefix of the next, so they sort by length.
-    lengths.iter().for_each(|&len| _ = batch.put(Table::AuthUsers, vec![b'k'; len], len.to_string()));
+    for &len in &lengths {
+        _ = batch.put(Table::AuthUsers, vec![b'k'; len], len.to_string());
+    }
     engine.commit(&batch, Durability::Synced).expect("commit");
     assert_eq!(engine.get(Table::Key, b"empty value").expect("get").as_deref(), Some(&b""[..]));
     let large = engine.get(Table::Key, b"large").expect("get").expect("is there");
@@ -134,8 +138,9 @@ pub(super) fn keys_and_values_have_their_limits<S: Subject>(subject: &S) {
 pub(super) fn visitors_may_read<S: Subject>(subject: &S) {
     let (_dir, engine) = open_new(subject);
     let mut batch = Batch::new();
-    (0..50_u8)
-        .for_each(|n| _ = batch.put(Table::Key, vec![n], vec![n]).put(Table::Lease, vec![n], vec![n, n]));
+    for n in 0..50_u8 {
+        _ = batch.put(Table::Key, vec![n], vec![n]).put(Table::Lease, vec![n], vec![n, n]);
+    }
     engine.commit(&batch, Durability::Buffered).expect("commit");
     let mut visited = 0;
     let visit = &mut |key: &[u8], _: &[u8]| {

@@ -50,7 +50,9 @@ impl Damage {
         match *self {
             Damage::FlipBit { at, bit } => bytes[at] ^= 1 << bit,
             Damage::ZeroSector { at } => {
-                bytes.iter_mut().skip(at).take(SECTOR_BYTES).for_each(|byte| *byte = 0)
+                for byte in bytes.iter_mut().skip(at).take(SECTOR_BYTES) {
+                    *byte = 0;
+                }
             }
             Damage::Truncate { at } => bytes.truncate(at),
             Damage::Remove => return fs::remove_file(path).expect("remove"),
@@ -109,9 +111,11 @@ fn open_damaged<S: Subject>(subject: &S, dir: &Path, name: &Path, case: &str) {
     let before = contents(dir);
     match subject.open(dir) {
         // Reads may fail. Without checksums they may also be wrong.
-        Ok(engine) => Table::ALL.into_iter().for_each(|table| {
-            let _ = engine.scan(table, b"", None, &mut |_, _| ControlFlow::Continue(()));
-        }),
+        Ok(engine) => {
+            for table in Table::ALL {
+                let _ = engine.scan(table, b"", None, &mut |_, _| ControlFlow::Continue(()));
+            }
+        }
         Err(error) => {
             let file = name.file_name().unwrap_or_default().to_string_lossy();
             let is_named = error.to_string().contains(&*file) || !before.contains_key(name);

@@ -21,7 +21,9 @@ const FEW_FILES: &str = r#"ulimit -n 80 || exit 1; exec "$@""#;
 
 fn delete(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
     let mut batch = Batch::new();
-    numbers.for_each(|number| _ = batch.delete(Table::Key, number.to_be_bytes().to_vec()));
+    for number in numbers {
+        _ = batch.delete(Table::Key, number.to_be_bytes().to_vec());
+    }
     engine.commit(&batch, Durability::Synced).expect("commit");
 }
 
@@ -106,11 +108,14 @@ pub(super) fn work_with_few_files<S: Subject>(subject: &S, dir: &Path) {
         let engine = subject.open(dir).expect("an empty directory");
         let mut rng = fastrand::Rng::with_seed(1);
         for number in 0..200_u8 {
-            let (mut batch, mut value) = (Batch::new(), vec![0; 200_000]);
+            let mut batch = Batch::new();
+            let mut value = vec![0; 200_000];
             rng.fill(&mut value);
             engine.commit(batch.put(Table::Key, vec![number], value), Durability::Buffered).expect("commit");
         }
-        (0..3).for_each(|_| engine.defragment().expect("defragment"));
+        for _ in 0..3 {
+            engine.defragment().expect("defragment");
+        }
         is_over.store(true, Ordering::Release);
     });
     report(PASSED);
@@ -122,7 +127,8 @@ pub(super) fn a_failed_defragmentation_says_so<S: Subject>(subject: &S, child: &
 
 pub(super) fn defragment_without_space<S: Subject>(subject: &S, dir: &Path) {
     report(STARTED);
-    let (data, ballast) = (dir.join("data"), dir.join("ballast"));
+    let data = dir.join("data");
+    let ballast = dir.join("ballast");
     fs::create_dir(&data).expect("make a directory");
     let engine = subject.open(&data).expect("an empty directory");
     fill_from(&engine, 0);

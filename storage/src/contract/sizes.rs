@@ -66,7 +66,9 @@ pub(super) fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
     fill(&engine);
     let full = engine.size().expect("size");
     let mut batch = Batch::new();
-    (0..4096_u64).filter(|n| n % 8 != 0).for_each(|n| _ = batch.delete(Table::Key, n.to_be_bytes().to_vec()));
+    for n in (0..4096_u64).filter(|n| n % 8 != 0) {
+        _ = batch.delete(Table::Key, n.to_be_bytes().to_vec());
+    }
     batch.put(Table::Meta, "mark", "1");
     engine.commit(&batch, Durability::Synced).expect("commit");
     let before = Model::read(&engine);
@@ -97,10 +99,13 @@ pub(super) fn defragmenting_keeps_and_shrinks<S: Subject>(subject: &S) {
 pub(super) fn commits_beside_defragmenting_are_kept<S: Subject>(subject: &S) {
     let (dir, engine) = open_new(subject);
     fill(&engine);
-    let (mut model, is_over) = (Model::read(&engine), AtomicBool::new(false));
+    let mut model = Model::read(&engine);
+    let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let defragmenting = scope.spawn(|| {
-            (0..3).for_each(|_| engine.defragment().expect("defragment"));
+            for _ in 0..3 {
+                engine.defragment().expect("defragment");
+            }
             is_over.store(true, Ordering::Release);
         });
         let mut number = 0_u64;
@@ -138,14 +143,18 @@ pub(super) fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S)
     let (_dir, engine) = open_new(subject);
     for first in (0..4000_u64).step_by(500) {
         let mut batch = Batch::new();
-        (first..first + 500).for_each(|n| _ = batch.put(Table::Key, n.to_be_bytes().to_vec(), vec![7; 4000]));
+        for n in first..first + 500 {
+            _ = batch.put(Table::Key, n.to_be_bytes().to_vec(), vec![7; 4000]);
+        }
         engine.commit(&batch, Durability::Buffered).expect("commit");
     }
     if defragments_instantly(&engine) {
         return eprintln!("not applicable: a defragmentation is too short for a commit to wait for it");
     }
     // Counts starts and ends of defragmentations, so it is odd while one runs.
-    let (edges, is_enough, began) = (AtomicUsize::new(0), AtomicBool::new(false), Instant::now());
+    let edges = AtomicUsize::new(0);
+    let is_enough = AtomicBool::new(false);
+    let began = Instant::now();
     std::thread::scope(|scope| {
         scope.spawn(|| {
             while !is_enough.load(Ordering::Acquire) && began.elapsed() < TIMEOUT {

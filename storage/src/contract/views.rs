@@ -42,7 +42,8 @@ fn numbered(n: u64) -> Batch {
 
 /// Returns the number of the batch that a scan sees. Panics if the scan mixes batches.
 fn number_of(mut scan: impl FnMut(&mut Visit<'_>) -> Result<()>) -> u64 {
-    let (mut numbers, mut between) = (BTreeSet::new(), 0);
+    let mut numbers = BTreeSet::new();
+    let mut between = 0;
     scan(&mut |key, value| {
         match key {
             b"a" | b"z" => _ = numbers.insert(u64::from_be_bytes(value.try_into().expect("8 bytes"))),
@@ -70,9 +71,11 @@ fn small_batches_are_seen_whole<S: Subject>(subject: &S) {
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         let readers = [0, 1].map(|reader| {
-            let (engine, is_over) = (&engine, &is_over);
+            let engine = &engine;
+            let is_over = &is_over;
             scope.spawn(move || {
-                let (mut last, mut round) = (0, reader);
+                let mut last = 0;
+                let mut round = reader;
                 while !is_over.load(Ordering::Acquire) || round < 4 {
                     let table = Table::ALL[round % Table::ALL.len()];
                     let n = if round % 2 == 0 {
@@ -163,7 +166,8 @@ fn large_batches_are_seen_whole(engine: &dyn Engine) {
 }
 
 fn batch_of(records: impl IntoIterator<Item = u32>, version: u8) -> Batch {
-    let (mut batch, value) = (Batch::new(), Bytes::from(vec![version; VALUE_BYTES]));
+    let mut batch = Batch::new();
+    let value = Bytes::from(vec![version; VALUE_BYTES]);
     for record in records {
         batch.put(Table::Key, record.to_be_bytes().to_vec(), value.clone());
     }
@@ -172,7 +176,8 @@ fn batch_of(records: impl IntoIterator<Item = u32>, version: u8) -> Batch {
 
 /// Reads both ends of a batch in turn while it is committed. Once one has changed, the other must have too.
 fn commit_is_atomic(engine: &dyn Engine, version: u8) {
-    let (batch, start) = (batch_of(FIRST..=LAST, version), Barrier::new(2));
+    let batch = batch_of(FIRST..=LAST, version);
+    let start = Barrier::new(2);
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
             start.wait();

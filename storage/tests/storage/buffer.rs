@@ -81,7 +81,9 @@ fn read(buffer: &Buffer, from: &[u8], to: Option<&[u8]>, stop: usize) -> Vec<(By
 
 fn put(buffer: &Buffer, records: &[(&'static str, &'static str)]) {
     let step = buffer.begin();
-    records.iter().for_each(|(key, value)| step.put(Table::Key, *key, *value));
+    for (key, value) in records {
+        step.put(Table::Key, *key, *value);
+    }
 }
 
 fn text(records: Vec<(Bytes, Bytes)>) -> String {
@@ -170,7 +172,8 @@ proptest! {
                     prop_assert_eq!(many, wanted.into_iter().enumerate().collect::<Vec<_>>());
                 }
                 Event::Scan(from, to, stop) => {
-                    let (from, to) = (key(from), to.map(key));
+                    let from = key(from);
+let to = to.map(key);
                     let inside = |key: &Bytes| *key >= from && to.as_ref().is_none_or(|to| key < to);
                     let records = model.table(Table::Key).iter().filter(|(key, _)| inside(key)).take(stop);
                     let wanted: Vec<_> = records.map(|(key, value)| (key.clone(), value.clone())).collect();
@@ -292,7 +295,9 @@ fn a_full_engine_gets_deletions_in_pieces_only_for_a_compaction() {
             buffer.prepare_compaction().unwrap();
             assert!(engine.get(Table::Meta, b"scheduled").unwrap().is_some());
         }
-        ["a", "b"].into_iter().for_each(|key| buffer.begin().delete(Table::Key, key));
+        for key in ["a", "b"] {
+            buffer.begin().delete(Table::Key, key);
+        }
         *engine.refusals.lock().unwrap() = 1;
         assert_eq!(buffer.commit(Durability::Buffered).is_ok(), is_prepared);
     }
@@ -302,7 +307,9 @@ fn a_full_engine_gets_deletions_in_pieces_only_for_a_compaction() {
 fn pieces_are_committed_oldest_first_with_all_other_changes_in_the_last() {
     let mut batch = Batch::new();
     batch.put(Table::Meta, "M", "").delete(Table::Lease, "L");
-    ["1", "2", "3", "4", "5"].into_iter().for_each(|key| _ = batch.delete(Table::Key, key));
+    for key in ["1", "2", "3", "4", "5"] {
+        _ = batch.delete(Table::Key, key);
+    }
     batch.put(Table::Key, "K", "");
     for (room, expected) in [(8, "ML12345K "), (4, "12 3 4 5MLK "), (3, "12 3 4 ")] {
         let committed = Mutex::new(Vec::new());

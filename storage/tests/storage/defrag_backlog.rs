@@ -46,7 +46,9 @@ fn a_failed_spool_blocks_commits_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut backlog = DefragBacklog::spooled_in(dir.path().join("missing"));
     let batches = batches(10);
-    batches.iter().for_each(|batch| backlog.note(batch));
+    for batch in &batches {
+        backlog.note(batch);
+    }
     assert!(backlog.is_full());
     assert_replays(backlog, &batches);
 }

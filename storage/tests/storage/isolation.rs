@@ -44,7 +44,8 @@ impl Engine for Splitting {
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {
-        let (mut seen, mut rest) = (0, None);
+        let mut seen = 0;
+        let mut rest = None;
         self.tables.scan(table, from, to, &mut |key, value| {
             seen += 1;
             if seen <= self.limits.scan {

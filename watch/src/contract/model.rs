@@ -28,7 +28,8 @@ impl Model {
 
     /// Applies changes in one revision, and returns their events; `None` if they only delete keys that do not exist.
     pub fn write(&mut self, changes: &[Change]) -> Option<EventBatch> {
-        let (revision, mut events) = (self.revision() + 1, Vec::new());
+        let revision = self.revision() + 1;
+        let mut events = Vec::new();
         for (key, value) in changes {
             let old = self.live.remove(key);
             let mut kv = KeyValue { key: key.clone(), mod_revision: revision, ..KeyValue::default() };

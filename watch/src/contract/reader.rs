@@ -40,7 +40,8 @@ impl Expected {
     }
 
     fn receive(&mut self, model: &Model, compacted: i64, response: &WatchResponse) -> Check {
-        let (mut missing, mut last) = (self.missing(model, i64::MAX), 0);
+        let mut missing = self.missing(model, i64::MAX);
+        let mut last = 0;
         for found in &response.events {
             let event = missing.pop_front();
             let expected =
@@ -116,7 +117,8 @@ impl Reader {
     }
 
     fn receive(&mut self, model: &Model, response: &WatchResponse) -> Check {
-        let (id, revision) = (response.watch_id, response.header.unwrap_or_default().revision);
+        let id = response.watch_id;
+        let revision = response.header.unwrap_or_default().revision;
         let unknown = || Mismatch::new(format!("a reply for the unknown watcher {id}"));
         if response.created {
             let (asked, expected) = self.asked.pop_front().ok_or_else(unknown)?;

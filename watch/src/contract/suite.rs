@@ -175,8 +175,8 @@ impl Test {
             }
             Step::Compact { .. } => {}
             Step::Read { range: Range(ref key, ref end), back, span, max_revisions, max_bytes } => {
-                let (from, limit) =
-                    ((now - back).max(1), ReadLimit { revisions: max_revisions, size_bytes: max_bytes });
+                let from = (now - back).max(1);
+                let limit = ReadLimit { revisions: max_revisions, size_bytes: max_bytes };
                 self.read(&KeyRange::new(key.clone(), end.clone()), from, now.min(from + span), limit)?;
             }
             Step::Watch { stream, ref range, back, ref flags } => {

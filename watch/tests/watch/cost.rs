@@ -78,7 +78,8 @@ fn the_watchers_of_a_full_stream_catch_up_together() {
 #[test]
 fn stuck_streams_stay_within_the_limit_and_starve_no_other() {
     const LIMIT_BYTES: usize = 4 << 20;
-    let (world, value) = (World::new(), "v".repeat(20_000));
+    let world = World::new();
+    let value = "v".repeat(20_000);
     world.hub.set_memory_limit(LIMIT_BYTES);
     let stuck: Vec<Client> = (0..20).map(|_| world.client()).collect();
     for (number, client) in stuck.iter().enumerate() {
@@ -101,7 +102,8 @@ fn stuck_streams_stay_within_the_limit_and_starve_no_other() {
 
 #[test]
 fn a_shared_event_and_its_previous_value_count_once() {
-    let (world, value) = (World::new(), "v".repeat(100_000));
+    let world = World::new();
+    let value = "v".repeat(100_000);
     world.put("a", &value);
     let clients: Vec<Client> = (0..10).map(|_| world.client()).collect();
     for client in &clients {

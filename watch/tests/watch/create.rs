@@ -41,7 +41,9 @@ fn events_start_right_after_the_created_revision() {
     let queue = Arc::new(ReplyQueue::new(QueueLimit::default()));
     let stream = hub.open(queue.clone());
     stream.create_watcher(&request(("a", ""), 0));
-    (0..3).for_each(|_| hub.reset());
+    for _ in 0..3 {
+        hub.reset();
+    }
     while matches!(hub.catch_up(1), CatchUp::More) {}
     let mut replies = Vec::new();
     queue.take(usize::MAX, &mut replies);

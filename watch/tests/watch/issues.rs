@@ -231,8 +231,9 @@ fn issue_6819_watcher_can_be_canceled_in_any_state() {
     let world = World::new();
     world.put("a", "1");
     let client = world.slow_client(1);
-    let (ready, blocked, synced) =
-        (client.watch(("a", ""), 1), client.watch(("a", ""), 0), client.watch(("b", ""), 0));
+    let ready = client.watch(("a", ""), 1);
+    let blocked = client.watch(("a", ""), 0);
+    let synced = client.watch(("b", ""), 0);
     for _ in 0..4 {
         world.put("a", "v");
     }

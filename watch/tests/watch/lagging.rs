@@ -52,7 +52,8 @@ fn a_chunk_is_bounded_in_bytes_and_splits_no_transaction() {
 #[test]
 fn full_sink_delays_events_but_loses_none() {
     let world = World::new();
-    let (slow, quick) = (world.slow_client(2), world.client());
+    let slow = world.slow_client(2);
+    let quick = world.client();
     slow.watch(("a", ""), 0);
     quick.watch(("a", ""), 0);
     put_many(&world, "a", 10);
@@ -219,7 +220,8 @@ fn writes_during_a_read_are_neither_lost_nor_doubled() {
     world.put("a", "1");
     let client = world.client();
     client.watch(("a", ""), 1);
-    let (hub, store) = (world.hub.clone(), world.store.clone());
+    let hub = world.hub.clone();
+    let store = world.store.clone();
     let act = move || hub.publish([store.put("a", "2")]);
     *world.store.during_read.lock().unwrap() = Some(Box::new(act));
     world.settle();
@@ -231,7 +233,8 @@ fn writes_during_a_read_are_neither_lost_nor_doubled() {
 fn far_behind_watcher_does_not_delay_nearly_synced_one() {
     let world = World::new();
     put_many(&world, "a", 20_000);
-    let (old, near) = (world.client(), world.client());
+    let old = world.client();
+    let near = world.client();
     old.watch(("a", "z"), 1);
     near.watch(("a", "z"), 20_000);
     assert_eq!(world.hub.catch_up(2), CatchUp::More);

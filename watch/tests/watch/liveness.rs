@@ -78,7 +78,9 @@ fn check_liveness(limit: QueueLimit, busy_keys: &[&'static str]) -> Result<(), F
             round_beside_put(&world, key, "v".to_owned());
             written_keys.push(*key);
             is_synced = world.hub.stats().slow_watchers == 0;
-            clients.iter().zip(&mut received).for_each(|(client, revisions)| read_into(client, revisions));
+            for (client, revisions) in clients.iter().zip(&mut received) {
+                read_into(client, revisions);
+            }
             if is_synced {
                 break;
             }

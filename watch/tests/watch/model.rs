@@ -54,7 +54,9 @@ impl History for Broken {
         if self.1 == Fault::LittleEndianRevisions {
             events.sort_by_key(|event| event.revision.main.to_le_bytes());
         }
-        events.into_iter().for_each(visit);
+        for event in events {
+            visit(event);
+        }
         match (self.1, read) {
             (Fault::SkipsARevision, Ok(next)) => Ok(next.min(to_rev) + 1),
             (Fault::HidesCompaction, Err(_)) => Ok(to_rev + 1),
@@ -76,7 +78,11 @@ impl Subject for Broken {
             match self.1 {
                 Fault::KeysEndAtZero => key.truncate(key.iter().take_while(|byte| **byte != 0).count()),
                 Fault::EmptyValueDeletes => value = value.filter(|value| !value.is_empty()),
-                Fault::CutsValues => value.iter_mut().for_each(|value| value.truncate(1 << 16)),
+                Fault::CutsValues => {
+                    if let Some(value) = &mut value {
+                        value.truncate(1 << 16);
+                    }
+                }
                 _ => {}
             }
             (key, value)
@@ -114,7 +120,9 @@ fn suite_catches_broken_histories() {
 
 #[test]
 fn a_compaction_frees_superseded_values() {
-    let (history, old, deleted) = (MemoryHistory::new(), Bytes::from(vec![1]), Bytes::from(vec![2]));
+    let history = MemoryHistory::new();
+    let old = Bytes::from(vec![1]);
+    let deleted = Bytes::from(vec![2]);
     let records =
         [history.put("a", old), history.put(deleted.clone(), "")].map(|mut batch| batch.events.remove(0).kv);
     history.put("a", "new");

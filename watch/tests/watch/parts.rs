@@ -8,7 +8,8 @@ use std::sync::atomic::Ordering;
 
 /// A new watcher of all keys since revision `from`, and its first reply with events.
 fn first_reply(world: &World, from: i64, fragment: bool) -> (Client, WatchReply) {
-    let (client, mut replies) = (world.client(), Vec::new());
+    let client = world.client();
+    let mut replies = Vec::new();
     client.create(&WatchCreateRequest { prev_kv: true, fragment, ..request(("a", "z"), from) });
     world.settle();
     client.queue.take(1, &mut replies);
@@ -17,9 +18,11 @@ fn first_reply(world: &World, from: i64, fragment: bool) -> (Client, WatchReply)
 
 /// The number of previous values in each part of `reply`, and whether its last message is a fragment.
 fn read_parts(world: &World, reply: WatchReply) -> Vec<(usize, bool)> {
-    let (mut parts, mut found) = (reply.into_parts(), Vec::new());
+    let mut parts = reply.into_parts();
+    let mut found = Vec::new();
     while let Some(part) = parts.read_next(&*world.store).unwrap() {
-        let (mut count, mut is_fragment) = (0, false);
+        let mut count = 0;
+        let mut is_fragment = false;
         for frame in part.into_frames(Header::default(), usize::MAX) {
             let mut bytes = Vec::new();
             frame.encode(&mut bytes);
@@ -34,7 +37,8 @@ fn read_parts(world: &World, reply: WatchReply) -> Vec<(usize, bool)> {
 
 #[test]
 fn parts_end_between_revisions_unless_one_is_large_and_may_be_fragmented() {
-    let (world, large) = (World::new(), "v".repeat(600_000));
+    let world = World::new();
+    let large = "v".repeat(600_000);
     for (keys, value) in [(["a", "b", "c"], "v"), (["d", "e", "f"], &large), (["g", "h", "i"], &large)] {
         world.txn(&keys.map(|key| Op::Put(key, value)));
     }

@@ -83,13 +83,17 @@ proptest! {
         world.settle();
         run(&world, &client, &after);
         let mut watcher = GoWatcher { request };
-        client.read().iter().for_each(|response| watcher.receive(response));
+        for response in &client.read() {
+watcher.receive(response);
+}
 
         let verdict = verdict(&client);
         client.stream.prepare_resumption();
         let parting = client.read();
         prop_assert!(progress_notify || parting.is_empty());
-        parting.iter().for_each(|response| watcher.receive(response));
+        for response in &parting {
+watcher.receive(response);
+}
 
         let resumed = world.client();
         resumed.stream.create_watcher(&watcher.request);

@@ -120,7 +120,8 @@ fn a_watcher_that_is_behind_can_be_canceled() {
 fn dropping_a_stream_removes_its_watchers() {
     let world = World::new();
     world.put("a", "1");
-    let (client, other) = (world.client(), world.client());
+    let client = world.client();
+    let other = world.client();
     for number in 0..200 {
         client.watch(("a", ""), number % 3);
     }
@@ -231,7 +232,8 @@ fn fragments_are_as_big_as_the_limit_allows() {
         let responses = client.read();
         assert_eq!(responses.iter().map(|response| response.events.len()).sum::<usize>(), 5);
         for pair in responses.windows(2) {
-            let (mut first, second) = (pair[0].clone(), &pair[1]);
+            let mut first = pair[0].clone();
+            let second = &pair[1];
             assert!(first.fragment && first.watch_id == id);
             assert!(first.encoded_len() < limit_bytes || first.events.len() == 1);
             first.events.push(second.events[0].clone());

@@ -32,11 +32,13 @@ fn corpus(target: &str, prefix: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 fn fuzz(target: &str, run: Run, count: u64) {
-    let (seed, count) = (setting("OXETCD_FUZZ_SEED"), count * setting("OXETCD_FUZZ_TIMES"));
+    let seed = setting("OXETCD_FUZZ_SEED");
+    let count = count * setting("OXETCD_FUZZ_TIMES");
     let seeds: Vec<_> = corpus(target, "").into_iter().map(|(_, bytes)| bytes).collect();
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("fuzz-{target}-{seed}"));
     let saved = fs::File::create(&path).expect("the directory is writable");
-    let (mut mutator, mut accepted) = (Mutator(fastrand::Rng::with_seed(seed)), 0);
+    let mut mutator = Mutator(fastrand::Rng::with_seed(seed));
+    let mut accepted = 0;
     for input in seeds.iter().cloned().chain((0..count).map(|_| mutator.mutation(&seeds))) {
         saved
             .write_all_at(&input, 0)

@@ -158,8 +158,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         test.args(arguments);
         test
     });
-    let (mut background, mut foreground): (Vec<_>, Vec<_>) =
-        (BACKGROUND.map(lane).into(), FOREGROUND.map(lane).into());
+    let mut background: Vec<_> = BACKGROUND.map(lane).into();
+    let mut foreground: Vec<_> = FOREGROUND.map(lane).into();
     if options.serial {
         foreground = vec![[background, foreground].into_iter().flatten().flatten().collect()];
         background = Vec::new();

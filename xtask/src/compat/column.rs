@@ -60,8 +60,8 @@ impl Column {
             _ => bail!("a pair is oo, ou, uo or uu, not {pair:?}"),
         };
         let Some((ctl, server)) = pair.split_at_checked(1) else { bail!("an empty pair") };
-        let ((ctl_maker, ctl_dir, ctl_word), (server_maker, server_dir, server_word)) =
-            (maker(ctl)?, maker(server)?);
+        let (ctl_maker, ctl_dir, ctl_word) = maker(ctl)?;
+        let (server_maker, server_dir, server_word) = maker(server)?;
         Ok(Column {
             name: format!("{ctl_word} etcdctl, {server_word} server"),
             ctl: ctl_dir.join("etcdctl"),

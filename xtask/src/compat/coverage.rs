@@ -31,7 +31,8 @@ impl Table {
     }
 
     fn parse(text: &str) -> Table {
-        let (mut table, mut heading) = (BTreeMap::new(), String::new());
+        let mut table = BTreeMap::new();
+        let mut heading = String::new();
         for line in text.lines() {
             if let Some(name) = line.strip_prefix('#') {
                 name.trim_start_matches(['#', ' ']).clone_into(&mut heading);

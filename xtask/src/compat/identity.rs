@@ -28,7 +28,9 @@ pub(crate) fn token(peer_url: &str) -> String {
 /// The first eight bytes of the hash of all parts.
 fn first_word(parts: &[&[u8]]) -> u64 {
     let mut hash = Sha1::new();
-    parts.iter().for_each(|part| hash.update(part));
+    for part in parts {
+        hash.update(part);
+    }
     hash.finalize().iter().take(8).fold(0, |word, byte| word << 8 | u64::from(*byte))
 }
 

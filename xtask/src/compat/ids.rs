@@ -36,7 +36,8 @@ impl Ids {
     pub(crate) fn in_text(&mut self, text: &str, hex: bool) -> String {
         let known = &mut self.known;
         let named = self.token.replace_all(text, |found: &Captures<'_>| {
-            let (label, digits) = (found.name("label").map_or("", |label| label.as_str()), &found["digits"]);
+            let label = found.name("label").map_or("", |label| label.as_str());
+            let digits = &found["digits"];
             // Sixteen digits without a letter can be either; behind a label they are decimal unless asked otherwise.
             let decimal = digits.len() > 16 || (!label.is_empty() && !hex);
             let value = digits.parse().ok().filter(|_| decimal).or(u64::from_str_radix(digits, 16).ok());
@@ -48,9 +49,11 @@ impl Ids {
     /// Formats the fields of an encoded message, replacing ids by names. Known ids are also replaced inside
     /// byte fields.
     pub(crate) fn in_message(&mut self, bytes: &[u8]) -> String {
-        let (mut text, mut rest) = (String::new(), bytes);
+        let mut text = String::new();
+        let mut rest = bytes;
         while let Some((tag, after)) = varint(rest) {
-            let (number, kind) = (tag >> 3, tag & 7);
+            let number = tag >> 3;
+            let kind = tag & 7;
             let Some((value, after)) = varint(after) else { break };
             rest = match kind {
                 0 if value >= SMALLEST_ID => {

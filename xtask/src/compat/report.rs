@@ -66,7 +66,9 @@ pub(crate) fn compare(
     if show {
         for (step, record) in script.steps.iter().zip(&expected) {
             println!("{}:{}: {}", script.name, step.line, step.text);
-            record.iter().for_each(|record| print!("{}", indented(record)));
+            if let Some(record) = record {
+                print!("{}", indented(record));
+            }
         }
     }
     for (column, got) in pairs {
@@ -113,7 +115,8 @@ fn difference(expected: &Record, got: &Record) -> String {
             continue;
         }
         out.push_str(&format!("    {name}:\n"));
-        let (expected, got): (Vec<&str>, Vec<&str>) = (expected.lines().collect(), got.lines().collect());
+        let expected: Vec<&str> = expected.lines().collect();
+        let got: Vec<&str> = got.lines().collect();
         let same_start = expected.iter().zip(&got).take_while(|(a, b)| a == b).count();
         let shorter = expected.len().min(got.len()) - same_start;
         let same_end =
@@ -131,7 +134,9 @@ fn difference(expected: &Record, got: &Record) -> String {
 fn indented(record: &Record) -> String {
     let mut out = format!("    [{}]\n", record.status);
     for (mark, text) in [("", &record.stdout), ("! ", &record.stderr)] {
-        text.lines().for_each(|line| out.push_str(&format!("    {mark}{line}\n")));
+        for line in text.lines() {
+            out.push_str(&format!("    {mark}{line}\n"));
+        }
     }
     out
 }

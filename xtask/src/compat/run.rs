@@ -76,7 +76,8 @@ pub(crate) fn run(script: &Script, column: &Column, files: &Files) -> Result<Rec
     // Without a server, the addresses are placeholders on which nothing listens.
     let (client, peer) = server.as_ref().map(|at| (at.client.to_string(), at.peer.to_string())).unzip();
     let client = client.unwrap_or_else(|| "127.0.0.1:1".to_owned());
-    let (dir, data_dir) = (scratch.path().to_string_lossy(), data.path().to_string_lossy());
+    let dir = scratch.path().to_string_lossy();
+    let data_dir = data.path().to_string_lossy();
     let normaliser =
         Normaliser::new(&client, &peer.unwrap_or_default(), &[(&dir, "<dir>"), (&data_dir, "<files>")]);
     let mut runner = Runner {
@@ -155,7 +156,8 @@ impl Runner<'_> {
     fn start(&mut self, call: &Call) -> Result<Job> {
         self.calls += 1;
         let file = |kind: &str| self.dir.join(format!(".{kind}-{}", self.calls));
-        let (stdout, stderr) = (file("stdout"), file("stderr"));
+        let stdout = file("stdout");
+        let stderr = file("stderr");
         let program = match call.tool {
             Tool::Ctl => self.column.ctl.as_path(),
             Tool::Utl => self.column.utl.as_path(),
@@ -196,7 +198,8 @@ impl Runner<'_> {
     }
 
     fn record(&mut self, job: &Job, status: Option<ExitStatus>) -> Result<(Record, String)> {
-        let (stdout, stderr) = (fs::read(&job.stdout)?, fs::read(&job.stderr)?);
+        let stdout = fs::read(&job.stdout)?;
+        let stderr = fs::read(&job.stderr)?;
         let succeeded = status.is_some_and(|status| status.success());
         let status = match status {
             None => format!("killed after {LIMIT:?}"),

@@ -96,7 +96,8 @@ impl Reason {
     /// `SIDE WORDS`; words that begin with `by VERSION:` name the release that does the same.
     fn parse(text: &str) -> Result<Reason> {
         let (side, why) = text.split_once(' ').context("missing reason text")?;
-        let (ctl, server) = (side != "server", side != "ctl");
+        let ctl = side != "server";
+        let server = side != "ctl";
         ensure!(["ctl", "server", "any"].contains(&side), "a reason must apply to ctl, server or any");
         let by = why.strip_prefix("by ").and_then(|rest| rest.split(':').next());
         let by = by.map(Version::parse).transpose()?;
@@ -177,7 +178,8 @@ impl Script {
             }
             "." | "printed" => {
                 let (job, lines) = rest.split_once(' ').context("expected a job and a number of lines")?;
-                let (job, lines) = (job.to_owned(), lines.trim().parse()?);
+                let job = job.to_owned();
+                let lines = lines.trim().parse()?;
                 if mark == "." { Action::Stop { job, lines } } else { Action::Printed { job, lines } }
             }
             "watchers" => Action::Watchers { count: rest.trim().parse()? },

@@ -49,7 +49,9 @@ const UNSTEADY: &str = "^process_|^os_|_bucket|seconds_sum|slow|pending|inflight
 /// Compares the servers in two directories.
 pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
     check_marks(official)?;
-    let (official, ours, dir) = (official.join("etcd"), ours.join("etcd"), tempfile::tempdir()?);
+    let official = official.join("etcd");
+    let ours = ours.join("etcd");
+    let dir = tempfile::tempdir()?;
     // Our metrics must change because of the workload, not of a timer that fires during it on a slow machine.
     let no_timer = ["--backend-batch-interval=1h"];
     let start = |program, name, flags: &[&str]| {
@@ -156,7 +158,8 @@ fn watch(server: &Member) -> Result<Streamed> {
 
 fn metrics(servers: &[Member; 2]) -> Result<Vec<String>> {
     let scrape = || anyhow::Ok([Scrape::of(servers[0].client)?, Scrape::of(servers[1].client)?]);
-    let (before, mut watches) = (scrape()?, Vec::new());
+    let before = scrape()?;
+    let mut watches = Vec::new();
     for server in servers {
         watches.push(watch(server)?);
         for (path, body) in WORK {
@@ -181,7 +184,8 @@ fn movements(before: &[Scrape; 2], after: &[Scrape; 2]) -> Result<Vec<String>> {
     let (_, absent) = page.split_once("## Not here").context("docs/metrics.md lists no absent metrics")?;
     let absent: Vec<_> =
         absent.lines().filter_map(|row| row.strip_prefix("| `")?.split(['`', '*']).next()).collect();
-    let (exact, unsteady) = (Regex::new(EXACT)?, Regex::new(UNSTEADY)?);
+    let exact = Regex::new(EXACT)?;
+    let unsteady = Regex::new(UNSTEADY)?;
     let name = |series: &str| series.split('{').next().unwrap_or_default().to_owned();
     let ours: BTreeSet<_> = after[1].series().map(name).collect();
     let mut differences = BTreeSet::new();

@@ -127,7 +127,10 @@ fn normalise_keys_only(request: &DynamicMessage, response: &mut DynamicMessage) 
         "RangeResponse" if request.has_field_by_name("keys_only") && response.has_field_by_name("kvs") => {
             let kvs =
                 response.get_field_by_name_mut("kvs").and_then(Value::as_list_mut).into_iter().flatten();
-            return kvs.filter_map(Value::as_message_mut).for_each(|kv| kv.clear_field_by_name("lease"));
+            for kv in kvs.filter_map(Value::as_message_mut) {
+                kv.clear_field_by_name("lease");
+            }
+            return;
         }
         "TxnResponse" if response.has_field_by_name("succeeded") => ("success", "responses"),
         "TxnResponse" => ("failure", "responses"),

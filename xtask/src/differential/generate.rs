@@ -238,7 +238,9 @@ fn drop_backward_ends(message: &mut DynamicMessage) {
         match value {
             Value::Message(inner) => drop_backward_ends(inner),
             Value::List(list) => {
-                list.iter_mut().filter_map(Value::as_message_mut).for_each(drop_backward_ends)
+                for message in list.iter_mut().filter_map(Value::as_message_mut) {
+                    drop_backward_ends(message);
+                }
             }
             _ => {}
         }
@@ -258,7 +260,11 @@ fn resolve_value(value: &mut Value, revision: i64) {
             *number = (revision + 2 - (*number - RELATIVE)).max(1);
         }
         Value::Message(inner) => resolve(inner, revision),
-        Value::List(list) => list.iter_mut().for_each(|value| resolve_value(value, revision)),
+        Value::List(list) => {
+            for value in list.iter_mut() {
+                resolve_value(value, revision);
+            }
+        }
         _ => {}
     }
 }

@@ -92,7 +92,9 @@ async fn compare(options: &Options, programs: Programs<'_>) -> Result<()> {
     let end = Instant::now() + Duration::from_secs_f64(options.minutes * 60.0);
     let first = options.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
     println!("first seed: {first}");
-    let (mut seed, mut taken, mut failed) = (first, 0, Vec::new());
+    let mut seed = first;
+    let mut taken = 0;
+    let mut failed = Vec::new();
     while Instant::now() < end && options.sequences.is_none_or(|most| seed - first < most) {
         let steps = Generator::new(seed).steps(options.steps)?;
         let pair = Pair::start(programs).await?;

@@ -36,7 +36,8 @@ pub(super) struct Layout<'a> {
 }
 
 pub(super) fn install(programs: &Programs, tree: &Tree, layout: &Layout<'_>) -> Result<()> {
-    let (Layout { prefix, etc, local }, packaging) = (*layout, paths::root().join("packaging"));
+    let Layout { prefix, etc, local } = *layout;
+    let packaging = paths::root().join("packaging");
     for name in NAMES {
         programs.install(name, tree, &format!("{prefix}/bin/{name}"))?;
         tree.write(

@@ -28,7 +28,8 @@ const SYSTEM_NOTICES: [&str; 5] = [
 ];
 
 pub(super) fn make(programs: &Programs, out: &Path) -> Result<PathBuf> {
-    let (root, archive) = (file_system(programs)?, Tree::new()?);
+    let root = file_system(programs)?;
+    let archive = Tree::new()?;
     let layer = archive.place("layer.tar")?;
     output_of(root.tar("-cf", &layer, 0).args(["--exclude", DATA, "."]))?;
     output_of(root.tar("-rf", &layer, USER).arg(format!("./{DATA}")))?;

@@ -81,7 +81,8 @@ fn name(programs: &Programs) -> String {
 }
 
 fn tarball(programs: &Programs, out: &Path) -> Result<PathBuf> {
-    let (tree, name) = (Tree::new()?, name(programs));
+    let tree = Tree::new()?;
+    let name = name(programs);
     let layout = contents::Layout { prefix: &name, etc: &format!("{name}/etc"), local: true };
     contents::install(programs, &tree, &layout)?;
     let file = out.join(format!("{name}.tar.gz"));

@@ -139,7 +139,8 @@ impl Client {
         while relay.moved_bytes() < pause.after_bytes && !is_done.get() {
             sleep(Duration::from_millis(5)).await;
         }
-        let (now, length) = (Instant::now(), Duration::from_secs(pause.seconds));
+        let now = Instant::now();
+        let length = Duration::from_secs(pause.seconds);
         self.pause.set(Some((now, length)));
         let stopped_until = if pause.is_reader { &caller.stopped_until } else { &relay.stopped_until };
         stopped_until.get_or_init(|| now + length);
@@ -161,7 +162,8 @@ impl Client {
 /// Returns an error once the link has made no progress for `STALL_TIMEOUT` plus the planned pause.
 async fn stall(plan: &Plan, relay: &Relay) -> Status {
     let limit = STALL_TIMEOUT + Duration::from_secs(plan.pause.map_or(0, |pause| pause.seconds));
-    let (mut moved_bytes, mut moved_at) = (0, Instant::now());
+    let mut moved_bytes = 0;
+    let mut moved_at = Instant::now();
     while moved_at.elapsed() < limit {
         sleep(TICK).await;
         if relay.moved_bytes() > moved_bytes + PROGRESS_BYTES {

@@ -67,7 +67,8 @@ fn judge(seed: u64, programs: [&Path; 2], ports: &[members::Ports; 2]) -> Option
     let play = |side: usize| side::play(&scenario, programs[side], &ports[side]);
     let (official, ours) = thread::scope(|scope| {
         // On a busy machine, the official server may time out on the first values.
-        let (official, ours) = (scope.spawn(|| play(0).or_else(|_| play(0))), play(1));
+        let official = scope.spawn(|| play(0).or_else(|_| play(0)));
+        let ours = play(1);
         (official.join().expect("a side does not panic"), ours)
     });
     match (official.context("etcd"), ours.context("ours")) {
@@ -96,7 +97,8 @@ fn summarise(results: &[(u64, Option<Verdict>)]) -> Result<()> {
     let failed: Vec<_> = failed.map(|(seed, _)| seed).collect();
     println!("{} of {} seeds passed", results.len() - failed.len(), results.len());
     if let Some((worst, seed)) = ratios.last() {
-        let (count, median) = (ratios.len(), ratios[ratios.len() / 2].0);
+        let count = ratios.len();
+        let median = ratios[ratios.len() / 2].0;
         println!("{count} completed on both: median ratio {median:.2}, worst {worst:.2} (seed {seed})");
     }
     ensure!(

@@ -108,11 +108,9 @@ impl Scenario {
             (1..=count).map(|number| Plan::draw(rng, &scenario, number, share_bytes)).collect();
         // No compactions beside watchers: on either server, timing decides whether a watcher is overtaken.
         if scenario.clients.iter().any(|plan| matches!(plan.work, LiveWatches | HistoryWatches)) {
-            scenario
-                .clients
-                .iter_mut()
-                .flat_map(|plan| &mut plan.pause)
-                .for_each(|pause| pause.compaction = None);
+            for pause in scenario.clients.iter_mut().flat_map(|plan| &mut plan.pause) {
+                pause.compaction = None;
+            }
         }
         scenario
     }
@@ -158,7 +156,8 @@ impl Plan {
             pick(rng, &[1, 4, 16, 250, 250, 250]).min(if is_json { 16 } else { 250 }).min(values / keys);
         let round_ms = 20 + link.rtt_ms + 2 * scenario.peers.map_or(0, |link| link.rtt_ms);
         let calls = (values / keys).min(width * (2500 / round_ms)).min(250);
-        let (percent, is_reader) = (rng.usize(5..50), Work::STREAMS.contains(&work) && rng.bool());
+        let percent = rng.usize(5..50);
+        let is_reader = Work::STREAMS.contains(&work) && rng.bool();
         let pause = Pause {
             // A reader pauses at the start: later it may already be reading a message that holds all the
             // data.
@@ -167,7 +166,8 @@ impl Plan {
             is_reader,
             compaction: pick(rng, &[None, Some(false), Some(true)]),
         };
-        let (pause, window_bytes) = ((rng.u8(..5) < 2).then_some(pause), pick(rng, &[1 << 20, 16 << 20]));
+        let pause = (rng.u8(..5) < 2).then_some(pause);
+        let window_bytes = pick(rng, &[1 << 20, 16 << 20]);
         Plan { number, work, calls, width, keys, value_bytes, link, window_bytes, is_json, pause }
     }
 
@@ -196,8 +196,8 @@ impl fmt::Display for Scenario {
             Some(link) => write!(f, "the leader of three ({link})")?,
             None => write!(f, "one member")?,
         }
-        let (budget, in_flight) =
-            (self.budget_bytes >> 20, self.in_flight_bytes() as f64 / f64::from(1 << 20));
+        let budget = self.budget_bytes >> 20;
+        let in_flight = self.in_flight_bytes() as f64 / f64::from(1 << 20);
         write!(f, ", {in_flight:.1} of {budget} MiB in flight")?;
         write!(f, "{}", if self.has_neighbour { ", a neighbour" } else { "" })?;
         self.clients.iter().try_for_each(|plan| write!(f, "; {plan}"))
@@ -207,7 +207,8 @@ impl fmt::Display for Scenario {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Plan { work, calls, width, keys, link, .. } = self;
-        let (size, json) = (self.value_bytes / 1000, if self.is_json { " as JSON" } else { "" });
+        let size = self.value_bytes / 1000;
+        let json = if self.is_json { " as JSON" } else { "" };
         write!(f, "{calls} {work:?} of {keys} x {size} KB{json}, {width} at once ({link})")?;
         let Some(Pause { seconds, is_reader, compaction, .. }) = self.pause else { return Ok(()) };
         write!(f, ", {} stops for {seconds} s", if is_reader { "reader" } else { "link" })?;

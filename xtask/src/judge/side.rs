@@ -31,11 +31,13 @@ pub(super) fn play(scenario: &Scenario, program: &Path, ports: &Ports) -> Result
 
 async fn run_clients(scenario: &Scenario, member: SocketAddr) -> Result<Outcome> {
     let uri = format!("http://{member}");
-    let (direct, neighbours) = (dial::connect(&uri).await?, dial::connect(&uri).await?);
+    let direct = dial::connect(&uri).await?;
+    let neighbours = dial::connect(&uri).await?;
     for plan in scenario.clients.iter().filter(|plan| !matches!(plan.work, Work::Puts | Work::LiveWatches)) {
         data::fill(plan, &direct).await.context("cannot write the first values")?;
     }
-    let (began, is_done) = (Instant::now(), Cell::new(false));
+    let began = Instant::now();
+    let is_done = Cell::new(false);
     let clients = async {
         let all = scenario.clients.iter().map(|plan| Client::new(&direct).follow(plan, member));
         let failures = try_join_all(all).await;

@@ -51,7 +51,8 @@ pub(super) struct Verdict {
 
 impl Verdict {
     pub(super) fn of(is_overloaded: bool, official: &Outcome, ours: &Outcome) -> Verdict {
-        let (mut failed, mut remarks) = (false, Vec::new());
+        let mut failed = false;
+        let mut remarks = Vec::new();
         let clients = (1..).map(|n| format!("client {n}")).zip(official.clients.iter().zip(&ours.clients));
         for (name, (official, ours)) in
             clients.chain([("neighbour".into(), (&official.neighbour, &ours.neighbour))])
@@ -77,7 +78,9 @@ impl Verdict {
 
 fn counted(failures: &[Failure]) -> BTreeMap<&Failure, usize> {
     let mut counts = BTreeMap::new();
-    failures.iter().for_each(|failure| *counts.entry(failure).or_default() += 1);
+    for failure in failures {
+        *counts.entry(failure).or_default() += 1;
+    }
     counts
 }
 

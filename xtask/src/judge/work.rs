@@ -77,7 +77,8 @@ impl Caller<'_> {
                 response.prev_kvs
             }
             Work::RangeStreams => {
-                let (mut pages, mut got) = (self.kv().range_stream(list).await?.into_inner(), Vec::new());
+                let mut pages = self.kv().range_stream(list).await?.into_inner();
+                let mut got = Vec::new();
                 while let Some(page) = self.next(&mut pages).await? {
                     got.extend(page.range_response.unwrap_or_default().kvs);
                 }
@@ -136,12 +137,14 @@ impl Caller<'_> {
     async fn snapshot(&self) -> Result<(), Status> {
         let mut client =
             MaintenanceClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
-        let (mut parts, mut got) = (client.snapshot(SnapshotRequest {}).await?.into_inner(), Vec::new());
+        let mut parts = client.snapshot(SnapshotRequest {}).await?.into_inner();
+        let mut got = Vec::new();
         while let Some(part) = self.next(&mut parts).await? {
             got.extend_from_slice(&part.blob);
         }
         expect(got.len() > self.plan.keys * self.plan.value_bytes, &format!("only {} bytes", got.len()))?;
-        let ((database, digest), file) = (got.split_at(got.len() - 32), NamedTempFile::new()?);
+        let (database, digest) = got.split_at(got.len() - 32);
+        let file = NamedTempFile::new()?;
         fs::write(&file, database)?;
         let sum = command::output_of(Command::new("sha256sum").arg(file.path()));
         let sum = sum.map_err(|error| Status::internal(format!("{error:#}")))?;

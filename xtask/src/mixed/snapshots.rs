@@ -103,7 +103,8 @@ impl Programs<'_> {
 
     /// Writes the history to a server of this family and saves a snapshot. Returns the server's state.
     fn save(self, dir: &Path, snapshot: &Path) -> Result<String> {
-        let (program, ctl) = (self.program("etcd"), self.program("etcdctl"));
+        let program = self.program("etcd");
+        let ctl = self.program("etcdctl");
         let server = Member::new(&program, self.name, dir).quiet().start_alone()?;
         HISTORY.iter().try_for_each(|args| call_ctl(&ctl, &server, args))?;
         call_ctl(&ctl, &server, &["snapshot", "save", &snapshot.to_string_lossy()])?;

@@ -47,8 +47,8 @@ pub(super) fn run(official: &Path, ours: &Path) -> Result<()> {
         output_of(command.env("ETCDCTL_API", "2").args(["--endpoints", &from]).args(args))
     })?;
     let target = Target { ours, endpoint: new.client.to_string() };
-    let (old_dir, moved_wal) =
-        (dir.path().join("old").to_string_lossy().into_owned(), dir.path().join("wal"));
+    let old_dir = dir.path().join("old").to_string_lossy().into_owned();
+    let moved_wal = dir.path().join("wal");
 
     let said = target.migrate(&["--from", &from, "--dry-run"])?;
     ensure!(said.contains("/app/name -> /app/name\n") && said.contains("36 keys would be written"), "{said}");

@@ -27,7 +27,8 @@ pub(crate) fn read(root: &Path) -> Result<Vec<Crate>> {
     let folder = |path: &Path| path.strip_prefix(root).map(|path| path.to_string_lossy().into_owned()).ok();
     let read_crate = |package: &Value| -> Option<Crate> {
         let manifest = text(&package["manifest_path"]);
-        let (mut ours, mut others) = (Vec::new(), Vec::new());
+        let mut ours = Vec::new();
+        let mut others = Vec::new();
         for dependency in list(&package["dependencies"]) {
             match dependency["path"].as_str() {
                 Some(path) => ours.extend(folder(Path::new(path))),

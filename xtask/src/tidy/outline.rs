@@ -68,7 +68,8 @@ impl Collector {
     }
 
     fn mention(&mut self, line: usize, path: Vec<String>, binds: Option<String>) {
-        let (depth, in_test) = (self.within.len(), self.in_test);
+        let depth = self.within.len();
+        let in_test = self.in_test;
         self.outline.mentions.push(Mention { line, depth, path, binds, in_test });
     }
 
@@ -79,7 +80,10 @@ impl Collector {
                 return self.use_tree(&inner.tree, path);
             }
             UseTree::Group(group) => {
-                return group.items.iter().for_each(|tree| self.use_tree(tree, path.clone()));
+                for tree in &group.items {
+                    self.use_tree(tree, path.clone());
+                }
+                return;
             }
             UseTree::Name(leaf) => (leaf.ident.span(), leaf.ident.to_string(), None),
             UseTree::Rename(leaf) => {
@@ -164,7 +168,11 @@ impl Visit<'_> for Collector {
     fn visit_macro(&mut self, call: &syn::Macro) {
         self.visit_path(&call.path);
         match call.parse_body_with(Punctuated::<syn::Expr, Token![,]>::parse_terminated) {
-            Ok(arguments) => arguments.iter().for_each(|argument| self.visit_expr(argument)),
+            Ok(arguments) => {
+                for argument in &arguments {
+                    self.visit_expr(argument);
+                }
+            }
             Err(_) => self.tokens(call.tokens.clone()),
         }
     }

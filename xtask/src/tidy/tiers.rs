@@ -44,7 +44,9 @@ fn check_file(file: &str, text: &str) -> Vec<String> {
 
 /// The tests of a file. They are found in the text, because some are inside macros.
 pub(super) fn tests_in<'a>(file: &'a str, text: &'a str) -> Vec<Test<'a>> {
-    let (mut tests, mut is_test, mut ignore) = (Vec::new(), false, None);
+    let mut tests = Vec::new();
+    let mut is_test = false;
+    let mut ignore = None;
     for line in text.lines().map(str::trim) {
         is_test |= line.starts_with("#[test]") || line.starts_with("#[tokio::test");
         if line.starts_with("#[ignore") {

@@ -36,7 +36,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 
 /// Builds the request from arguments and flags; `txn` uses it too. Delays an unconfirmed range.
 pub(super) async fn delete_request(matches: &Matches) -> Result<DeleteRangeRequest, Failure> {
-    let (prefix, from_key) = (matches.bool(&PREFIX), matches.bool(&FROM_KEY));
+    let prefix = matches.bool(&PREFIX);
+    let from_key = matches.bool(&FROM_KEY);
     let (key, end) = match &matches.args[..] {
         [key] => (key, None),
         [key, end] => (key, Some(end)),

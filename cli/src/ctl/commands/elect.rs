@@ -35,7 +35,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
             observe(invocation, &name).await
         }
         [name, proposal] if !listens => {
-            let (name, proposal) = (name.clone(), proposal.clone());
+            let name = name.clone();
+            let proposal = proposal.clone();
             campaign(invocation, &name, proposal).await
         }
         [_] => Err(bad_args("no proposal argument but -l not set")),
@@ -54,7 +55,8 @@ async fn observe(invocation: &mut Invocation, name: &[u8]) -> Result<(), Failure
     let mut next = waiting::explain("a leader to be elected", leaders.next()).await;
     loop {
         let proclaimed = next.map_err(|_| failed("elect: observer lost"))?;
-        let (header, kvs) = (Some(proclaimed.header), vec![proclaimed.kv]);
+        let header = Some(proclaimed.header);
+        let kvs = vec![proclaimed.kv];
         session.show(&RangeResponse { header, kvs, ..RangeResponse::default() })?;
         session.out.flush();
         next = leaders.next().await;

@@ -94,7 +94,8 @@ async fn alarms(client: &Client) -> Result<String, Error> {
 
 async fn status(invocation: &mut Invocation) -> Result<(), Failure> {
     let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
-    let (mut list, mut failed) = (StatusList(Vec::new()), false);
+    let mut list = StatusList(Vec::new());
+    let mut failed = false;
     let mut members = Members::list(&session, invocation.matches.bool(&CLUSTER)).await?;
     while let Some((endpoint, client)) = members.connect_to_next().await? {
         match client.status(StatusRequest {}).await {
@@ -113,7 +114,8 @@ async fn status(invocation: &mut Invocation) -> Result<(), Failure> {
 async fn hash_kv(invocation: &mut Invocation) -> Result<(), Failure> {
     let session = Session::begin_for(invocation, Targets::EachOrCluster(&CLUSTER))?;
     let revision = invocation.matches.int(&REV);
-    let (mut list, mut last_error) = (HashList(Vec::new()), None);
+    let mut list = HashList(Vec::new());
+    let mut last_error = None;
     let mut members = Members::list(&session, invocation.matches.bool(&CLUSTER)).await?;
     while let Some((endpoint, client)) = members.connect_to_next().await? {
         match client.hash_kv(HashKvRequest { revision }).await {

@@ -58,7 +58,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let mut pages = paging::Pages::new(&client, request);
     let mut page = pages.next().await?;
     let mut writer = Writer::begin(&session.out, pages.revision(), &prefix, page.count);
-    let (mut ttls_s, mut lookup_error) = (HashMap::new(), None);
+    let mut ttls_s = HashMap::new();
+    let mut lookup_error = None;
     loop {
         if lookup_error.is_none() {
             match look_up_leases(&lease_client, &page.kvs, &mut ttls_s).await {

@@ -77,7 +77,9 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let mut decoder = decoder.map(|decoder| decoder.for_range(!request.range_end.is_empty()));
     let mut show = |response: &RangeResponse| match &mut decoder {
         Some(decoder) => {
-            response.kvs.iter().for_each(|kv| decoder.key_value(kv));
+            for kv in &response.kvs {
+                decoder.key_value(kv);
+            }
             Ok(())
         }
         None => session.show(response),
@@ -142,14 +144,16 @@ fn check_format(matches: &Matches, session: &mut Session) -> Result<(), Failure>
 
 /// Builds the request from arguments and flags; `txn` uses it too.
 pub(super) fn range_request(matches: &Matches) -> Result<RangeRequest, Failure> {
-    let (prefix, from_key) = (matches.bool(&PREFIX), matches.bool(&FROM_KEY));
+    let prefix = matches.bool(&PREFIX);
+    let from_key = matches.bool(&FROM_KEY);
     let Some(key) = matches.args.first() else {
         return Err(bad_args("get command needs one argument as key and an optional argument as range_end"));
     };
     if prefix && from_key {
         return Err(bad_args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }
-    let (keys_only, count_only) = (matches.bool(&KEYS_ONLY), matches.bool(&COUNT_ONLY));
+    let keys_only = matches.bool(&KEYS_ONLY);
+    let count_only = matches.bool(&COUNT_ONLY);
     if keys_only && count_only {
         return Err(bad_args("`--keys-only` and `--count-only` cannot be set at the same time, choose one"));
     }
@@ -189,7 +193,8 @@ pub(super) fn range_request(matches: &Matches) -> Result<RangeRequest, Failure> 
         ("ModRev", (&MIN_MOD_REV, &MAX_MOD_REV), request.min_mod_revision, request.max_mod_revision),
     ] {
         if max > 0 && min > max {
-            let (min, max) = (matches.int(flag.0), matches.int(flag.1));
+            let min = matches.int(flag.0);
+            let max = matches.int(flag.1);
             let message = format!("getMin{name}(={min}) > getMax{name}(={max})");
             return Err(Failure::new(exit::BAD_FEATURE, message));
         }

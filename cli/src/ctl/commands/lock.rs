@@ -52,7 +52,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let Some((name, command)) = invocation.matches.args.split_first() else {
         return Err(bad_args("lock takes a lock name argument and an optional command to execute"));
     };
-    let (name, command) = (name.clone(), command.to_vec());
+    let name = name.clone();
+    let command = command.to_vec();
     let ttl_s = super::session_ttl_s(invocation.matches.int(&TTL));
     let session = Session::begin(invocation)?;
     session.out.make_lossy()?;

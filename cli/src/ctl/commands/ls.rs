@@ -50,7 +50,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     if template.serializable {
         session.pin_to_one_member().await;
     }
-    let (client, is_recursive) = (session.connect_for_batches().await?, matches.bool(&RECURSIVE));
+    let client = session.connect_for_batches().await?;
+    let is_recursive = matches.bool(&RECURSIVE);
     let mut lister = Lister { client, template, separator, is_recursive, entries: Vec::new() };
     let prefix = lister.resolve(matches.args.first().cloned().unwrap_or_default().into()).await?;
     lister.list(&prefix, &session).await?;

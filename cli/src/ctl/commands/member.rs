@@ -80,7 +80,8 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
             return Err(bad_args(format!("too many arguments{}", hints.concat())));
         }
     }
-    let (name, peer_urls) = (text(&*matches.args[0])?, text(matches.bytes(&NEW_PEER_URLS))?);
+    let name = text(&*matches.args[0])?;
+    let peer_urls = text(matches.bytes(&NEW_PEER_URLS))?;
     let request =
         MemberAddRequest { peer_ur_ls: split_urls(&peer_urls)?, is_learner: matches.bool(&LEARNER) };
     let session = Session::begin(invocation)?;

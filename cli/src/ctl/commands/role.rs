@@ -128,7 +128,8 @@ async fn revoke_permission(invocation: &mut Invocation) -> Result<(), Failure> {
         let usage = "role revoke-permission command requires role name and key [endkey] as its argument";
         return Err(bad_args(usage));
     }
-    let (role, named_key) = (text(&*matches.args[0])?, matches.args[1].clone());
+    let role = text(&*matches.args[0])?;
+    let named_key = matches.args[1].clone();
     let (key, range_end) = permitted(matches, 1, &REVOKE_PREFIX, &REVOKE_FROM_KEY)?;
     let session = Session::begin(invocation)?;
     let request = AuthRoleRevokePermissionRequest { role: role.clone(), key, range_end: range_end.clone() };
@@ -155,8 +156,10 @@ fn permitted(
     prefix: &Flag,
     from_key: &Flag,
 ) -> Result<(Bytes, Bytes), Failure> {
-    let (prefix, from_key) = (matches.bool(prefix), matches.bool(from_key));
-    let (key, end) = (&matches.args[at], matches.args.get(at + 1));
+    let prefix = matches.bool(prefix);
+    let from_key = matches.bool(from_key);
+    let key = &matches.args[at];
+    let end = matches.args.get(at + 1);
     let flag = if prefix { "prefix" } else { "from-key" };
     match end {
         None if prefix && from_key => Err(bad_args("--from-key and --prefix flags are mutually exclusive")),

@@ -101,7 +101,8 @@ async fn save(invocation: &mut Invocation) -> Result<(), Failure> {
     let session = Session::begin_for(invocation, Targets::Each)?;
     // A download may take long, so only an explicit timeout applies.
     let limited = invocation.matches.is_set(&global::COMMAND_TIMEOUT);
-    let (deadline, fetch) = (session.deadline(), fetch(&session, limited, &path));
+    let deadline = session.deadline();
+    let fetch = fetch(&session, limited, &path);
     let fetched = match limited {
         true => {
             timeout_at(deadline, fetch).await.unwrap_or_else(|_| Err(ClientError::DeadlineExceeded.into()))
@@ -154,7 +155,8 @@ async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<(String,
     let start = Instant::now();
     tracing::info!(endpoint, "fetching snapshot");
     let (size, version) = download(&downloader, &destination).await?;
-    let (size, took) = (human_bytes(size), GoDuration::from(start.elapsed()).to_string());
+    let size = human_bytes(size);
+    let took = GoDuration::from(start.elapsed()).to_string();
     tracing::info!(endpoint, size, took, etcd_version = version, "fetched snapshot");
     if let Destination::File(part) = destination {
         part.commit()?;
@@ -168,8 +170,11 @@ async fn download(client: &Client, destination: &Destination) -> Result<(u64, St
         format!("{} to send a snapshot; only --command-timeout limits this", client.endpoints().join(","));
     let mut chunks = waiting::explain(&what, client.snapshot()).await?;
     tracing::info!("opened snapshot stream; downloading");
-    let (mut size, mut version) = (0, None);
-    let (mut bar, mut file, mut pace) = (None, destination.file(), SyncPace::default());
+    let mut size = 0;
+    let mut version = None;
+    let mut bar = None;
+    let mut file = destination.file();
+    let mut pace = SyncPace::default();
     let mut verifier = Verifier::default();
     loop {
         // As in etcdctl, any failure after the first chunk is reported as a write error.

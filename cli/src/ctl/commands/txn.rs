@@ -170,7 +170,8 @@ fn parse_comparison(line: &[u8]) -> Result<Compare, Failure> {
         );
     }
     let key = fields.key.clone().into();
-    let (result, target) = (result.into(), target.into());
+    let result = result.into();
+    let target = target.into();
     Ok(Compare { result, target, key, target_union: Some(union), ..Compare::default() })
 }
 

@@ -83,7 +83,8 @@ static REVOKE_ROLE: Command = Command {
 async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "user add command requires user name as its argument")?;
     let matches = &invocation.matches;
-    let (name, no_password) = (text(&*matches.args[0])?, matches.bool(&NO_PASSWORD));
+    let name = text(&*matches.args[0])?;
+    let no_password = matches.bool(&NO_PASSWORD);
     let given = text(matches.bytes(&NEW_USER_PASSWORD))?;
     let is_piped = !no_password && given.is_empty() && !name.contains(':') && !matches.bool(&INTERACTIVE);
     let (name, password) = if no_password {
@@ -122,7 +123,8 @@ async fn delete(invocation: &mut Invocation) -> Result<(), Failure> {
 
 async fn get(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "user get command requires user name as its argument")?;
-    let (user, detail) = (text(&*invocation.matches.args[0])?, invocation.matches.bool(&DETAIL));
+    let user = text(&*invocation.matches.args[0])?;
+    let detail = invocation.matches.bool(&DETAIL);
     let session = Session::begin(invocation)?;
     let client = session.connect_patiently().await?;
     let response = client.user_get(AuthUserGetRequest { name: user.clone() }).await.map_err(failed)?;
@@ -161,7 +163,8 @@ async fn passwd(invocation: &mut Invocation) -> Result<(), Failure> {
 
 async fn grant_role(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 2, "user grant command requires user name and role name as its argument")?;
-    let (user, role) = (text(&*invocation.matches.args[0])?, text(&*invocation.matches.args[1])?);
+    let user = text(&*invocation.matches.args[0])?;
+    let role = text(&*invocation.matches.args[1])?;
     let session = Session::begin(invocation)?;
     let request = AuthUserGrantRoleRequest { user: user.clone(), role: role.clone() };
     let response = session.connect_patiently().await?.user_grant_role(request).await.map_err(failed)?;
@@ -170,7 +173,8 @@ async fn grant_role(invocation: &mut Invocation) -> Result<(), Failure> {
 
 async fn revoke_role(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 2, "user revoke-role requires user name and role name as its argument")?;
-    let (user, role) = (text(&*invocation.matches.args[0])?, text(&*invocation.matches.args[1])?);
+    let user = text(&*invocation.matches.args[0])?;
+    let role = text(&*invocation.matches.args[1])?;
     let session = Session::begin(invocation)?;
     let request = AuthUserRevokeRoleRequest { name: user.clone(), role: role.clone() };
     let response = session.connect_patiently().await?.user_revoke_role(request).await.map_err(failed)?;

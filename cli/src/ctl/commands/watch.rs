@@ -71,7 +71,8 @@ async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironme
             InteractiveLine::Watch(mut line) => {
                 line.decode |= invocation.matches.bool(&DECODE);
                 let watch = watcher.watch(line.request().map_err(bad_args)?);
-                let (out, style) = (session.out.clone(), session.style);
+                let out = session.out.clone();
+                let style = session.style;
                 tokio::task::spawn_local(async move {
                     if let Err(failure) = show_changes(watch, line, out.clone(), style, true).await {
                         out.flush();
@@ -171,7 +172,9 @@ fn show_update(
         out.line(format_args!("progress notify: {revision}"));
     }
     let Some(decoder) = decoder else { return show(out, style, &WatchShown(&update.response)) };
-    update.response.events.iter().for_each(|event| decoder.event(event));
+    for event in &update.response.events {
+        decoder.event(event);
+    }
     Ok(())
 }
 

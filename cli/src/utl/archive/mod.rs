@@ -83,7 +83,8 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
     require(invocation, &[&OUTPUT])?;
     let style = supported_style(invocation, &[Format::Simple, Format::Json])?;
     let output = invocation.matches.path(&OUTPUT).ok_or_else(|| usage(invocation, "--output is empty"))?;
-    let (target, path) = (target(invocation)?, output.clone());
+    let target = target(invocation)?;
+    let path = output.clone();
     let restore = move |archive: &Archive, progress: &mut dyn FnMut(u64, u64)| {
         Ok((archive.restore(target, &path, progress)?, archive.histories().len()))
     };
@@ -166,7 +167,9 @@ async fn with_archive<T: Send + 'static>(
         matches.list(&IDENTITY).into_iter().filter(|file| !file.is_empty()).map(PathBuf::from).collect();
     let identities = Identities::load(&files).map_err(failed)?;
     let store = Store::open(&matches.arg(0)).map_err(failed)?;
-    let (mut interrupt, history, cancelled) = (Interrupt::listen()?, matches.text(&HISTORY), store.clone());
+    let mut interrupt = Interrupt::listen()?;
+    let history = matches.text(&HISTORY);
+    let cancelled = store.clone();
     let mut running = tokio::task::spawn_blocking(move || {
         let mut bar = progress::clock("listing");
         let archive = match target {

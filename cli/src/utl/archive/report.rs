@@ -55,7 +55,9 @@ impl Answer for Listing<'_> {
     fn simple(&self, page: &mut Page<'_>) {
         for history in self.0 {
             history_lines(page, history);
-            history.missing.iter().for_each(|damage| line!(page, "  {damage}"));
+            for damage in &history.missing {
+                line!(page, "  {damage}");
+            }
         }
     }
 
@@ -89,7 +91,9 @@ impl Answer for Verdict<'_> {
     fn simple(&self, page: &mut Page<'_>) {
         for Verified { history, objects, undecrypted, plaintext, problems, .. } in self.0 {
             history_lines(page, history);
-            problems.iter().for_each(|problem| line!(page, "  {problem}"));
+            for problem in problems {
+                line!(page, "  {problem}");
+            }
             if problems.is_empty() {
                 line!(page, "  all objects are intact ({objects} read)");
             }
@@ -152,7 +156,9 @@ impl Answer for Reached<'_> {
             json.name("log_ends_early").plain(self.restored.log_ends_early);
             if let Some((first, last)) = self.restored.between {
                 json.name("earliest_revision").plain(first);
-                last.into_iter().for_each(|last| json.name("latest_revision").plain(last));
+                if let Some(last) = last {
+                    json.name("latest_revision").plain(last);
+                }
             }
             json.name("bump_revision").plain(self.bump);
         });

@@ -78,7 +78,10 @@ fn relative(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
 
 /// A date, a time of day and a zone, each optional, in any order.
 fn civil(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
-    let (mut date, mut time, mut zones, mut weekdays) = (Vec::new(), None, Vec::new(), Vec::new());
+    let mut date = Vec::new();
+    let mut time = None;
+    let mut zones = Vec::new();
+    let mut weekdays = Vec::new();
     for word in words(text) {
         let upper = word.to_uppercase();
         let has_digit = word.contains(|letter: char| letter.is_ascii_digit());
@@ -113,7 +116,8 @@ fn civil(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
     if matches!(&zones[..], [utc, offset] if is_utc(utc) && offset.starts_with(['+', '-'])) {
         zones.remove(0);
     }
-    let (date, time) = (date.join(" "), time.unwrap_or(Time::MIN));
+    let date = date.join(" ");
+    let time = time.unwrap_or(Time::MIN);
     let local = day(&date, now.date())?.to_datetime(time);
     let zone = |name: &str| zone(name, now.time_zone(), local);
     let chosen = match zones.iter().find(|zone| zone.starts_with(['+', '-'])).or(zones.last()) {
@@ -153,7 +157,8 @@ fn is_abbreviation(word: &str) -> bool {
 
 /// Splits at spaces, and where a date, a time and a zone are joined. Joins AM and PM to their time.
 fn words(text: &str) -> Vec<String> {
-    let (mut words, mut word) = (Vec::<String>::new(), String::new());
+    let mut words = Vec::<String>::new();
+    let mut word = String::new();
     let mut letters = text.chars().peekable();
     while let Some(letter) = letters.next() {
         let after_digit = word.ends_with(|last: char| last.is_ascii_digit());

@@ -40,7 +40,9 @@ impl Plan {
             (Some(new), Some(rest)) => format!("{new}{rest}"),
             _ => path.to_owned(),
         };
-        let (mut groups, mut empty_directories, mut expired) = (BTreeMap::new(), 0, 0);
+        let mut groups = BTreeMap::new();
+        let mut empty_directories = 0;
+        let mut expired = 0;
         for Found { path, value, ttl_s } in found {
             match (value, ttl_s) {
                 (None, _) => empty_directories += 1,

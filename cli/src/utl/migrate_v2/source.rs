@@ -75,7 +75,9 @@ fn collect(node: Node, above_ttl_s: Option<i64>, found: &mut Vec<Found>) {
         }
         return;
     }
-    children.into_iter().for_each(|child| collect(child, ttl_s, found));
+    for child in children {
+        collect(child, ttl_s, found);
+    }
 }
 
 #[cfg(test)]
@@ -86,7 +88,8 @@ mod tests {
     fn v2_response_is_flattened() {
         let json = r#"{"dir":true,"nodes":[{"key":"/d","dir":true,"ttl":9,"nodes":[{"key":"/d/a","value":"1"},
             {"key":"/d/b","value":"","ttl":3}]},{"key":"/e","dir":true},{"key":"/f","value":"x"}]}"#;
-        let (mut found, node) = (Vec::new(), serde_json::from_str(json).expect("is JSON"));
+        let mut found = Vec::new();
+        let node = serde_json::from_str(json).expect("is JSON");
         collect(node, None, &mut found);
         let found = found.iter().map(|found| (&*found.path, found.value.as_deref(), found.ttl_s));
         let expected = [

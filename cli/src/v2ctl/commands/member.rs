@@ -37,12 +37,14 @@ static UPDATE: Command = Command {
 async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_none(invocation)?;
     let cluster = cluster(invocation).await?;
-    let (members, deadline) = (Members(&cluster), cluster.deadline());
+    let members = Members(&cluster);
+    let deadline = cluster.deadline();
     let all = members.list(deadline).await.map_err(plain)?;
     let leader = members.leader(deadline).await;
     let leader = leader.map_err(|error| plain(format!("Failed to get leader:  {error}")))?;
     for member in all {
-        let (id, peers) = (&member.id, member.peer_urls.join(","));
+        let id = &member.id;
+        let peers = member.peer_urls.join(",");
         if member.name.is_empty() {
             invocation.out.line(format_args!("{id}[unstarted]: peerURLs={peers}"));
         } else {
@@ -61,9 +63,11 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
     if invocation.matches.args.len() != 2 {
         return Err(plain("Provide a name and a single member peerURL"));
     }
-    let (name, url) = (invocation.matches.arg(0), invocation.matches.arg(1));
+    let name = invocation.matches.arg(0);
+    let url = invocation.matches.arg(1);
     let cluster = cluster(invocation).await?;
-    let (members, deadline) = (Members(&cluster), cluster.deadline());
+    let members = Members(&cluster);
+    let deadline = cluster.deadline();
     let added = members.add(&url, deadline).await.map_err(plain)?;
     let out = &invocation.out;
     out.line(format_args!("Added member named {name} with ID {} to cluster", added.id));
@@ -82,7 +86,8 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
 async fn remove(invocation: &mut Invocation) -> Result<(), Failure> {
     let id = expect_one(invocation, "Provide a single member ID")?;
     let cluster = cluster(invocation).await?;
-    let (members, deadline) = (Members(&cluster), cluster.deadline());
+    let members = Members(&cluster);
+    let deadline = cluster.deadline();
     let all = members.list(deadline).await;
     let all =
         all.map_err(|error| plain(format!("Error while verifying ID against known members: {error}")))?;
@@ -110,7 +115,8 @@ async fn update(invocation: &mut Invocation) -> Result<(), Failure> {
             "Provide an ID and a list of comma separated peerURL (0xabcd http://example.com,http://example1.com)",
         ));
     }
-    let (id, urls) = (invocation.matches.arg(0), invocation.matches.arg(1));
+    let id = invocation.matches.arg(0);
+    let urls = invocation.matches.arg(1);
     let cluster = cluster(invocation).await?;
     let urls: Vec<&str> = urls.split(',').collect();
     Members(&cluster).update(&id, &urls, cluster.deadline()).await.map_err(plain)?;

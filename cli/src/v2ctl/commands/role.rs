@@ -76,7 +76,9 @@ async fn get(invocation: &mut Invocation) -> Result<(), Failure> {
     let paths = [("Read", role.permissions.kv.read), ("Write", role.permissions.kv.write)];
     for (title, paths) in paths {
         out.line(format_args!("KV {title}:"));
-        paths.unwrap_or_default().iter().for_each(|path| out.line(format_args!("\t{path}")));
+        for path in &paths.unwrap_or_default() {
+            out.line(format_args!("\t{path}"));
+        }
     }
     Ok(())
 }
@@ -85,7 +87,9 @@ async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_none(invocation)?;
     let cluster = cluster(invocation).await?;
     let names = Roles::new(&cluster).list().await.map_err(plain)?;
-    names.iter().for_each(|name| invocation.out.line(name));
+    for name in &names {
+        invocation.out.line(name);
+    }
     Ok(())
 }
 
@@ -107,7 +111,8 @@ async fn change(invocation: &mut Invocation, grants: bool) -> Result<(), Failure
     if expected != path {
         return Err(plain(format!("Not canonical path; please use `--path={expected}`")));
     }
-    let (read, write) = (matches.bool(&READ), matches.bool(&WRITE));
+    let read = matches.bool(&READ);
+    let write = matches.bool(&WRITE);
     let access = match (read, write, matches.bool(&READ_WRITE) || matches.bool(&RW)) {
         (true, false, false) => Access::Read,
         (false, true, false) => Access::Write,

@@ -86,7 +86,9 @@ async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_none(invocation)?;
     let cluster = cluster(invocation).await?;
     let names = Users::new(&cluster).list().await.map_err(plain)?;
-    names.iter().for_each(|name| invocation.out.line(name));
+    for name in &names {
+        invocation.out.line(name);
+    }
     Ok(())
 }
 

@@ -139,7 +139,8 @@ impl Board {
         let Some((_, lease)) = state.holder.take_if(|(holder, _)| *holder == client) else { return };
         state.open_vigils += 1;
         drop(state);
-        let (client, shared) = (self.client.clone(), self.state.clone());
+        let client = self.client.clone();
+        let shared = self.state.clone();
         tokio::spawn(async move {
             let vigil = Vigil::keep(&client, lease).await;
             let mut state = shared.lock().expect("nobody panics while holding it");
@@ -223,7 +224,8 @@ impl Board {
         let mut state = self.state();
         assert_eq!(state.violations, Vec::<String>::new());
         judge_watches(&state.events, &state.watches);
-        let (watches, events) = (state.watches.len(), state.watches.iter().map(|watch| watch.events).sum());
+        let watches = state.watches.len();
+        let events = state.watches.iter().map(|watch| watch.events).sum();
         state.counts.extend([("watches".to_owned(), watches), ("watched events".to_owned(), events)]);
         for line in LINES {
             let writes = judge_line(&state.events, line);
@@ -258,7 +260,10 @@ fn judge_watches(history: &[Event], watches: &[Received]) {
 /// Checks that each holder's write came from the head of the queue, and that fences never decrease. Returns
 /// the number of writes.
 fn judge_line(events: &[Event], line: Line) -> usize {
-    let (mut standing, mut highest, mut writes, mut revision) = (BTreeMap::new(), 0, 0, 0);
+    let mut standing = BTreeMap::new();
+    let mut highest = 0;
+    let mut writes = 0;
+    let mut revision = 0;
     for event in events {
         let kv = event.kv.as_ref().expect("every event is about a key");
         assert!(kv.mod_revision >= revision, "the history itself goes back");

@@ -63,13 +63,16 @@ async fn through_the_services() {
     add_user(&root, "root").await;
     soon(insist(|| root.auth_enable(Default::default()))).await;
 
-    let (board, is_calm) = (Arc::new(Board::new(&root)), Arc::new(AtomicBool::new(false)));
+    let board = Arc::new(Board::new(&root));
+    let is_calm = Arc::new(AtomicBool::new(false));
     let mut clients = Vec::new();
     for number in 0..CLIENTS {
-        let (user, line) = (USERS[number % USERS.len()], [Line::Lock, Line::Election][number % 2]);
+        let user = USERS[number % USERS.len()];
+        let line = [Line::Lock, Line::Election][number % 2];
         let client =
             ServiceClient { user, line, routes: routes.clone(), root: root.clone(), board: board.clone() };
-        let (mut random, is_calm) = (StdRng::from_rng(&mut random), is_calm.clone());
+        let mut random = StdRng::from_rng(&mut random);
+        let is_calm = is_calm.clone();
         clients.push(tokio::spawn(async move {
             while !(client.take_turn(&mut random).await && is_calm.load(Ordering::Relaxed)) {}
         }));

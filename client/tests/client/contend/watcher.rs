@@ -29,8 +29,11 @@ impl Received {
     /// `None` without events.
     pub(super) fn of(events: &[Event]) -> Option<Received> {
         let mut hasher = DefaultHasher::new();
-        events.iter().for_each(|event| hasher.write(&event.encode_to_vec()));
-        let (first_revision, last_revision) = (revision(events.first()?), revision(events.last()?));
+        for event in events {
+            hasher.write(&event.encode_to_vec());
+        }
+        let first_revision = revision(events.first()?);
+        let last_revision = revision(events.last()?);
         Some(Received { first_revision, last_revision, events: events.len(), digest: hasher.finish() })
     }
 }

@@ -16,7 +16,9 @@ impl Fake {
     pub fn isolate(&self) {
         let mut script = self.script();
         script.is_isolated = true;
-        script.resumable.drain(..).for_each(|stream| drop(stream.send(Err(refusal()))));
+        for stream in script.resumable.drain(..) {
+            drop(stream.send(Err(refusal())));
+        }
     }
 }
 

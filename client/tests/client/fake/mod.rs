@@ -340,7 +340,8 @@ impl Lease for Fake {
         if self.script().silent {
             return Ok(Response::new(Box::pin(tokio_stream::pending())));
         }
-        let (fake, token) = (self.clone(), token_number(&request));
+        let fake = self.clone();
+        let token = token_number(&request);
         let answers = request.into_inner().map(move |request| {
             if token < fake.script().oldest_token {
                 return Err(Status::unauthenticated(INVALID_TOKEN));

@@ -19,7 +19,8 @@ impl Frames {
 
     /// Takes the next bytes, and returns the offsets at which the payloads of DATA frames begin.
     pub(super) fn messages(&mut self, bytes: &[u8]) -> Vec<usize> {
-        let (mut offset, mut starts) = (0, Vec::new());
+        let mut offset = 0;
+        let mut starts = Vec::new();
         loop {
             let skipped = self.skip_bytes.min(bytes.len() - offset);
             self.skip_bytes -= skipped;

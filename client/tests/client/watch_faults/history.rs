@@ -169,7 +169,8 @@ impl Watch for History {
         let history = self.clone();
         tokio::spawn(async move {
             let mut watches = tokio::task::JoinSet::new();
-            let (mut id, mut seen) = (0, BTreeSet::new());
+            let mut id = 0;
+            let mut seen = BTreeSet::new();
             while let Ok(Some(request)) = requests.message().await {
                 let Some(RequestUnion::CreateRequest(create)) = request.request_union else { continue };
                 let (start, now) = history.begin(&create, !seen.insert(create.range_end.clone()));

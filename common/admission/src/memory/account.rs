@@ -217,8 +217,8 @@ impl Account {
         if let Some(reservation) = self.try_reserve(bytes) {
             return Ok(reservation);
         }
-        let (all_bytes, own_bytes) =
-            (self.memory().waiting_bytes.load(Relaxed), self.connection.waiting_bytes.load(Relaxed));
+        let all_bytes = self.memory().waiting_bytes.load(Relaxed);
+        let own_bytes = self.connection.waiting_bytes.load(Relaxed);
         // Requests that would fit the limit must be able to wait, with their overhead.
         let is_crowded = all_bytes > 0 && all_bytes + idle_bytes > self.memory().limit_bytes() / 4 * 5;
         if (is_crowded && own_bytes + idle_bytes >= SMALL_BYTES)
@@ -381,7 +381,9 @@ impl Reservation {
     pub fn resize(&mut self, bytes: usize) {
         self.account.held_in(self.part).fetch_add(bytes.wrapping_sub(self.bytes()), Relaxed);
         self.shared.resize(bytes);
-        self.fallback.iter_mut().for_each(|fallback| fallback.resize(bytes));
+        if let Some(fallback) = &mut self.fallback {
+            fallback.resize(bytes);
+        }
     }
 
     /// Records whether the transfer of the reserved bytes is waiting for the client to send or read, rather

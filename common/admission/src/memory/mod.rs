@@ -152,7 +152,9 @@ impl Memory {
         let mut accounts: Vec<_> = self.accounts.lock().values().filter_map(Weak::upgrade).collect();
         accounts.retain(|account| account.count_interval());
         let mut by_connection = HashMap::new();
-        accounts.iter().for_each(|account| *by_connection.entry(account.connection_id()).or_insert(0) += 1);
+        for account in &accounts {
+            *by_connection.entry(account.connection_id()).or_insert(0) += 1;
+        }
         for part in [Part::Calls, Part::Watches, Part::Assembly] {
             let size = if part == Part::Assembly { Account::assembled_bytes } else { Account::held_bytes };
             let own = accounts.iter().filter(|account| account.uses(part));

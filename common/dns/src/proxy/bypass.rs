@@ -66,7 +66,8 @@ impl Hosts {
         match (self, ip) {
             (Hosts::All, _) => true,
             (Hosts::Network { base, prefix_bits }, Some(ip)) => {
-                let ((base, width), (ip, ip_width)) = (bits(*base), bits(ip));
+                let (base, width) = bits(*base);
+                let (ip, ip_width) = bits(ip);
                 width == ip_width && (base ^ ip).checked_shr(width - prefix_bits).unwrap_or(0) == 0
             }
             (Hosts::Domain(domain), None) => {
@@ -80,7 +81,8 @@ impl Hosts {
 
 fn network(entry: &str) -> Option<Hosts> {
     let (base, prefix_bits) = entry.split_once('/')?;
-    let (base, prefix_bits) = (base.parse().ok()?, prefix_bits.parse().ok()?);
+    let base = base.parse().ok()?;
+    let prefix_bits = prefix_bits.parse().ok()?;
     (prefix_bits <= bits(base).1).then_some(Hosts::Network { base, prefix_bits })
 }
 

@@ -90,7 +90,8 @@ async fn tunnel(url: &str, traffic: Traffic, response: &[u8]) -> (Vec<u8>, Resul
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("{url}{}", listener.local_addr().expect("bound"));
     let proxy = async {
-        let (mut socket, mut received) = (listener.accept().await.expect("a client").0, Vec::new());
+        let mut socket = listener.accept().await.expect("a client").0;
+        let mut received = Vec::new();
         // A client that has seen enough resets the connection.
         let _ = socket.write_all(response).await;
         let _ = socket.shutdown().await;

@@ -31,7 +31,9 @@ fn small_input_cannot_become_large_output() {
     let containers = field(2, field(2, "").repeat(700_000));
     assert_eq!(decode(&envelope("v1", "Pod", &containers)).err(), Some(Error::TooComplex));
     assert_eq!(decode(b"\xd9\xd9\xf7\x9b\x7f\xff\xff\xff\xff\xff\xff\xff").err(), Some(Error::Cbor));
-    let (open, lines, close) = ("[".repeat(100), r"a\n".repeat(10_000), "]".repeat(100));
+    let open = "[".repeat(100);
+    let lines = r"a\n".repeat(10_000);
+    let close = "]".repeat(100);
     let json = format!(r#"{{"apiVersion":"v1","kind":"A","a":{open}"{lines}"{close}}}"#);
     assert!(object(json.as_bytes()).to_yaml().len() < 2 * json.len());
 }

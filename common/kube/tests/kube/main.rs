@@ -44,7 +44,9 @@ fn differences(path: &str, decoded: &Value, shown: &Value, found: &mut Vec<Strin
         (Value::Object(a), Value::Object(b))
             if a.len() == b.len() && a.keys().all(|name| b.contains_key(name)) =>
         {
-            a.iter().for_each(|(name, value)| differences(&format!("{path}.{name}"), value, &b[name], found));
+            for (name, value) in a {
+                differences(&format!("{path}.{name}"), value, &b[name], found);
+            }
         }
         _ => found.extend((decoded != shown).then(|| format!("{path}: {decoded} instead of {shown}"))),
     }

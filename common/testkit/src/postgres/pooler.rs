@@ -23,7 +23,8 @@ pub struct Pooler {
 impl Pooler {
     /// Starts one in front of `server`. If it is not installed, calls [`skip`].
     pub fn start(server: &Postgres) -> Option<Pooler> {
-        let (dir, port) = (server_dir(), free_port());
+        let dir = server_dir();
+        let port = free_port();
         configure(dir.path(), port, server.port(), POOL_SIZE);
         let process = Arc::new(Mutex::new(spawn(dir.path())?));
         let supervised = Arc::downgrade(&process);

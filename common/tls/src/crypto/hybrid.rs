@@ -19,7 +19,8 @@ pub struct X25519MlKem768;
 
 impl SupportedKxGroup for X25519MlKem768 {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        let (kem, curve) = (DecapsulationKey::<MlKem768>::from_seed(random::<64>()?.into()), X25519.start()?);
+        let kem = DecapsulationKey::<MlKem768>::from_seed(random::<64>()?.into());
+        let curve = X25519.start()?;
         let share = [&kem.encapsulation_key().to_bytes(), curve.pub_key()].concat();
         Ok(Box::new(Offer { kem, curve, share }))
     }

@@ -122,7 +122,8 @@ fn name(fields: &mut Reader<'_>) -> Option<(Vec<u8>, String)> {
     let mut common_name = String::new();
     for set in Reader(encoded).sequence()?.all(|sets| sets.nested(SET))? {
         for mut attribute in set.all(Reader::sequence)? {
-            let (kind, value) = (attribute.oid()?, string(&mut attribute)?);
+            let kind = attribute.oid()?;
+            let value = string(&mut attribute)?;
             if kind == COMMON_NAME {
                 common_name = value;
             }

@@ -52,7 +52,8 @@ impl<'a> Verifier<'a> {
 
     /// Tries each issuer of `child`, the last certificate of the chain so far.
     fn extend(&self, child: &Certificate, search: &mut Search<'a>) -> Result<(), VerifyError> {
-        let (mut failure, mut unsupported) = (None, None);
+        let mut failure = None;
+        let mut unsupported = None;
         let roots = issuers(self.roots, child).map(|root| (root, true));
         for (parent, is_root) in roots.chain(issuers(self.intermediates, child).map(|other| (other, false))) {
             search.attempts += 1;

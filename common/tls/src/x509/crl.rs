@@ -18,10 +18,13 @@ pub(crate) fn revoked_serials(der: &[u8]) -> Result<Vec<Vec<u8>>, ParseError> {
 fn entries(mut input: Reader<'_>) -> Option<Reader<'_>> {
     let mut list = input.sequence()?;
     let mut fields = list.sequence()?;
-    let (_algorithm, _signature) = (list.sequence()?, list.bits()?);
+    let _algorithm = list.sequence()?;
+    let _signature = list.bits()?;
     let _version = fields.optional(INTEGER, Reader::content)?;
-    let (_algorithm, _issuer) = (fields.sequence()?, fields.sequence()?);
-    let (has_this_update, _has_next_update) = (skip_time(&mut fields), skip_time(&mut fields));
+    let _algorithm = fields.sequence()?;
+    let _issuer = fields.sequence()?;
+    let has_this_update = skip_time(&mut fields);
+    let _has_next_update = skip_time(&mut fields);
     let entries = fields.optional(SEQUENCE, Reader::nested)?.unwrap_or_default();
     let _extensions = fields.optional(constructed(0), Reader::content)?;
     (has_this_update && fields.is_empty()).then_some(entries)

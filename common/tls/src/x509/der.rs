@@ -47,7 +47,8 @@ impl<'a> Reader<'a> {
             }
             _ => return None,
         };
-        let (tag, (content, rest)) = (self.0[0], rest.split_at_checked(length)?);
+        let tag = self.0[0];
+        let (content, rest) = rest.split_at_checked(length)?;
         self.0 = rest;
         Some((tag, content))
     }

@@ -60,7 +60,8 @@ impl Extensions {
             let mut fields = list.sequence()?;
             Some((fields.oid()?, fields.flag()?, fields.nested(OCTET_STRING)?))
         });
-        let (mut extensions, mut seen) = (Extensions::default(), HashSet::new());
+        let mut extensions = Extensions::default();
+        let mut seen = HashSet::new();
         for (id, is_critical, value) in list.ok_or(ParseError::Malformed("extension"))? {
             if !seen.insert(id) {
                 return Err(ParseError::DuplicateExtension);

@@ -32,7 +32,8 @@ impl Mailbox {
 
 /// Splits at the first `end` that no backslash escapes. Characters before it must be `allowed` or escaped.
 fn until(end: char, text: &str, allowed: impl Fn(char) -> bool) -> Option<(String, &str)> {
-    let (mut plain, mut characters) = (String::new(), text.chars());
+    let mut plain = String::new();
+    let mut characters = text.chars();
     loop {
         match characters.next()? {
             '\\' => plain.push(characters.next()?),

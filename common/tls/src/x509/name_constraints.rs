@@ -100,7 +100,8 @@ pub(super) fn check(names: &AltNames, above: &[&NameConstraints]) -> Result<(), 
 
 impl Subtrees {
     fn parse(list: Reader<'_>) -> Option<Subtrees> {
-        let (mut subtrees, mut ranges) = (Subtrees::default(), Vec::new());
+        let mut subtrees = Subtrees::default();
+        let mut ranges = Vec::new();
         for (kind, base) in list.all(|list| list.sequence()?.any())? {
             match kind {
                 DNS => subtrees.dns.push(domain(base)?),

@@ -27,7 +27,8 @@ impl Policies {
 
     pub(super) fn read_mappings(&mut self, mut value: Reader<'_>) -> Option<()> {
         for mut pair in value.sequence()?.all(Reader::sequence)? {
-            let (from, to) = (pair.content(OID)?, pair.content(OID)?);
+            let from = pair.content(OID)?;
+            let to = pair.content(OID)?;
             self.mappings.entry(from.to_vec()).or_default().push(to.to_vec());
         }
         Some(())

@@ -76,7 +76,8 @@ mod tests {
 
     #[test]
     fn only_identical_valid_signatures_hit_the_cache() {
-        let (cache, algorithm) = (SignatureCache::new(), Counting::default());
+        let cache = SignatureCache::new();
+        let algorithm = Counting::default();
         for _ in 0..2 {
             assert!(cache.is_valid(&algorithm, b"k", b"m", b"s"));
             assert!(!cache.is_valid(&algorithm, b"x", b"m", b"s"));
@@ -88,7 +89,8 @@ mod tests {
 
     #[test]
     fn distinct_messages_miss_and_cache_is_bounded() {
-        let (cache, algorithm) = (SignatureCache::new(), Counting::default());
+        let cache = SignatureCache::new();
+        let algorithm = Counting::default();
         for number in 0..3 * CAPACITY {
             assert!(cache.is_valid(&algorithm, b"k", &number.to_be_bytes(), b"s"));
         }

@@ -23,7 +23,9 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<i64> {
         _ => return None,
     };
     let small = |number: i64| i8::try_from(number).ok();
-    let (year, month, day) = (year.try_into().ok()?, small(month)?, small(day)?);
+    let year = year.try_into().ok()?;
+    let month = small(month)?;
+    let day = small(day)?;
     let local = DateTime::new(year, month, day, small(hour)?, small(minute)?, small(second)?, 0).ok()?;
     // Civil arithmetic: jiff's `Timestamp` ends before 9999-12-31T23:59:59Z, which RFC 5280 uses for "no expiry".
     Some(local.duration_since(UNIX_EPOCH).as_secs() - offset_minutes(zone)? * 60)

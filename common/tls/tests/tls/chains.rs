@@ -185,7 +185,8 @@ async fn a_certificate_is_valid_only_for_its_usages() {
 #[tokio::test]
 async fn all_ca_and_crl_blocks_are_loaded() {
     let folder = Folder::new();
-    let (old, new) = (Authority::new("old").expect("one"), Authority::new("new").expect("another"));
+    let old = Authority::new("old").expect("one");
+    let new = Authority::new("new").expect("another");
     let subject = |serial| Subject { common_name: "alice".to_owned(), serial, ..Subject::default() };
     let caller = new.issue(&subject(7)).expect("a certificate");
     let both = old.cert().trim_end().to_owned() + &new.cert();
@@ -240,7 +241,8 @@ async fn a_server_is_verified_for_the_name_that_was_dialled() {
             ServerTls::new(TlsOptions { cert_file: both.clone(), key_file: both, ..TlsOptions::default() });
         let trusted_ca_file = Some(folder.write("a.crt", &authority.cert()));
         let client = ClientTls::new(TlsOptions { trusted_ca_file, ..TlsOptions::default() }, Protocol::Http1);
-        let (server, client) = (server.expect("good options"), client.expect("good options"));
+        let server = server.expect("good options");
+        let client = client.expect("good options");
         let (here, there) = tokio::io::duplex(64 << 10);
         let (_, connected) = tokio::join!(server.accept(there, None), client.connect(here, dialled));
         let expected = format!(

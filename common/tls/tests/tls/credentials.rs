@@ -44,7 +44,9 @@ impl Chain {
     /// Applies `change` to the certificate with this serial number.
     fn changed(serial: usize, change: Change) -> Chain {
         let mut all = [params("root", 1), params("intermediate", 2), params("alice", 3)];
-        all[..2].iter_mut().for_each(|ca| ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained));
+        for ca in &mut all[..2] {
+            ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        }
         if serial > 0 {
             change(&mut all[serial - 1]);
         }

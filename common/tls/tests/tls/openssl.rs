@@ -287,7 +287,8 @@ async fn go_agrees_on_the_hybrid_key_exchange_in_both_roles() {
     go.arg(listener.local_addr().expect("bound").to_string()).args(options.cert_file).args(options.key_file);
     let ours = tokio::spawn(async move {
         let socket = async || listener.accept().await.expect("a connection").0;
-        let (mut accepted, mut connected) = (Vec::new(), Vec::new());
+        let mut accepted = Vec::new();
+        let mut connected = Vec::new();
         for _ in 0..3 {
             accepted.push(server.accept(socket().await, None).await.expect("a handshake"));
         }

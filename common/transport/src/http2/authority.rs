@@ -46,7 +46,10 @@ enum Edit {
 impl Rewriter {
     /// The rewritten header block for h2; `None` if it needs no change, or is malformed.
     pub(super) fn rewrite(&mut self, block: &[u8]) -> Option<Vec<u8>> {
-        let (mut rest, mut out, mut copied, mut replaced) = (block, Vec::new(), 0, 0);
+        let mut rest = block;
+        let mut out = Vec::new();
+        let mut copied = 0;
+        let mut replaced = 0;
         while let [first_byte, after @ ..] = rest {
             // Most fields are an index of one byte. While both tables are equal, only the empty authority needs an edit.
             if self.withheld == 0 && (0x82..0xff).contains(first_byte) {

@@ -162,7 +162,8 @@ impl Filter {
     }
 
     fn header_frame(&mut self, head: Head, frame: &[u8], out: &mut Output<'_>) {
-        let (payload, is_last) = (&frame[HEAD_BYTES..], head.flags & END_HEADERS != 0);
+        let payload = &frame[HEAD_BYTES..];
+        let is_last = head.flags & END_HEADERS != 0;
         self.frames += usize::from(is_last);
         if head.stream > self.last_stream {
             self.last_stream = head.stream;
@@ -199,7 +200,9 @@ impl Filter {
         let mut data = Vec::new();
         for group in frames.chunk_by(|one, next| one.0 == next.0) {
             data.clear();
-            group.iter().for_each(|(_, payload)| data.extend_from_slice(payload));
+            for (_, payload) in group {
+                data.extend_from_slice(payload);
+            }
             for chunk in data.chunks(FRAME_BYTES) {
                 Head { length: chunk.len(), kind: DATA, flags: 0, stream: group[0].0 }.write(buffer);
                 buffer.extend_from_slice(chunk);

@@ -56,8 +56,11 @@ impl Monitor {
                 Some(head) if missing == 0 => {
                     // Trailers, too, may have only one field.
                     let is_first = self.bodiless.remove(&head.stream);
-                    if suspect.is_some() && (head.kind != HEADERS || is_first) {
-                        SentError::parse(head, &self.start[HEAD_BYTES..]).into_iter().for_each(&mut report);
+                    if suspect.is_some()
+                        && (head.kind != HEADERS || is_first)
+                        && let Some(error) = SentError::parse(head, &self.start[HEAD_BYTES..])
+                    {
+                        report(error);
                     }
                     self.remaining = head.length - payload_bytes;
                     self.start.clear();
@@ -140,7 +143,8 @@ mod tests {
         ]
         .concat();
         for size in [1, 10, output.len()] {
-            let (mut monitor, mut errors) = (Monitor::default(), Vec::new());
+            let mut monitor = Monitor::default();
+            let mut errors = Vec::new();
             monitor.expect(&[1, 3, 5, 9]);
             for bytes in output.chunks(size) {
                 monitor.push(bytes, |error| errors.push(error.to_string()));

@@ -167,9 +167,12 @@ mod tests {
     fn check(input: &[Vec<u8>], expected: &[Vec<u8>]) {
         let input = input.concat();
         for write_bytes in 1..=input.len() {
-            let (mut splitter, mut out) = (Splitter::default(), Vec::new());
+            let mut splitter = Splitter::default();
+            let mut out = Vec::new();
             splitter.update_streams(&[1, 3, 5], &[5]);
-            input.chunks(write_bytes).for_each(|bytes| splitter.push(bytes, &mut out));
+            for bytes in input.chunks(write_bytes) {
+                splitter.push(bytes, &mut out);
+            }
             assert_eq!(out, expected.concat(), "writes of {write_bytes} bytes");
             assert!(splitter.streams.is_empty());
         }

@@ -104,7 +104,8 @@ pub fn serve<H: Handler>(
     let interval =
         if limits.keepalive_timeout.is_zero() { Duration::ZERO } else { limits.keepalive_interval };
     let placements = Placements { inline: handler.inline_paths(), urgent: handler.urgent_paths() };
-    let (audience, memory) = (handler.audience(), handler.memory());
+    let audience = handler.audience();
+    let memory = handler.memory();
     let asked = handler.clone();
     let accepts_http2 = Box::new(move || asked.accepts_http2());
     let handle = move |request, remote, account| handler.handle_with_account(request, remote, account);
@@ -129,9 +130,13 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
             () = stop.cancelled() => break,
         };
         let remote = connection.remote();
-        let (server, shutdown) = (server.clone(), Some(graceful.watcher()));
-        let (tls, allows_plaintext, stop) = (listener.tls.clone(), listener.plain, stop.clone());
-        let (permit, log) = (connection.permit.as_ref(), server.log.clone());
+        let server = server.clone();
+        let shutdown = Some(graceful.watcher());
+        let tls = listener.tls.clone();
+        let allows_plaintext = listener.plain;
+        let stop = stop.clone();
+        let permit = connection.permit.as_ref();
+        let log = server.log.clone();
         let activity = permit.map_or_else(|| Activity::new(false), |permit| permit.activity.clone());
         let evicted = permit.and_then(|permit| permit.evicted.clone());
         let serve = async move {

@@ -82,7 +82,8 @@ pub fn share_descriptors(
     peers: &mut [Listener],
     metrics: &mut [Listener],
 ) -> Result<(), FileLimitError> {
-    let (permits, evictable) = (connection_permits()?, Evictable::default());
+    let permits = connection_permits()?;
+    let evictable = Evictable::default();
     let clients = clients.into_iter().map(|listeners| (listeners, None));
     for (listeners, reserve) in clients.chain([(peers, Some(PEER_RESERVE)), (metrics, Some(METRICS_RESERVE))])
     {

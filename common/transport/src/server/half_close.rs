@@ -119,7 +119,8 @@ mod tests {
     #[tokio::test]
     async fn only_reads_of_http1_are_capped() -> io::Result<()> {
         for (start, expected) in [(b"POST", HTTP1_READ_BYTES), (b"PRI ", 1 << 20)] {
-            let (input, mut buffer) = ([&start[..], &vec![0; 1 << 20]].concat(), vec![0; 1 << 20]);
+            let input = [&start[..], &vec![0; 1 << 20]].concat();
+            let mut buffer = vec![0; 1 << 20];
             let mut stream = HalfClose::new(&input[..], Acquiring::default());
             stream.read_exact(&mut buffer[..4]).await?;
             assert_eq!(stream.read(&mut buffer).await?, expected);

@@ -87,7 +87,9 @@ where
             charge = Some(account.reserve(max_bytes.saturating_mul(COPIES), length).await?);
         }
         if let Some(plain) = inflate(&message, max_bytes)? {
-            charge.iter().for_each(|charge| charge.lock().resize(plain.len() * COPIES + CALL_BYTES));
+            if let Some(charge) = &charge {
+                charge.lock().resize(plain.len() * COPIES + CALL_BYTES);
+            }
             return Ok((plain, charge));
         }
     }
@@ -155,7 +157,9 @@ impl<B: Body<Data = Bytes, Error: Display> + Unpin> Body for Inflated<B> {
         ready!(burst::poll_budget(context));
         loop {
             if let Some(message) = self.next().transpose() {
-                message.iter().for_each(|message| burst::spend_budget(context, message.len()));
+                if let Ok(message) = &message {
+                    burst::spend_budget(context, message.len());
+                }
                 return Poll::Ready(Some(message.map(Frame::data)));
             }
             match ready!(Pin::new(&mut self.body).poll_frame(context)) {
@@ -212,7 +216,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_message_is_decompressed_only_with_a_reservation() {
-        let (memory, plain) = (Memory::new(1 << 20, |_, _| {}), vec![0; 200_000]);
+        let memory = Memory::new(1 << 20, |_, _| {});
+        let plain = vec![0; 200_000];
         let [other, account] = [(); 2].map(|()| Account::open(&memory, Remote::Unix));
         let full = other.charge(1 << 20);
         let read = |plain| read_inflated(Full::new(Bytes::from(framed(1, &gzip(plain)))), 400_000, &account);

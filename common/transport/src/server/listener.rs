@@ -56,7 +56,8 @@ pub async fn bind_all<'a>(
     let mut listeners: Vec<Listener> = Vec::new();
     for url in urls {
         let parts = Parts::split(url);
-        let (scheme, authority) = (parts.scheme.unwrap_or_default(), parts.rest.trim_end_matches('/'));
+        let scheme = parts.scheme.unwrap_or_default();
+        let authority = parts.rest.trim_end_matches('/');
         let tls = match (scheme, tls) {
             ("http" | "unix", _) => None,
             ("https" | "unixs", Some(tls)) => Some(tls.clone()),

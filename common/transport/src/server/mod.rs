@@ -172,12 +172,15 @@ impl Server {
         let open = OpenRequests::default();
         let batch = Batch::default();
         let executor = Executor::new(batch.clone());
-        let (server, counter, arrivals) = (self.clone(), open.clone(), executor.clone());
+        let server = self.clone();
+        let counter = open.clone();
+        let arrivals = executor.clone();
         let account = self.memory.as_ref().map(|memory| Account::open(memory, remote));
         let evicted = account.clone();
         let stream = Filtered::new(stream, remote, self.log.clone(), batch.clone(), activity.clone());
         let acquiring = Acquiring::default();
-        let (owed_flush, stream) = (stream.owed_flush(), HalfClose::new(stream, acquiring.clone()));
+        let owed_flush = stream.owed_flush();
+        let stream = HalfClose::new(stream, acquiring.clone());
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             if let Some(tls_client) = &tls_client {
                 tls_client.attach(&mut request);

@@ -47,7 +47,8 @@ impl RefusalLog {
             RefusalReason::Http1Request | RefusalReason::Http2Stream => "rejected request",
             _ => "closed connection",
         };
-        let (reason, audience) = (LABELS[refusal as usize], self.audience);
+        let reason = LABELS[refusal as usize];
+        let audience = self.audience;
         tracing::warn!("remote-addr" = %remote, reason, %error, suppressed, "{what} on {audience} endpoint");
     }
 
@@ -96,7 +97,8 @@ mod tests {
 
     #[test]
     fn after_a_burst_one_line_a_second_reports_the_suppressed_ones() {
-        let (mut limit, start) = (RateLimit::default(), Instant::now());
+        let mut limit = RateLimit::default();
+        let start = Instant::now();
         let mut admitted = |after_s: u32| -> Vec<u64> {
             (0..60).filter_map(|_| limit.admit(start + LOG_INTERVAL * after_s)).collect()
         };

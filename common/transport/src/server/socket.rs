@@ -88,7 +88,9 @@ impl<S> Filtered<S> {
         }
         self.is_write_blocked = outcome.is_pending();
         let Poll::Ready(Ok(mut written)) = *outcome else { return };
-        self.paused_reader.take().into_iter().for_each(Waker::wake);
+        if let Some(waker) = self.paused_reader.take() {
+            waker.wake();
+        }
         for slice in slices {
             let bytes = &slice[..written.min(slice.len())];
             written -= bytes.len();

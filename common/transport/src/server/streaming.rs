@@ -64,7 +64,9 @@ pub fn requests<M: Message + Default>(
     Ok(futures::stream::poll_fn(move |context| {
         ready!(burst::poll_budget(context));
         let message = ready!(messages.poll_message(context)).transpose();
-        message.iter().flatten().for_each(|message| burst::spend_budget(context, message.len()));
+        for message in message.iter().flatten() {
+            burst::spend_budget(context, message.len());
+        }
         Poll::Ready(message.map(|message| message.and_then(unary::decode)))
     }))
 }

@@ -34,10 +34,12 @@ async fn only_invalid_authorities_are_replaced() {
     let odd = ODD_AUTHORITIES.map(|authority| (authority, REPLACED));
     let valid = ["localhost:2379", "[::1]:2379"].map(|authority| (authority.as_bytes(), authority));
     for read_bytes in [1, 7, 1 << 16] {
-        let (mut peer, mut stream) = (Peer::http2(describing(), read_bytes).await, 1);
+        let mut peer = Peer::http2(describing(), read_bytes).await;
+        let mut stream = 1;
         for (authority, expected) in valid.into_iter().chain(odd).chain(valid) {
             for (style, is_huffman) in (0..3).flat_map(|style| [(style, false), (style, true)]) {
-                let (name, value) = (text(b":authority", is_huffman), text(authority, is_huffman));
+                let name = text(b":authority", is_huffman);
+                let value = text(authority, is_huffman);
                 let fields = [
                     [&[0x01][..], &value].concat(),
                     [&[0x10][..], &name, &value].concat(),

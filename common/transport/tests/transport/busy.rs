@@ -36,7 +36,8 @@ fn open(stream: u32) -> Vec<u8> {
 
 #[tokio::test(start_paused = true)]
 async fn renewals_that_arrive_one_by_one_may_fill_the_window() {
-    let (renewal, count) = (frame(DATA, 0, 1, RENEWAL), (1 << 20) / RENEWAL.len());
+    let renewal = frame(DATA, 0, 1, RENEWAL);
+    let count = (1 << 20) / RENEWAL.len();
     let mut peer = Peer::http2(stalled(), renewal.len()).await;
     peer.send(&[open(1), renewal.repeat(count), frame(DATA, END_STREAM, 1, &[])].concat()).await;
     assert_eq!(peer.expect(DATA, 1).await, format!("m  {}", count * RENEWAL.len()));
@@ -62,7 +63,8 @@ async fn empty_data_frames_are_not_limited() {
 
 #[tokio::test(start_paused = true)]
 async fn a_flood_of_frames_that_cannot_be_merged_ends_the_connection() {
-    let (mut peer, before) = (Peer::http2(stalled(), 1 << 16).await, refused("http2_connection"));
+    let mut peer = Peer::http2(stalled(), 1 << 16).await;
+    let before = refused("http2_connection");
     let separated = [frame(DATA, 0, 1, b"x"), frame(0xee, 0, 0, &[])].concat();
     let sent = peer.output.write_all(&[open(1), separated.repeat(300_000)].concat()).await;
     assert!(sent.is_err());
@@ -72,7 +74,8 @@ async fn a_flood_of_frames_that_cannot_be_merged_ends_the_connection() {
 
 #[tokio::test]
 async fn cancelled_calls_neither_end_the_connection_nor_pile_up() {
-    let (peak, running) = (Arc::new(AtomicUsize::new(0)), Arc::new(()));
+    let peak = Arc::new(AtomicUsize::new(0));
+    let running = Arc::new(());
     let recorded = peak.clone();
     let server = Server::new("client", move |request, _| {
         let running = running.clone();

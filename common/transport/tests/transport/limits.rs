@@ -32,7 +32,8 @@ async fn an_idle_http1_connection_stays_open() {
 
 #[tokio::test]
 async fn http1_headers_may_be_as_large_as_in_go() {
-    let (mut peer, before) = (Peer::connect(describing(), 1 << 16), refused("http1_request"));
+    let mut peer = Peer::connect(describing(), 1 << 16);
+    let before = refused("http1_request");
     let fields = |count: usize, bytes: usize| format!("X: {}\r\n", "x".repeat(bytes)).repeat(count);
     assert_eq!(status_line(&mut peer, &fields(999, 1000)).await, "HTTP/1.1 200");
     assert_eq!(status_line(&mut peer, &fields(2, 1 << 20)).await, "HTTP/1.1 431");
@@ -51,7 +52,8 @@ async fn an_endless_header_block_ends_the_connection() {
 
 #[tokio::test]
 async fn oversized_headers_without_a_body_are_counted() {
-    let (mut peer, before) = (Peer::http2(describing(), 1 << 16).await, refused("http2_stream"));
+    let mut peer = Peer::http2(describing(), 1 << 16).await;
+    let before = refused("http2_stream");
     // A field of 4,000 bytes enters the table, and is repeated 270 times.
     let block = [POST, b"\x40\x01x\x7f\xa1\x1e", &[b'x'; 4000], &[0xbe; 270]].concat();
     for stream in (1..100).step_by(2) {
@@ -74,7 +76,8 @@ async fn streams_beyond_the_limit_are_refused_and_counted() {
 
 #[tokio::test(start_paused = true)]
 async fn keepalive_has_grpc_gos_minimum_and_default() {
-    let (start, before) = (Instant::now(), refused("keepalive_timeout"));
+    let start = Instant::now();
+    let before = refused("keepalive_timeout");
     let server = describing().with_keepalive(Duration::from_millis(1), Duration::ZERO);
     let mut peer = Peer::http2(server, 4096).await;
     peer.expect(PING, 0).await;
@@ -93,7 +96,8 @@ async fn our_clients_ping_timeout_of_zero_is_the_default() {
         while read_frame(&mut far).await.is_some() {}
         io::Result::Ok(())
     });
-    let (mut near, start) = (Some(TokioIo::new(near)), Instant::now());
+    let mut near = Some(TokioIo::new(near));
+    let start = Instant::now();
     let once = tower::service_fn(move |_| std::future::ready(near.take().ok_or(io::Error::other("lost"))));
     let endpoint = grpc_endpoint(Uri::from_static("http://m"), Duration::from_secs(2), Duration::ZERO);
     let channel = endpoint.connect_with_connector(once).await.expect("connected");
@@ -106,7 +110,8 @@ async fn our_clients_ping_timeout_of_zero_is_the_default() {
 async fn half_a_header_times_out_but_idle_connections_and_slow_bodies_do_not() -> io::Result<()> {
     const HOUR: Duration = Duration::from_secs(3600);
     for requests in [0, 2] {
-        let (mut peer, mut response) = (Peer::connect(describing(), 1 << 16), [0; 1024]);
+        let mut peer = Peer::connect(describing(), 1 << 16);
+        let mut response = [0; 1024];
         for _ in 0..requests {
             for part in ["POST / HTTP/1.1\r\nHost: m\r\nContent-Length: 2\r\n\r\n", "a", "b"] {
                 sleep(HOUR).await;
@@ -131,8 +136,9 @@ async fn half_a_header_that_arrives_with_a_whole_request_times_out() {
     for whole in ["GET / HTTP/1.1\r\nHost: m\r\n\r\n", "POST / HTTP/1.1\r\nContent-Length: 4\r\n\r\n\r\n\r\n"]
     {
         for (half, closed_after_s) in [("", None), ("G", Some(300)), ("GET / HTTP/1.1\r\n", Some(300))] {
-            let (mut peer, mut response, began) =
-                (Peer::connect(describing(), 1 << 16), Vec::new(), Instant::now());
+            let mut peer = Peer::connect(describing(), 1 << 16);
+            let mut response = Vec::new();
+            let began = Instant::now();
             peer.send(format!("{whole}{half}").as_bytes()).await;
             let end =
                 tokio::time::timeout(Duration::from_secs(3600), peer.input.read_to_end(&mut response)).await;

@@ -36,7 +36,8 @@ pub(crate) struct Peer {
 impl Peer {
     /// The server reads at most `read_bytes` at once.
     pub(crate) fn connect(server: Server, read_bytes: usize) -> Peer {
-        let ((output, reader), (input, writer)) = (tokio::io::duplex(read_bytes), tokio::io::duplex(1 << 16));
+        let (output, reader) = tokio::io::duplex(read_bytes);
+        let (input, writer) = tokio::io::duplex(1 << 16);
         tokio::spawn(Arc::new(server).serve(tokio::io::join(reader, writer), Remote::Unix, None, None));
         Peer { output, input }
     }

@@ -390,6 +390,8 @@ impl<R> Replica<R> {
                 messages.push((*id, Message::Commit(Commit { batch, beat, timeout_ms, offset })));
             }
         }
-        messages.into_iter().for_each(|(id, message)| self.send(id, message));
+        for (id, message) in messages {
+            self.send(id, message);
+        }
     }
 }

@@ -91,7 +91,9 @@ impl<R> Replica<R> {
         let fenced = self.proposals.queue.iter().filter(|proposal| proposal.is_fenced);
         let ids: Vec<u64> = fenced.filter_map(|proposal| proposal.id).collect();
         self.proposals.queue.retain(|proposal| !proposal.is_fenced);
-        ids.into_iter().for_each(|id| self.emit(Output::Rejected(id)));
+        for id in ids {
+            self.emit(Output::Rejected(id));
+        }
     }
 
     /// Whether a proposal has been queued for more than a heartbeat, and its client no longer waits.

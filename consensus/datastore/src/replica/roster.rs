@@ -77,7 +77,9 @@ impl Roster {
     /// Notes that this member has become the leader. Every member gets the full time to acknowledge the new term.
     pub(super) fn begin_term(&mut self, now: Duration) {
         self.term_began_at = now;
-        self.registered.values_mut().for_each(|member| member.served_at = now);
+        for member in self.registered.values_mut() {
+            member.served_at = now;
+        }
     }
 
     /// The record of a session whose registration was read at `now`.

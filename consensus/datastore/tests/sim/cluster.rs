@@ -89,7 +89,9 @@ impl Cluster {
             events: BTreeMap::new(),
             counter: 0,
         };
-        (0..size).for_each(|at| cluster.restart(at));
+        for at in 0..size {
+            cluster.restart(at);
+        }
         cluster
     }
 
@@ -146,7 +148,8 @@ impl Cluster {
     /// Proposes at a member, and returns the proposal's id.
     pub(crate) fn propose(&mut self, at: usize, term: Option<u64>) -> u64 {
         self.counter += 1;
-        let (id, now) = (self.counter, self.members[at].clock(self.now_ms));
+        let id = self.counter;
+        let now = self.members[at].clock(self.now_ms);
         self.side(at).1.proposed(id, term);
         let entry = Entry::Data(Bytes::copy_from_slice(&id.to_be_bytes()));
         self.members[at].replica.propose(now, id, entry, term);
@@ -155,7 +158,8 @@ impl Cluster {
     }
 
     pub(crate) fn read(&mut self, at: usize) {
-        let (now, floor) = (self.members[at].clock(self.now_ms), self.side(at).1.log.len() as u64);
+        let now = self.members[at].clock(self.now_ms);
+        let floor = self.side(at).1.log.len() as u64;
         self.members[at].replica.read(now, floor);
         self.schedule(0, at, Event::Wake);
     }
@@ -184,7 +188,8 @@ impl Cluster {
             }
             return Ok(());
         }
-        let (now_ms, member) = (self.now_ms, &mut self.members[at]);
+        let now_ms = self.now_ms;
+        let member = &mut self.members[at];
         let now = member.clock(now_ms);
         if member.stop.is_some() || !is_same_process && !matches!(event, Event::Message(..)) {
             return Ok(());
@@ -211,7 +216,8 @@ impl Cluster {
     }
 
     fn poll(&mut self, at: usize) -> Verdict {
-        let (now_ms, member) = (self.now_ms, &mut self.members[at]);
+        let now_ms = self.now_ms;
+        let member = &mut self.members[at];
         if !member.is_cut_from_records {
             member.replica.applied(member.delivered);
         }
@@ -268,7 +274,8 @@ impl Cluster {
             // Without seals the leader would consider all members stranded.
             registration.is_following =
                 !matches!(self.sabotage, Some(Sabotage::NobodyIsStranded | Sabotage::SealsAreIgnored));
-            let (id, registration) = (*id, *registration);
+            let id = *id;
+            let registration = *registration;
             let roster = self.side(at).0.register(id, registration);
             self.schedule(1, at, Event::Roster(roster));
         }
@@ -276,8 +283,10 @@ impl Cluster {
 
     /// The response, or `None` for a failure.
     fn execute(&mut self, at: usize, request: &Request) -> Option<Event> {
-        let (is_unreplicated, is_response_lost) = (self.is_faulty(), self.is_faulty());
-        let (server, sabotage) = (self.route(at), self.sabotage);
+        let is_unreplicated = self.is_faulty();
+        let is_response_lost = self.is_faulty();
+        let server = self.route(at);
+        let sabotage = self.sabotage;
         let database = self.side(at).0;
         let tables = match server {
             Server::Primary => &mut database.primary,
@@ -305,7 +314,8 @@ impl Cluster {
 
     fn call(&mut self, at: usize, request: Request) {
         self.calls.push((at, request.lane()));
-        let (mut delay_ms, is_awaited) = (self.delay_ms(), !self.is_faulty());
+        let mut delay_ms = self.delay_ms();
+        let is_awaited = !self.is_faulty();
         if self.sync_ms > 0 && request.lane() == Lane::Write && at < self.size {
             self.locked_until_ms = self.locked_until_ms.max(self.now_ms + delay_ms) + self.commit_ms();
             delay_ms = self.locked_until_ms - self.now_ms;
@@ -351,8 +361,10 @@ impl Cluster {
     fn transmit(&mut self, from: usize, to: u64, message: &Message) -> Verdict {
         let (header, payload) = message.encode();
         let message = Message::decode(header, payload).map_err(|error| error.to_string())?;
-        let (sender, seal) = (self.members[from].id, self.members[from].replica.seal(to));
-        let (delay_ms, mut is_sent) = (self.delay_ms(), false);
+        let sender = self.members[from].id;
+        let seal = self.members[from].replica.seal(to);
+        let delay_ms = self.delay_ms();
+        let mut is_sent = false;
         for at in 0..self.members.len() {
             let is_cut = self.members[from].is_mute || self.members[at].is_deaf;
             if self.members[at].id == to && !is_cut && !self.is_faulty() {

@@ -24,7 +24,8 @@ const RECOVERY_TIMEOUTS: u64 = 7;
 fn inject_fault(cluster: &mut Cluster) {
     let any = cluster.rng.usize(..cluster.size);
     let at = cluster.leader().filter(|_| cluster.rng.bool()).unwrap_or(any);
-    let (member, database) = (&mut cluster.members[at], &mut cluster.database);
+    let member = &mut cluster.members[at];
+    let database = &mut cluster.database;
     let stale = [Server::Replaced, Server::Replaying, Server::Frozen][cluster.rng.usize(..3)];
     match cluster.rng.u8(..17) {
         0 => cluster.restart(at),
@@ -94,8 +95,8 @@ fn serve(cluster: &mut Cluster, among: &[usize], count: usize, timeouts: u64) ->
         advance(cluster, TIMEOUT_MS / 2)?;
         let has_served = |(at, id, reads): &&(usize, u64, u64)| {
             let history = cluster.copy.as_ref().filter(|_| *at == cluster.size);
-            let (member, log) =
-                (&cluster.members[*at], &history.map_or(&cluster.history, |copy| &copy.1).log);
+            let member = &cluster.members[*at];
+            let log = &history.map_or(&cluster.history, |copy| &copy.1).log;
             member.reads > *reads && log[..member.delivered as usize].iter().any(|entry| entry.1 == *id)
         };
         if begun.iter().filter(has_served).count() >= count {
@@ -129,8 +130,11 @@ fn outlast_detachment(cluster: &mut Cluster) -> Verdict {
 
 /// The records are back too, but the members' other links stay as they are.
 fn outlast_partition(cluster: &mut Cluster) -> Verdict {
-    cluster.members.iter_mut().for_each(|member| member.is_cut_from_records = false);
-    let (mut connected, mut apart) = (Vec::new(), Vec::new());
+    for member in &mut cluster.members {
+        member.is_cut_from_records = false;
+    }
+    let mut connected = Vec::new();
+    let mut apart = Vec::new();
     for (at, member) in cluster.members[..cluster.size].iter().enumerate() {
         if !member.is_cut_from_database {
             if member.is_mute || member.is_deaf { &mut apart } else { &mut connected }.push(at);
@@ -151,7 +155,8 @@ fn outlast_slow_syncs(cluster: &mut Cluster) -> Verdict {
     advance(cluster, 40 * cluster.sync_ms)?;
     let term = cluster.database.primary.head.term;
     for at in 0..cluster.size {
-        let (id, reads) = (cluster.propose(at, None), cluster.members[at].reads);
+        let id = cluster.propose(at, None);
+        let reads = cluster.members[at].reads;
         cluster.read(at);
         advance(cluster, 7 * TIMEOUT_MS)?;
         let has_served = cluster.history.committed.contains(&id) && cluster.members[at].reads > reads;
@@ -190,7 +195,8 @@ fn run(seed: u64, sabotage: Option<Sabotage>) -> Result<(u64, u64), String> {
     outlast_detachment(&mut cluster)?;
     outlast_partition(&mut cluster)?;
     heal(&mut cluster);
-    let (backup, all) = (cluster.database.standby.clone(), Vec::from_iter(0..cluster.members.len()));
+    let backup = cluster.database.standby.clone();
+    let all = Vec::from_iter(0..cluster.members.len());
     // After a long partition the searches for a server are far apart.
     if !serve(&mut cluster, &all, all.len(), 2 * RECOVERY_TIMEOUTS)? {
         return Err("no progress after the faults".into());
@@ -206,7 +212,8 @@ fn run(seed: u64, sabotage: Option<Sabotage>) -> Result<(u64, u64), String> {
 
 #[test]
 fn ten_thousand_clusters_agree_and_recover() {
-    let (mut entries, mut terms) = (0, 0);
+    let mut entries = 0;
+    let mut terms = 0;
     let first = env_number("SIM_FIRST").unwrap_or(0);
     for work in seeds::map(first..first + SEEDS, |seed| run(seed, None).unwrap()) {
         (entries, terms) = (entries + work.0, terms + work.1);

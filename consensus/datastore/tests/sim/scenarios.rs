@@ -40,7 +40,9 @@ fn reads_commit_nothing_and_only_leader_queries_database() -> Verdict {
 fn concurrent_proposals_share_appends() -> Verdict {
     let (mut cluster, _) = settled()?;
     cluster.calls.clear();
-    (0..1000).for_each(|proposal| _ = cluster.propose(proposal % 2, None));
+    for proposal in 0..1000 {
+        _ = cluster.propose(proposal % 2, None);
+    }
     cluster.run_for(100)?;
     assert_eq!(cluster.history.committed.len(), 1000);
     assert!(writes(&cluster) <= 3);
@@ -66,7 +68,8 @@ fn an_outage_ends_the_term_and_its_fenced_proposals() -> Verdict {
     let term = cluster.members[leader].leader.1;
     cluster.database.is_down = true;
     cluster.run_for(TIMEOUT_MS / 2)?;
-    let (fenced, plain) = (cluster.propose(leader, Some(term)), cluster.propose(leader, None));
+    let fenced = cluster.propose(leader, Some(term));
+    let plain = cluster.propose(leader, None);
     cluster.run_for(3 * TIMEOUT_MS)?;
     assert!(cluster.members.iter().all(|member| member.leader.0 == 0));
     cluster.database.is_down = false;
@@ -81,7 +84,8 @@ fn the_onset_of_slow_syncs_costs_one_term_at_most() -> Verdict {
     for seed in 0..100 {
         let mut cluster = Cluster::new(seed, 2);
         cluster.run_for(3 * TIMEOUT_MS + 7 * seed)?;
-        let (leader, term) = (cluster.leader(), cluster.database.primary.head.term);
+        let leader = cluster.leader();
+        let term = cluster.database.primary.head.term;
         cluster.sync_ms = TIMEOUT_MS * 7 / 10;
         cluster.run_for(7 * TIMEOUT_MS)?;
         assert!(cluster.leader() == leader && cluster.database.primary.head.term <= term + 1, "seed {seed}");
@@ -142,7 +146,9 @@ fn halt_mark_on_replaced_primary_is_ignored() -> Verdict {
     let (mut cluster, leader) = settled()?;
     cluster.database.promote_standby();
     cluster.database.replaced.head.halted = Some("never committed".into());
-    cluster.members.iter_mut().for_each(|member| member.server = Server::Replaced);
+    for member in &mut cluster.members {
+        member.server = Server::Replaced;
+    }
     cluster.run_for(3 * TIMEOUT_MS)?;
     let later = cluster.propose(leader, None);
     cluster.run_for(100)?;
@@ -178,7 +184,8 @@ fn unfenced_leadership_claim_is_caught() {
 #[test]
 fn partitioned_follower_keeps_up_without_deposing_leader() -> Verdict {
     let (mut cluster, leader) = settled()?;
-    let (term, other) = (cluster.members[leader].leader, 1 - leader);
+    let term = cluster.members[leader].leader;
+    let other = 1 - leader;
     cluster.members[other].cut_from_peers(true);
     let id = cluster.propose(leader, None);
     cluster.run_for(20 * TIMEOUT_MS)?;
@@ -193,14 +200,18 @@ fn partitioned_follower_keeps_up_without_deposing_leader() -> Verdict {
 #[test]
 fn leader_changes_back_off_when_all_members_are_partitioned() -> Verdict {
     let mut cluster = Cluster::new(1, 3);
-    cluster.members.iter_mut().for_each(|member| member.cut_from_peers(true));
+    for member in &mut cluster.members {
+        member.cut_from_peers(true);
+    }
     cluster.run_for(1000 * TIMEOUT_MS)?;
     let term = cluster.database.primary.head.term;
     cluster.run_for(300 * TIMEOUT_MS)?;
     assert!(cluster.database.primary.head.term - term <= 2, "a lease of 100 timeouts would never expire");
 
     // The next partition is a new one.
-    cluster.members.iter_mut().for_each(|member| member.cut_from_peers(false));
+    for member in &mut cluster.members {
+        member.cut_from_peers(false);
+    }
     cluster.run_for(10 * TIMEOUT_MS)?;
     let leader = cluster.leader().ok_or("no leader")?;
     cluster.members[leader].cut_from_peers(true);
@@ -213,8 +224,11 @@ fn leader_changes_back_off_when_all_members_are_partitioned() -> Verdict {
 fn leader_without_record_access_yields_only_to_member_with_access() -> Verdict {
     let mut cluster = Cluster::new(1, 3);
     cluster.run_for(3 * TIMEOUT_MS)?;
-    let (leader, term) = (cluster.leader().ok_or("no leader")?, cluster.database.primary.head.term);
-    cluster.members.iter_mut().for_each(|member| member.is_cut_from_records = true);
+    let leader = cluster.leader().ok_or("no leader")?;
+    let term = cluster.database.primary.head.term;
+    for member in &mut cluster.members {
+        member.is_cut_from_records = true;
+    }
     cluster.run_for(100 * TIMEOUT_MS)?;
     let id = cluster.propose(leader, None);
     cluster.run_for(TIMEOUT_MS)?;
@@ -234,7 +248,9 @@ fn resignations_back_off_when_the_only_successor_is_dead() -> Verdict {
     let mut cluster = Cluster::new(1, 3);
     cluster.run_for(3 * TIMEOUT_MS)?;
     cluster.members[0].paused_until_ms = u64::MAX / 2;
-    cluster.members.iter_mut().for_each(|member| member.is_cut_from_records = true);
+    for member in &mut cluster.members {
+        member.is_cut_from_records = true;
+    }
     cluster.run_for(300 * TIMEOUT_MS)?;
     let term = cluster.database.primary.head.term;
     cluster.run_for(300 * TIMEOUT_MS)?;
@@ -244,7 +260,8 @@ fn resignations_back_off_when_the_only_successor_is_dead() -> Verdict {
 
 #[test]
 fn unsealed_messages_are_accepted_only_with_an_older_release_registered() {
-    let (ours, earlier) = (Registration::new_session(7), 0x1234_5678_9abc_def0);
+    let ours = Registration::new_session(7);
+    let earlier = 0x1234_5678_9abc_def0;
     assert!(Seal::default().is_from([ours, earlier].into_iter()));
     assert!(!Seal::default().is_from([ours].into_iter()));
 }

@@ -182,7 +182,8 @@ fn step(registry: &Registry, message: Message) -> Answer {
 }
 
 fn check_envelope(registry: &Registry, message: &Message) -> Result<(), Rejection> {
-    let (from, to) = (message.from(), message.to());
+    let from = message.from();
+    let to = message.to();
     if registry.common.host.is_removed(from) {
         tracing::warn!(peer = %Id(from), "rejected a message from a removed member");
         return Err(Rejection::RemovedSender);
@@ -243,7 +244,8 @@ async fn take(
     let message = received.message.clone();
     let saved = received.save().await?;
     receiving.is_complete = true;
-    let (from, took) = (Id(message.from()), receiving.begun.elapsed());
+    let from = Id(message.from());
+    let took = receiving.begun.elapsed();
     tracing::info!(from = %from, bytes = saved.bytes, ?took, "received a snapshot");
     receiving.observer.received(saved.bytes);
     receiving.observer.snapshot_written(saved.took, saved.sync);

@@ -123,7 +123,8 @@ fn body(message: &Message, opened: OutgoingSnapshot, moved: Arc<AtomicU64>) -> (
 
 /// Returns when the transfer stalls, or `response_timeout` after the last byte.
 async fn stalled(moved: &AtomicU64, total_bytes: u64, response_timeout: Duration) {
-    let (mut before, mut since) = (0, Instant::now());
+    let mut before = 0;
+    let mut since = Instant::now();
     loop {
         let now = moved.load(Ordering::Relaxed);
         if now >= total_bytes {

@@ -47,7 +47,9 @@ pub(super) fn receive(peer: &Peer, heartbeat: &Message) {
 /// successful dial has just ended. Closing a stream that was still read is harmless: POST requests work
 /// meanwhile, and the peer dials again.
 pub(super) fn close_after(peer: &Peer, silence: Duration) {
-    Kind::ALL.into_iter().for_each(|kind| close_if_older(peer, kind, silence));
+    for kind in Kind::ALL {
+        close_if_older(peer, kind, silence);
+    }
 }
 
 fn close_if_older(peer: &Peer, kind: Kind, age: Duration) {

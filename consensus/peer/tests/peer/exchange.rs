@@ -8,7 +8,8 @@ use std::{io, sync::atomic::Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 async fn pair() -> (Member, Member) {
-    let (a, b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let a = Member::start(0xa).await;
+    let b = Member::start(0xb).await;
     a.knows(&b);
     b.knows(&a);
     a.is_active(b.id).await;
@@ -50,7 +51,8 @@ async fn appends_arrive_in_order() {
 #[tokio::test]
 async fn a_member_that_comes_back_is_dialed_again() {
     let (mut a, b) = pair().await;
-    let (id, address) = (b.id, b.kill().await);
+    let id = b.id;
+    let address = b.kill().await;
     a.host.silent.store(false, Ordering::Relaxed);
     a.told(|told| matches!(told, Told::Unreachable(0xb)).then_some(())).await;
     until(|| a.peers.active_since(id).is_none()).await;
@@ -69,7 +71,8 @@ async fn a_member_that_comes_back_is_dialed_again() {
 
 #[tokio::test]
 async fn unknown_peer_gets_a_response() {
-    let (mut a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let mut a = Member::start(0xa).await;
+    let mut b = Member::start(0xb).await;
     // Only `a` knows its peer, so it sends by HTTP POST instead of a stream.
     a.knows(&b);
     let beat = message(MessageType::MsgHeartbeat, a.id, b.id, 3);
@@ -115,7 +118,8 @@ async fn a_snapshot_whose_database_cannot_be_read_does_not_arrive() {
 
 #[tokio::test]
 async fn a_removed_member_is_told_so() {
-    let (mut a, b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let mut a = Member::start(0xa).await;
+    let b = Member::start(0xb).await;
     b.host.removed.lock().insert(a.id);
     a.knows(&b);
     a.told(|told| matches!(told, Told::Removed).then_some(())).await;
@@ -123,7 +127,8 @@ async fn a_removed_member_is_told_so() {
 
 #[tokio::test]
 async fn updated_peer_url_is_used() {
-    let (mut a, b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let mut a = Member::start(0xa).await;
+    let b = Member::start(0xb).await;
     let nowhere = ["http://127.0.0.1:1".to_owned()];
     a.peers.add(b.id, &nowhere);
     b.knows(&a);
@@ -156,7 +161,8 @@ async fn plain_connector_supports_unix_sockets_but_not_tls() {
 
 #[tokio::test]
 async fn undelivered_proposals_are_returned() {
-    let (mut a, b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let mut a = Member::start(0xa).await;
+    let b = Member::start(0xb).await;
     a.knows(&b);
     let id = b.id;
     b.kill().await;

@@ -54,7 +54,8 @@ impl BreakingLeader {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let arrived = Arc::new(Mutex::new(Vec::new()));
-        let (mut tasks, record) = (JoinSet::new(), arrived.clone());
+        let mut tasks = JoinSet::new();
+        let record = arrived.clone();
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((socket, _)) = listener.accept().await {
@@ -122,7 +123,8 @@ async fn a_post_that_may_have_arrived_is_not_sent_again() {
 
 #[tokio::test]
 async fn a_member_whose_streams_live_stays_active_when_a_post_fails() {
-    let (a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let a = Member::start(0xa).await;
+    let mut b = Member::start(0xb).await;
     // The first connections carry streams. Later ones carry POSTs, and break at once.
     let wire = Wire::to(b.address).await;
     a.peers.add(b.id, &wire.urls());
@@ -147,8 +149,10 @@ async fn a_member_whose_streams_live_stays_active_when_a_post_fails() {
 /// A listener that records the time of each connection and closes it.
 async fn dead_end() -> (SocketAddr, Arc<Mutex<Vec<Instant>>>, JoinSet<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, calls) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
-    let (mut tasks, record) = (JoinSet::new(), calls.clone());
+    let address = listener.local_addr().unwrap();
+    let calls = Arc::new(Mutex::new(Vec::new()));
+    let mut tasks = JoinSet::new();
+    let record = calls.clone();
     tasks.spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             record.lock().push(Instant::now());
@@ -206,7 +210,8 @@ async fn slow_link_with_backlog_stays_open() {
     const APPENDS: u64 = 60;
     let patience = Duration::from_secs(1);
     let a = Member::start_with(0xa, |config| config.write_timeout = patience).await;
-    let (mut a, mut b) = (a, Member::start(0xb).await);
+    let mut a = a;
+    let mut b = Member::start(0xb).await;
     // `a` sends its messages over streams that `b` dials.
     let wire = Wire::to(a.address).await;
     a.knows(&b);
@@ -240,7 +245,8 @@ async fn slow_link_with_backlog_stays_open() {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn a_member_behind_a_firewall_posts_its_messages() {
-    let (a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let a = Member::start(0xa).await;
+    let mut b = Member::start(0xb).await;
     let wire = Wire::to(a.address).await;
     a.knows(&b);
     b.peers.add(a.id, &wire.urls());
@@ -267,8 +273,10 @@ async fn a_member_behind_a_firewall_posts_its_messages() {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn the_first_message_after_a_partition_arrives() {
-    let (a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
-    let (to_a, to_b) = (Wire::to(a.address).await, Wire::to(b.address).await);
+    let a = Member::start(0xa).await;
+    let mut b = Member::start(0xb).await;
+    let to_a = Wire::to(a.address).await;
+    let to_b = Wire::to(b.address).await;
     a.peers.add(b.id, &to_b.urls());
     b.peers.add(a.id, &to_a.urls());
     a.is_active(b.id).await;
@@ -313,13 +321,16 @@ proptest! {
 /// arrival count.
 async fn propose_over(there: Vec<Fate>, back: Vec<Fate>) -> HashMap<u64, usize> {
     const LAST: u64 = 300;
-    let (mut a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
-    let (to_b, to_a) = (Wire::to(b.address).await, Wire::to(a.address).await);
+    let mut a = Member::start(0xa).await;
+    let mut b = Member::start(0xb).await;
+    let to_b = Wire::to(b.address).await;
+    let to_a = Wire::to(a.address).await;
     to_b.spoil(there);
     to_a.spoil(back);
     a.peers.add(b.id, &to_b.urls());
     b.peers.add(a.id, &to_a.urls());
-    let (mut next, mut arrived) = (1, HashMap::new());
+    let mut next = 1;
+    let mut arrived = HashMap::new();
     let mut step = tokio::time::interval(Duration::from_millis(1));
     let search = async {
         while !arrived.contains_key(&u64::MAX) {
@@ -348,7 +359,8 @@ async fn propose_over(there: Vec<Fate>, back: Vec<Fate>) -> HashMap<u64, usize> 
 #[tokio::test]
 async fn lost_snapshot_transfer_times_out() {
     let a = Member::start_with(0xa, |config| config.write_timeout = Duration::from_millis(100)).await;
-    let (mut a, mut b) = (a, Member::start(0xb).await);
+    let mut a = a;
+    let mut b = Member::start(0xb).await;
     let wire = Wire::to(b.address).await;
     a.peers.add(b.id, &wire.urls());
     b.knows(&a);

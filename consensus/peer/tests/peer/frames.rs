@@ -14,7 +14,8 @@ fn appends() -> impl Strategy<Value = Vec<Message>> {
     let entry = (prop::collection::vec(any::<u8>(), 0..40), any::<bool>());
     let step = (prop::collection::vec(entry, 0..4), 0_u8..6, 0_u64..5, any::<u32>());
     prop::collection::vec(step, 0..12).prop_map(|steps| {
-        let (mut term, mut index) = (1, 0);
+        let mut term = 1;
+        let mut index = 0;
         let mut appends = Vec::new();
         for (payloads, turn, jump, commit) in steps {
             let mut log_term = term;
@@ -53,11 +54,13 @@ fn pieces(bytes: &[u8], cuts: &[usize]) -> Vec<Vec<u8>> {
 proptest! {
     #[test]
     fn appends_are_read_as_written(appends in appends(), cuts in prop::collection::vec(any::<usize>(), 0..9)) {
-        let (mut encoder, mut bytes) = (MsgAppEncoder::default(), BytesMut::new());
+        let mut encoder = MsgAppEncoder::default();
+let mut bytes = BytesMut::new();
         for append in &appends {
             encoder.encode(append, &mut bytes);
         }
-        let (mut decoder, mut read) = (MsgAppDecoder::new(LOCAL, REMOTE), Vec::new());
+        let mut decoder = MsgAppDecoder::new(LOCAL, REMOTE);
+let mut read = Vec::new();
         for piece in pieces(&bytes, &cuts) {
             decoder.extend(&piece);
             while let Some(message) = decoder.next_message().unwrap() {
@@ -75,8 +78,11 @@ proptest! {
         let messages: Vec<_> =
             terms.into_iter().map(|term| message(MessageType::MsgHeartbeat, REMOTE, LOCAL, term)).collect();
         let mut bytes = BytesMut::new();
-        messages.iter().for_each(|message| encode_message(message, &mut bytes));
-        let (mut decoder, mut read) = (MessageDecoder::default(), Vec::new());
+        for message in &messages {
+encode_message(message, &mut bytes);
+}
+        let mut decoder = MessageDecoder::default();
+let mut read = Vec::new();
         for piece in pieces(&bytes, &cuts) {
             decoder.extend(&piece);
             while let Some(message) = decoder.next_message().unwrap() {
@@ -103,7 +109,8 @@ proptest! {
 /// Expects the exact bytes of etcd's frame format.
 #[test]
 fn consecutive_append_uses_compact_frame() {
-    let (mut encoder, mut bytes) = (MsgAppEncoder::default(), BytesMut::new());
+    let mut encoder = MsgAppEncoder::default();
+    let mut bytes = BytesMut::new();
     encoder.encode(&append(REMOTE, LOCAL, 4, &["x"]), &mut bytes);
     assert_eq!(bytes[0], 2);
     bytes.clear();

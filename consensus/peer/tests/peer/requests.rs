@@ -154,7 +154,8 @@ async fn v2_entries_are_not_sent_to_peers_without_v2_support() {
     let mut b = Member::start(0xb).await;
     b.peers.add(0xa, &["http://127.0.0.1:1".to_owned()]);
     let mut stream = dial(&b, &PROPER.replace("3.5.1", "3.6.0")).await;
-    let (of_v2, other) = (append(0xb, 0xa, 5, &["v2 one"]), append(0xb, 0xa, 6, &["v3 one"]));
+    let of_v2 = append(0xb, 0xa, 5, &["v2 one"]);
+    let other = append(0xb, 0xa, 6, &["v3 one"]);
     let mut proposal = append(0xb, 0xa, 0, &["v2 two"]);
     proposal.r#type = Some(MessageType::MsgProp.into());
     b.peers.send(vec![of_v2, proposal.clone(), other]);

@@ -151,7 +151,9 @@ impl Process {
 
     fn apply_entry(&mut self, entry: Entry, env: &mut Env<'_>) -> Check {
         self.check_order(&entry)?;
-        let (index, term, mut data) = (entry.index(), entry.term(), entry.data.unwrap_or_default());
+        let index = entry.index();
+        let term = entry.term();
+        let mut data = entry.data.unwrap_or_default();
         let proposal = data.try_get_u64().ok();
         let waiting = proposal.and_then(|id| self.host.waiting.remove(&id));
         let awaited = proposal.filter(|_| waiting.is_some());

@@ -157,7 +157,8 @@ impl Process {
 /// Whether a membership change is valid. A removed id cannot be added again.
 fn is_valid_change(change: &ConfChange, members: &ConfState, highest_id: u64) -> bool {
     let id = change.node_id();
-    let (votes, learns) = (members.voters.contains(&id), members.learners.contains(&id));
+    let votes = members.voters.contains(&id);
+    let learns = members.learners.contains(&id);
     match change.r#type() {
         ConfChangeType::ConfChangeAddNode => learns || id > highest_id,
         ConfChangeType::ConfChangeAddLearnerNode => id > highest_id,

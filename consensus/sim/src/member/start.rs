@@ -40,7 +40,8 @@ fn first_log(id: u64, plan: &Plan) -> RestoredLog {
 
 impl Member {
     pub(crate) fn new(id: u64, plan: &Plan) -> Check<Member> {
-        let (disk, log) = (MemDisk::new(), first_log(id, plan));
+        let disk = MemDisk::new();
+        let log = first_log(id, plan);
         disk.create_dir(Path::new(SNAP_DIR))?;
         disk.sync_dir(Path::new("/"))?;
         disk.sync_dir(Path::new("/data"))?;
@@ -67,7 +68,8 @@ impl Member {
         if replay.repaired {
             env.oracle.counts.see(Seen::TornLog);
         }
-        let (snaps, start) = (SnapStore::new(disk, Path::new(SNAP_DIR)), replay.start.clone());
+        let snaps = SnapStore::new(disk, Path::new(SNAP_DIR));
+        let start = replay.start.clone();
         let (mut machine, mut applied) = self.survivor.take().unwrap_or_else(|| ((factories.machine)(), 0));
         if applied < start.index() {
             machine.restore(snaps.load(start.term(), start.index())?.data.unwrap_or_default())?;

@@ -27,7 +27,8 @@ impl World {
             self.after(1, Event::Start { id });
         }
         self.await_write()?;
-        let (reads, first_id) = (self.oracle.counts.of(Seen::Read), self.last_id + 1);
+        let reads = self.oracle.counts.of(Seen::Read);
+        let first_id = self.last_id + 1;
         let ids = first_id..first_id + self.current().len() as u64;
         self.until(Process::begin_read, |world| {
             let settled = |id: &u64| {
@@ -62,12 +63,14 @@ impl World {
         let backlog_end = self.last_indexes().max().unwrap_or(0);
         let backlog =
             |world: &World| world.last_indexes().map(|last| backlog_end.saturating_sub(last)).sum::<u64>();
-        let (mut least_backlog, mut tries) = (backlog(self), 0);
+        let mut least_backlog = backlog(self);
+        let mut tries = 0;
         while tries < TRIES {
             for id in self.current() {
                 self.run(id, &request)?;
             }
-            let (end, last_step) = (self.now + RETRY_MS, self.steps + MAX_STEPS);
+            let end = self.now + RETRY_MS;
+            let last_step = self.steps + MAX_STEPS;
             while self.now < end && self.steps < last_step {
                 self.step()?;
                 if done(self) {
@@ -98,7 +101,8 @@ impl World {
 
 fn describe(member: &Member) -> String {
     let Some(process) = &member.process else { return format!("{} is down", member.id) };
-    let (status, members) = (process.replica.node().status(), process.replica.node().conf_state());
+    let status = process.replica.node().status();
+    let members = process.replica.node().conf_state();
     format!(
         "{} is {:?} in term {} of leader {}, log to {}, committed {}, applied {}, of {:?} and {:?}",
         member.id,

@@ -323,7 +323,8 @@ impl World {
     /// Schedules one sync event and one apply event, if there is such work.
     fn schedule(&mut self, id: u64) {
         let Some(member) = self.members.get_mut(&id) else { return };
-        let (incarnation, hang) = (member.incarnation, member.disk_hangs_until.saturating_sub(self.now));
+        let incarnation = member.incarnation;
+        let hang = member.disk_hangs_until.saturating_sub(self.now);
         let Some(process) = &mut member.process else { return };
         let sync =
             process.raft == RaftThread::Syncing && !std::mem::replace(&mut process.is_sync_scheduled, true);

@@ -17,7 +17,8 @@ impl World {
     pub(super) fn route(&mut self, id: u64) {
         for mut message in std::mem::take(&mut self.outbox) {
             self.drop_unknown_fields(id, &mut message);
-            let (kind, to) = (message.r#type(), message.to());
+            let kind = message.r#type();
+            let to = message.to();
             let parts = [id, to, message.term(), message.index(), message.commit()];
             self.trace = parts.into_iter().fold(mix(self.trace, kind as u64), mix);
             self.replay_read_answer(id, &message);
@@ -83,7 +84,8 @@ impl World {
     }
 
     pub(super) fn deliver(&mut self, mut message: Message) -> Check {
-        let (from, to) = (message.from(), message.to());
+        let from = message.from();
+        let to = message.to();
         self.drop_unknown_fields(to, &mut message);
         let is_lost = self.promotion.is_some_and(|promotion| promotion.loses(&message));
         if is_lost

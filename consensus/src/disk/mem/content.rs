@@ -22,7 +22,8 @@ impl Content {
     }
 
     pub(super) fn resize(&mut self, len: usize) {
-        let (low, high) = (self.cached.len().min(len), self.cached.len().max(len));
+        let low = self.cached.len().min(len);
+        let high = self.cached.len().max(len);
         self.cached.resize(len, 0);
         self.touch(low, high);
     }

@@ -17,7 +17,9 @@ fn run(seed: u64) -> usize {
     let mut last_id = 1 + below(4);
     let mut cluster = Cluster::unstarted(last_id);
     cluster.config.snapshot_entries = [3, 20, 1000][below(3) as usize];
-    (1..=last_id).for_each(|id| cluster.start_with(id, vec![250 + id as u8]));
+    for id in 1..=last_id {
+        cluster.start_with(id, vec![250 + id as u8]);
+    }
     let mut network = dice(!seed);
     cluster.network = Box::new(move |_, now| (network(20) > 0).then(|| now + network(3) as u32));
     let mut acknowledged = Vec::new();
@@ -34,19 +36,25 @@ fn run(seed: u64) -> usize {
             6 | 7 if up.len() < 6 => {
                 last_id += 1;
                 cluster.start(last_id);
-                changes[..2].iter().for_each(|change| _ = change(cluster.member(at), last_id));
+                for change in &changes[..2] {
+                    _ = change(cluster.member(at), last_id);
+                }
             }
             8..=12 => _ = changes[below(3) as usize](cluster.member(at), other),
             _ => {}
         }
-        (0..below(12)).for_each(|_| cluster.step());
+        for _ in 0..below(12) {
+            cluster.step();
+        }
         acknowledged.extend(
             cluster.up.values_mut().flat_map(|process| std::mem::take(&mut process.replies).into_values()),
         );
     }
     cluster.heal();
     cluster.restart_all();
-    (0..20 * SECOND).for_each(|_| cluster.step());
+    for _ in 0..20 * SECOND {
+        cluster.step();
+    }
     cluster.up.retain(|id, _| !cluster.removed.contains(id));
     let leader = cluster.leader();
     let state = cluster.read(leader).unwrap();

@@ -51,7 +51,9 @@ impl Cluster {
 
     pub(super) fn of(size: u64) -> Cluster {
         let mut cluster = Cluster::unstarted(size);
-        (1..=size).for_each(|id| cluster.start(id));
+        for id in 1..=size {
+            cluster.start(id);
+        }
         cluster
     }
 
@@ -72,7 +74,8 @@ impl Cluster {
 
     /// Starts a member whose disk has kept even its unsynced writes.
     pub(super) fn open(&mut self, id: u64, state: Vec<u8>) {
-        let (seed, disk) = (self.seed(id), &self.disks[&id]);
+        let seed = self.seed(id);
+        let disk = &self.disks[&id];
         self.up.remove(&id);
         self.removed.remove(&id);
         let mut config = self.config.clone();
@@ -85,7 +88,9 @@ impl Cluster {
 
     pub(super) fn restart_all(&mut self) {
         self.in_flight.clear();
-        Vec::from_iter(self.up.keys().copied()).into_iter().for_each(|id| self.start(id));
+        for id in Vec::from_iter(self.up.keys().copied()) {
+            self.start(id);
+        }
     }
 
     pub(super) fn heal(&mut self) {
@@ -99,7 +104,8 @@ impl Cluster {
 
     pub(super) fn step(&mut self) {
         self.now += 1;
-        let (mut sent, mut failed) = (Vec::new(), Vec::new());
+        let mut sent = Vec::new();
+        let mut failed = Vec::new();
         for (id, process) in &mut self.up {
             match process
                 .member

@@ -10,7 +10,9 @@ use super::{RESTORES, SNAPSHOTS};
 
 fn bootstrapped_with(length: usize) -> Cluster {
     let mut cluster = Cluster::unstarted(3);
-    (1..=3).for_each(|id| cluster.start_with(id, vec![id as u8; length]));
+    for id in 1..=3 {
+        cluster.start_with(id, vec![id as u8; length]);
+    }
     cluster
 }
 
@@ -25,14 +27,18 @@ fn the_first_requests_see_the_first_leaders_state() {
         assert_eq!(cluster.write(id, 9), Reply::Applied(9));
         let expected = vec![cluster.leader() as u8, 9];
         cluster.restart_all();
-        (1..=3).for_each(|id| assert_eq!(cluster.read(id).unwrap(), expected));
+        for id in 1..=3 {
+            assert_eq!(cluster.read(id).unwrap(), expected);
+        }
     }
 }
 
 #[test]
 fn a_late_initial_member_adopts_the_state_even_if_that_is_empty() {
     let mut cluster = Cluster::unstarted(3);
-    (1..=2).for_each(|id| cluster.start(id));
+    for id in 1..=2 {
+        cluster.start(id);
+    }
     assert_eq!(cluster.read(1), Some(Vec::new()));
     cluster.start_with(3, vec![3]);
     assert_eq!(cluster.read(3), Some(Vec::new()));
@@ -51,7 +57,9 @@ fn a_partly_replicated_state_gives_way_to_the_next_leaders() {
     cluster.heal();
     let expected = Some(vec![cluster.leader() as u8; LENGTH]);
     cluster.start(first);
-    (1..=3).for_each(|id| assert!(cluster.read(id) == expected));
+    for id in 1..=3 {
+        assert!(cluster.read(id) == expected);
+    }
 }
 
 /// Either call may take longer than an election timeout.
@@ -60,7 +68,9 @@ fn bootstrap_takes_no_snapshot_and_restores_only_a_different_state() {
     let mut cluster = bootstrapped_with(1);
     SNAPSHOTS.set(0);
     RESTORES.set(0);
-    (1..=3).for_each(|id| assert!(cluster.read(id).is_some()));
+    for id in 1..=3 {
+        assert!(cluster.read(id).is_some());
+    }
     assert_eq!((SNAPSHOTS.get(), RESTORES.get()), (0, 2));
 }
 
@@ -78,8 +88,12 @@ fn a_large_state_is_adopted_without_an_election() {
         });
         let leader = cluster.leader();
         let term = cluster.member(leader).status().term;
-        (0..25 * SECOND).for_each(|_| cluster.step());
-        (1..=3).for_each(|id| assert!(cluster.read(id) == Some(vec![leader as u8; length]), "{length}"));
+        for _ in 0..25 * SECOND {
+            cluster.step();
+        }
+        for id in 1..=3 {
+            assert!(cluster.read(id) == Some(vec![leader as u8; length]), "{length}");
+        }
         assert_eq!(cluster.member(leader).status().term, term);
     }
 }
@@ -100,5 +114,7 @@ fn no_command_gets_between_the_chunks_when_an_earlier_release_appears() {
     cluster.member(leader).step(Message { r#type: Some(MessageType::MsgProp.into()), entries, ..unmarked });
     assert_eq!(cluster.write(leader, 9), Reply::Applied(9));
     let expected = Some([vec![leader as u8; LENGTH], vec![9]].concat());
-    (1..=3).for_each(|id| assert!(cluster.read(id) == expected));
+    for id in 1..=3 {
+        assert!(cluster.read(id) == expected);
+    }
 }

@@ -10,7 +10,9 @@ fn lost_members_are_replaced_and_their_ids_stay_refused() {
     for snapshot_entries in [5, 1000] {
         let mut cluster = Cluster::unstarted(3);
         cluster.config.snapshot_entries = snapshot_entries;
-        (1..=3).for_each(|id| cluster.start(id));
+        for id in 1..=3 {
+            cluster.start(id);
+        }
         for (old, first) in [(1, 0), (2, 10), (3, 20)] {
             cluster.write_all(old, first..first + 10);
             cluster.up.remove(&old);
@@ -48,7 +50,9 @@ fn a_removed_member_votes_until_every_voter_knows_of_the_removal() {
     for majority_knows in [false, true] {
         let mut cluster = Cluster::unstarted(4);
         cluster.config.snapshot_entries = 1000;
-        (1..=4).for_each(|id| cluster.start(id));
+        for id in 1..=4 {
+            cluster.start(id);
+        }
         let leader = cluster.leader();
         let [removed, short, long] = [0, 1, 2].map(|offset| (leader + offset) % 4 + 1);
         cluster.write_all(leader, 0..1);
@@ -64,7 +68,9 @@ fn a_removed_member_votes_until_every_voter_knows_of_the_removal() {
         cluster.member(leader).remove(removed);
         cluster.until(|cluster| (cluster.member(leader).status().last_index == index).then_some(()));
         cluster.member(leader).propose([1]).unwrap();
-        (0..SECOND / 2).for_each(|_| cluster.step());
+        for _ in 0..SECOND / 2 {
+            cluster.step();
+        }
         let knows = [leader, short, long].map(|id| !cluster.member(id).membership().contains(removed));
         assert_eq!(knows, [true, majority_knows, false]);
         cluster.up.remove(&leader);
@@ -95,7 +101,9 @@ fn invalid_changes_fail_and_repeated_ones_succeed() {
     assert_eq!(cluster.change(1, Member::remove, 1), Err(ChangeError::LastVoter));
     cluster.start(2);
     for change in [Member::add_learner, Member::promote, Member::remove] {
-        (0..2).for_each(|_| cluster.change(1, change, 2).unwrap());
+        for _ in 0..2 {
+            cluster.change(1, change, 2).unwrap();
+        }
     }
     assert_eq!(cluster.change(1, Member::promote, 2), Err(ChangeError::RemovedId));
 }
@@ -139,7 +147,9 @@ fn a_removal_survives_a_power_cut_once_it_is_reported() {
     for seed in 0..10 {
         let mut cluster = Cluster::unstarted(2);
         cluster.config.snapshot_entries = 1000;
-        (1..=2).for_each(|id| cluster.start(id));
+        for id in 1..=2 {
+            cluster.start(id);
+        }
         cluster.change(1, Member::remove, 2).unwrap();
         cluster.up.remove(&2);
         cluster.disks[&1].crash(seed);
@@ -160,7 +170,9 @@ fn a_member_that_was_away_follows_a_leader_it_has_never_heard_of() {
     cluster.write_all(4, 1..20);
     cluster.heal();
     assert_eq!(cluster.read(3), Some(Vec::from_iter(0..20)));
-    (1..=2).for_each(|id| cluster.await_removal(id));
+    for id in 1..=2 {
+        cluster.await_removal(id);
+    }
 }
 
 #[test]
@@ -173,7 +185,9 @@ fn a_joined_member_that_was_wiped_elects_nobody() {
     cluster.up.clear();
     cluster.step();
     cluster.disks.remove(&3);
-    (2..=3).for_each(|id| cluster.start(id));
+    for id in 2..=3 {
+        cluster.start(id);
+    }
     assert_eq!(cluster.read(2), None);
 }
 
@@ -191,11 +205,15 @@ fn a_replacement_that_is_opened_as_an_initial_member_gets_no_entry() {
 fn a_change_at_a_removed_member_gets_no_reply() {
     // Member 4 confirms nothing, so the removed member keeps running.
     let mut cluster = Cluster::unstarted(4);
-    (1..=3).for_each(|id| cluster.start(id));
+    for id in 1..=3 {
+        cluster.start(id);
+    }
     let follower = cluster.leader() % 3 + 1;
     for _ in 0..2 {
         assert_eq!(cluster.change(follower, Member::remove, follower), Ok(()));
-        (0..8 * SECOND).for_each(|_| cluster.step());
+        for _ in 0..8 * SECOND {
+            cluster.step();
+        }
     }
     assert!(cluster.up[&follower].replies.is_empty());
 }

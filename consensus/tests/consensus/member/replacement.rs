@@ -20,7 +20,9 @@ struct Run {
 
 impl Run {
     fn pass(&mut self, steps: u64) {
-        (0..steps).for_each(|_| self.cluster.step());
+        for _ in 0..steps {
+            self.cluster.step();
+        }
     }
 
     fn seconds(&mut self, seconds: u64) {
@@ -66,7 +68,8 @@ impl Run {
     /// Starts a member that was away, and cuts one of its first writes short. Returns whether that has stopped it.
     fn tear_catch_up(&mut self, id: u64) -> bool {
         self.cluster.start(id);
-        let (skip, kept_bytes) = ((self.below)(2), (self.below)(8000) as usize);
+        let skip = (self.below)(2);
+        let kept_bytes = (self.below)(8000) as usize;
         self.cluster.disks[&id].fail_after(skip, Fault::ShortWrite(kept_bytes));
         self.seconds(1);
         let has_stopped = !self.cluster.up.contains_key(&id);
@@ -91,7 +94,9 @@ fn run(seed: u64) -> bool {
     run.cluster.config.wal.segment_bytes = 1 << 15;
     // Elections are seeded by the time of a start.
     run.pass(seed % 1000);
-    (1..=NEW).for_each(|id| run.cluster.start(id));
+    for id in 1..=NEW {
+        run.cluster.start(id);
+    }
     run.cluster.write_all(1, 1..2);
     run.cluster.up.retain(|id, _| Some(*id) != absent);
 
@@ -103,7 +108,9 @@ fn run(seed: u64) -> bool {
     for (change, id) in changes {
         run.change(change, id);
     }
-    (10..16).for_each(|number| run.write(number));
+    for number in 10..16 {
+        run.write(number);
+    }
     let is_torn = absent.is_some_and(|id| run.tear_catch_up(id));
 
     // All lose power, and return one by one. The removed member may come first, or never.

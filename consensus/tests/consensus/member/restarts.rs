@@ -63,9 +63,9 @@ fn a_leadership_transfer_avoids_a_dead_voter_and_loses_no_command() {
         assert_eq!(result, (handover, Ok(())));
         assert!(requests.len() < SECOND as usize, "it took an election timeout");
         let term = cluster.up.remove(&leader).unwrap().member.status().term;
-        requests
-            .into_iter()
-            .for_each(|request| assert_eq!(cluster.reply(client, request), Reply::Applied(7)));
+        for request in requests {
+            assert_eq!(cluster.reply(client, request), Reply::Applied(7));
+        }
         assert_eq!(cluster.member(client).status().term, term);
     }
 }

@@ -36,7 +36,9 @@ fn catch_up(transfer_s: u32, is_ordered: bool, catch_up_bytes: usize) -> Option<
     let mut cluster = Cluster::unstarted(3);
     cluster.config.snapshot_entries = 20;
     cluster.config.catch_up_bytes = catch_up_bytes;
-    (1..=2).for_each(|id| cluster.start(id));
+    for id in 1..=2 {
+        cluster.start(id);
+    }
     cluster.write_all(1, 0..50);
     let snapshots = Rc::new(Cell::new(0));
     let count = snapshots.clone();

@@ -21,7 +21,9 @@ fn stored_disk(id: u64) -> MemDisk {
             copy.write_at(&fs::read(file.path()).unwrap(), 0).unwrap();
             copy.sync_data().unwrap();
         }
-        dir.ancestors().for_each(|dir| disk.sync_dir(dir).unwrap());
+        for dir in dir.ancestors() {
+            disk.sync_dir(dir).unwrap();
+        }
     }
     disk
 }
@@ -52,7 +54,9 @@ fn pose_as_earlier(cluster: &mut Cluster, id: u64) {
 #[test]
 fn directories_of_format_1_open_whole_and_keep_it_until_the_membership_changes() {
     let mut cluster = upgraded();
-    (1..=3).for_each(|id| assert_eq!(cluster.read(id), Some(Vec::from_iter(0..12))));
+    for id in 1..=3 {
+        assert_eq!(cluster.read(id), Some(Vec::from_iter(0..12)));
+    }
     let disk = cluster.disks[&2].clone();
     let snapshots =
         || ["snap", "snap2"].map(|name| disk.list(&Path::new("/var/data").join(name)).unwrap().len());
@@ -64,7 +68,9 @@ fn directories_of_format_1_open_whole_and_keep_it_until_the_membership_changes()
     cluster.write_all(2, 20..30);
     assert_eq!(snapshots(), [0, 1]);
     cluster.restart_all();
-    (2..=4).for_each(|id| assert_eq!(cluster.read(id), Some(Vec::from_iter(0..30))));
+    for id in 2..=4 {
+        assert_eq!(cluster.read(id), Some(Vec::from_iter(0..30)));
+    }
     drop(cluster);
     disk.remove_dir(Path::new("/var/data/wal")).unwrap();
     assert!(matches!(open(&disk, config(2, 3)), Err(MemberError::MissingLog(_))));
@@ -104,6 +110,8 @@ fn initial_members_beside_an_earlier_release_log_no_initial_state() {
     for earlier in 1..=3 {
         let mut cluster = Cluster::of(3);
         pose_as_earlier(&mut cluster, earlier);
-        (1..=3).for_each(|id| assert_eq!(cluster.read(id), Some(Vec::new())));
+        for id in 1..=3 {
+            assert_eq!(cluster.read(id), Some(Vec::new()));
+        }
     }
 }

@@ -116,7 +116,8 @@ impl Cluster {
 
     /// Delivers one message, tells the sender of a snapshot how it went, and lets the receiver work.
     fn deliver(&mut self, message: Message) {
-        let (to, from) = (message.to(), message.from());
+        let to = message.to();
+        let from = message.from();
         let is_snapshot = message.r#type() == MessageType::MsgSnap;
         if let Some(receiver) = self.members.get_mut(&to) {
             // A restarted member may reject messages that refer to state it has lost.

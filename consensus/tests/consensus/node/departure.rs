@@ -130,7 +130,9 @@ fn a_removed_leader_steps_down_if_nobody_takes_over_and_still_votes() {
     for index in [3, 4] {
         answer(&mut node, MessageType::MsgAppResp, index);
         drain(&mut node);
-        (0..ELECTION_TICKS).for_each(|_| node.tick());
+        for _ in 0..ELECTION_TICKS {
+            node.tick();
+        }
         assert_eq!(node.status().role, Role::Leader);
     }
     drain(&mut node);

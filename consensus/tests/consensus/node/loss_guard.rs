@@ -29,7 +29,9 @@ fn heartbeat_commit_beyond_log_halts_the_member() {
         assert!(matches!(node.step(heartbeat(2, last + 1)), Err(NodeError::BadMessage(_))));
         assert_eq!(node.lost_entries(), Some(LostEntries { leader: 2, confirmed: last + 1, last }));
         assert!(node.step(request(MessageType::MsgVote, 3, last)).is_err());
-        (0..50).for_each(|_| node.tick());
+        for _ in 0..50 {
+            node.tick();
+        }
         assert_eq!(says(&mut node), []);
         assert!(node.campaign().is_err());
     }

@@ -87,7 +87,8 @@ fn run(driver: &mut Driver<impl LogStore>, machine: &mut Recorder) -> io::Result
 fn every_combination_of_indexes_resumes_or_fails() {
     for snapshot in [0, 2] {
         for (stated, applied) in (0..=5).flat_map(|stated| (0..=7).map(move |applied| (stated, applied))) {
-            let (mut driver, mut machine) = (start(log(snapshot), stated), at(applied));
+            let mut driver = start(log(snapshot), stated);
+            let mut machine = at(applied);
             let outcome = run(&mut driver, &mut machine);
             let knows_members = if snapshot == 0 { stated == 0 } else { stated < 4 };
             let fits = knows_members && (snapshot..=5).contains(&applied);
@@ -156,7 +157,8 @@ fn a_second_bootstrap_does_not_overwrite_the_wal() {
 
 #[test]
 fn a_sole_voter_that_meets_another_leader_stops_leading_and_fails_its_turn() {
-    let (mut driver, mut machine) = (start(bootstrap(&[(1, bytes(""))]), 0), at(0));
+    let mut driver = start(bootstrap(&[(1, bytes(""))]), 0);
+    let mut machine = at(0);
     run(&mut driver, &mut machine).unwrap();
     assert_eq!(driver.node.status().leader, 1);
     driver.node.step(message(MessageType::MsgHeartbeat, 2, 3)).unwrap_err();

@@ -105,7 +105,9 @@ impl Member {
 
     pub(super) fn round<const N: usize>(&mut self, inputs: [Input<u64>; N]) -> Vec<Work<u64>> {
         let now = Duration::from_millis(self.now_ms);
-        inputs.into_iter().for_each(|input| self.replica.input(input, now, &self.host).unwrap());
+        for input in inputs {
+            self.replica.input(input, now, &self.host).unwrap();
+        }
         std::iter::from_fn(|| self.replica.work(now, &self.host).unwrap()).collect()
     }
 

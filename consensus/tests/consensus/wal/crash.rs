@@ -228,7 +228,9 @@ fn a_record_that_only_the_page_cache_holds_is_not_replayed() {
     let [disk, ahead] = [1, 2].map(|last| {
         let disk = MemDisk::new();
         let mut wal = create(&disk, SEGMENT_BYTES);
-        (1..=last).for_each(|index| wal.append(&[entry(1, index, 1500)], Some(&state(1, 1)), true).unwrap());
+        for index in 1..=last {
+            wal.append(&[entry(1, index, 1500)], Some(&state(1, 1)), true).unwrap();
+        }
         disk
     });
     let path = &segments(&disk)[0];

@@ -171,7 +171,8 @@ proptest! {
         let (disk, entries) = log(40);
         let path = segments(&disk).pop().unwrap();
         let starts = frames(&disk.contents(&path).unwrap());
-        let (header, end) = (starts[3], *starts.last().unwrap());
+        let header = starts[3];
+let end = *starts.last().unwrap();
         let cut = header + position.index(end - header + 1);
         disk.corrupt(&path, |bytes| bytes.truncate(cut));
         let (_, replay) = open(&disk, SEGMENT_BYTES).unwrap();

@@ -33,7 +33,8 @@ fn reading_a_log_leaves_every_byte_and_name_as_it_was() {
         let names = disk.list(&dir()).unwrap();
         names.into_iter().map(|name| (disk.contents(&dir().join(&name)), name)).collect::<Vec<_>>()
     };
-    let (before, changes) = (seen(&disk), disk.changes());
+    let before = seen(&disk);
+    let changes = disk.changes();
     let replay = Wal::read_newest(&disk, &dir()).unwrap();
     assert_eq!(replay.entries, [entry(1, 1, 300)]);
     assert!(!replay.repaired);

@@ -74,7 +74,9 @@ fn inflict(disk: &MemDisk, damage: &Damage, last: u64) {
 fn written(last: u64) -> MemDisk {
     let disk = MemDisk::new();
     let mut wal = create(&disk, SEGMENT_BYTES);
-    (1..=last).for_each(|index| write(&mut wal, index));
+    for index in 1..=last {
+        write(&mut wal, index);
+    }
     wal.seal().unwrap();
     disk
 }

@@ -197,7 +197,8 @@ impl<'a> Sort<'a> {
     }
 
     fn by_field<P>(&mut self, payload: impl Fn(KeyRef<'_>, &KeyVersion) -> P) -> (Vec<P>, bool) {
-        let (mut least, mut number) = (Least::<Ranked<(i64, usize), P>>::new(self.limit), 0);
+        let mut least = Least::<Ranked<(i64, usize), P>>::new(self.limit);
+        let mut number = 0;
         self.candidates.advance(&self.shared.index, self.work, |key, key_version| {
             let field = match self.target {
                 SortTarget::Version => key_version.version,
@@ -247,7 +248,8 @@ impl<'a> Sort<'a> {
     /// Sorts by value: the one order for which all records must be read.
     pub(crate) fn values(mut self, shape: Shape) -> Result<(EncodedKvs, bool)> {
         let Sort { shared, work, descending, .. } = self;
-        let (mut least, mut count) = (Least::<ByValue>::new(self.limit), 0);
+        let mut least = Least::<ByValue>::new(self.limit);
+        let mut count = 0;
         let records_max = part::records_max(shared.part_bytes());
         while self.candidates.more().is_none() {
             let mut wanted = Vec::new();
@@ -269,7 +271,8 @@ impl<'a> Sort<'a> {
                 Ok(())
             })?;
         }
-        let (sorted, mut encoder) = (least.into_sorted(work), Encoder::default());
+        let sorted = least.into_sorted(work);
+        let mut encoder = Encoder::default();
         encoder.expect(sorted.len());
         for (done, item) in sorted.into_iter().enumerate() {
             shape.push(&mut encoder, &item.record)?;

@@ -88,7 +88,8 @@ impl Sort<'_> {
 
     /// Measures the candidates' records, with and without their values.
     fn lengths(&self) -> (Lengths, Lengths) {
-        let (mut records, mut keys) = (Lengths::default(), Lengths::default());
+        let mut records = Lengths::default();
+        let mut keys = Lengths::default();
         self.candidates.clone().advance(&self.shared.index, self.work, |key, key_version| {
             records.add(Location::of(key_version).framed_len());
             keys.add(keys_only::framed_len_bound(key, key_version));
@@ -102,7 +103,8 @@ impl Sort<'_> {
     fn size(&self, shape: Shape) -> SortSize {
         let (records, keys) = self.lengths();
         let count = records.count.min(self.limit);
-        let (records_bytes, keys_bytes) = (records.bound(count), keys.bound(count));
+        let records_bytes = records.bound(count);
+        let keys_bytes = keys.bound(count);
         let mut kept_bytes = if shape == Shape::Whole { count * size_of::<Location>() } else { keys_bytes };
         let peak_bytes = match (self.target, shape) {
             (SortTarget::Value, _) if records_bytes <= KEPT_VALUES_BYTES => {

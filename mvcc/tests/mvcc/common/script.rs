@@ -56,7 +56,8 @@ pub fn run(mut world: World, command: &[String]) -> (World, String) {
         "txn" => world.txn(&txn(&command[1..])).map(|response| show_txn(&response, "")),
         "compact" => world.compact(number()).map(|revision| format!("compact rev={revision}\n")),
         "hashkv" => world.store.hash_kv(number()).map_err(super::words).map(|(hash, current)| {
-            let (compact, revision) = (hash.compact_revision, hash.revision);
+            let compact = hash.compact_revision;
+            let revision = hash.revision;
             format!("hash={} compact={compact} hash_rev={revision} rev={current}\n", hash.hash)
         }),
         "grant" => {
@@ -176,7 +177,8 @@ fn txn(lines: &[String]) -> pb::TxnRequest {
 
 /// `target key [end] op value`
 fn compare(words: &[&str]) -> pb::Compare {
-    let (value, result) = (words[words.len() - 1], words[words.len() - 2]);
+    let value = words[words.len() - 1];
+    let result = words[words.len() - 2];
     let number = || value.parse().expect("a number");
     let (target, union) = match words[0] {
         "version" => (CompareTarget::Version, TargetUnion::Version(number())),
@@ -224,8 +226,11 @@ fn escape(bytes: &[u8]) -> String {
 }
 
 fn show(kv: &KeyValue) -> String {
-    let (key, value) = (escape(&kv.key), escape(&kv.value));
-    let (created, modified, version) = (kv.create_revision, kv.mod_revision, kv.version);
+    let key = escape(&kv.key);
+    let value = escape(&kv.value);
+    let created = kv.create_revision;
+    let modified = kv.mod_revision;
+    let version = kv.version;
     let lease = if kv.lease == 0 { String::new() } else { format!(" lease={}", kv.lease) };
     format!("{key} create={created} mod={modified} version={version} value={value}{lease}")
 }

@@ -20,7 +20,8 @@ pub(crate) struct HistoryId {
 impl HistoryId {
     pub(crate) fn parse(text: &str) -> Option<HistoryId> {
         let (nonce, cluster_id) = text.split_once('-')?;
-        let (nonce, cluster_id) = (u32::from_str_radix(nonce, 16), u64::from_str_radix(cluster_id, 16));
+        let nonce = u32::from_str_radix(nonce, 16);
+        let cluster_id = u64::from_str_radix(cluster_id, 16);
         Some(HistoryId { cluster_id: cluster_id.ok()?, nonce: nonce.ok()? })
     }
 

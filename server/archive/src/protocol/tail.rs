@@ -318,7 +318,9 @@ mod tests {
         push(&mut tail, 1, 1, &data);
         let start = tail.start().unwrap();
         let since = tail.pending_since();
-        (2..1000).for_each(|index| push(&mut tail, index, index, &data));
+        for index in 2..1000 {
+            push(&mut tail, index, index, &data);
+        }
         assert!(tail.bytes() <= LIMIT_BYTES && tail.entries.len() > 100);
         assert!(!tail.holds(start), "a segment would have a hole");
         assert_eq!(tail.pending_since(), since);
@@ -328,7 +330,9 @@ mod tests {
     fn members_that_started_at_different_entries_agree_on_anchors() {
         let anchor = |first: u64, ids: [u64; 4]| {
             let mut tail = Tail::default();
-            (first..4).for_each(|index| push(&mut tail, index, ids[index as usize], &Bytes::new()));
+            for index in first..4 {
+                push(&mut tail, index, ids[index as usize], &Bytes::new());
+            }
             tail.mark(3).map(|mark| mark.anchor)
         };
         assert_eq!(anchor(0, [7, 0, 8, 0]), anchor(1, [7, 0, 8, 0]));

@@ -28,12 +28,14 @@ pub(super) struct Object {
 
 impl Object {
     pub(super) fn part(stored: &Stored<Part>) -> Object {
-        let (part, bytes) = (stored.object, stored.bytes);
+        let part = stored.object;
+        let bytes = stored.bytes;
         Object { name: part.name(), stem: part.stem(), sum: part.sum, bytes, mark: part.mark, after: None }
     }
 
     pub(super) fn segment(stored: &Stored<Segment>) -> Object {
-        let (segment @ Segment { sum, after, last, .. }, bytes) = (stored.object, stored.bytes);
+        let segment @ Segment { sum, after, last, .. } = stored.object;
+        let bytes = stored.bytes;
         Object { name: segment.name(), stem: segment.stem(), sum, bytes, mark: last, after: Some(after) }
     }
 
@@ -88,7 +90,8 @@ pub(super) fn each<T: Send>(
     prepare: impl Fn(&Object, &[u8]) -> Result<T, Error> + Send,
     mut visit: impl FnMut(&Object, Result<T, Error>) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let (store, (sender, prepared)) = (&store.child(), mpsc::sync_channel(1));
+    let store = &store.child();
+    let (sender, prepared) = mpsc::sync_channel(1);
     let fetch = move || {
         let mut rest = objects;
         while !rest.is_empty() {

@@ -151,16 +151,18 @@ impl Archive {
     /// # Errors
     /// When the store fails, or the identities do not fit. Damage is part of the result.
     pub fn verify(&self, progress: &mut dyn FnMut(u64, u64)) -> Result<Vec<Verified>, Error> {
-        let (mut done, total) = (0, self.histories.iter().map(bytes).sum());
+        let mut done = 0;
+        let total = self.histories.iter().map(bytes).sum();
         let mut verify = |catalog: &Catalog| {
-            let (objects, mut intact) = (Object::all(catalog), catalog.clone());
+            let objects = Object::all(catalog);
+            let mut intact = catalog.clone();
             let is_sealed = |object: &Object| object.sum.is_encrypted && self.identities.is_empty();
             let check = |object: &Object, stored: &[u8]| match is_sealed(object) {
                 true => Ok(()),
                 false => object.check(stored, &self.identities),
             };
-            let (mut damaged, undecrypted) =
-                (Vec::new(), objects.iter().filter(|object| is_sealed(object)).count());
+            let mut damaged = Vec::new();
+            let undecrypted = objects.iter().filter(|object| is_sealed(object)).count();
             fetch::each(&self.store, &objects, check, |object, checked| {
                 match checked {
                     Err(Error::Damaged(damage)) => damaged.push((object.mark, damage)),
@@ -170,7 +172,9 @@ impl Archive {
                 progress(done, total);
                 Ok(())
             })?;
-            damaged.iter().for_each(|(_, damage)| intact.remove(damage.name()));
+            for (_, damage) in &damaged {
+                intact.remove(damage.name());
+            }
             if damaged.iter().any(|(_, damage)| matches!(damage, Damage::Missing(_))) {
                 // Retention may have deleted them since the listing.
                 let now = self.relist(catalog, None)?;
@@ -212,7 +216,8 @@ impl Archive {
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Restored, Error> {
         let mut catalog = protocol::choose_history(&self.histories, target)?.clone();
-        let (mut scope, mut bypassed) = (self.scope, Vec::new());
+        let mut scope = self.scope;
+        let mut bypassed = Vec::new();
         loop {
             let error = match self.restore_from(&mut catalog, target, &mut bypassed, output, progress) {
                 Err(error) => error,

@@ -50,10 +50,12 @@ pub(super) fn restore(
     let failed = |source| Error::File { path: output.to_owned(), source };
     let directory = output.parent().filter(|directory| *directory != Path::new("")).unwrap_or(Path::new("."));
     let work = tempfile::Builder::new().prefix(".etcdutl-restore-").tempdir_in(directory).map_err(failed)?;
-    let (database, snapshot) = (work.path().join("db"), work.path().join("snapshot"));
+    let database = work.path().join("db");
+    let snapshot = work.path().join("snapshot");
     let parts: Vec<_> = plan.parts.iter().map(Object::part).collect();
     let segments: Vec<_> = plan.segments.iter().map(Object::segment).collect();
-    let (mut done, total) = (0, parts.iter().chain(&segments).map(|object| object.bytes).sum());
+    let mut done = 0;
+    let total = parts.iter().chain(&segments).map(|object| object.bytes).sum();
     let mut read = |objects: &[Object], visit: &mut dyn FnMut(&Object, Bytes) -> Result<(), Error>| {
         let decode = |object: &Object, stored: &[u8]| object.decode(stored, identities);
         fetch::each(store, objects, decode, |object, plain| {
@@ -113,7 +115,8 @@ impl Replay {
         if segment.after.is_some_and(|after| is_astray(after, self.cursor.at)) {
             return Err(diverged(self.cursor.at.index));
         }
-        let (machine, mut turn) = (&self.machine, None);
+        let machine = &self.machine;
+        let mut turn = None;
         segment.records(plain, |before, record, mark| {
             if is_astray(mark, self.cursor.at) {
                 return Err(diverged(mark.index));
@@ -122,7 +125,8 @@ impl Replay {
                 return Ok(());
             }
             let Record { index, term, data, change, .. } = record;
-            let (open, applied) = (turn.get_or_insert_with(|| machine.begin(0)), Applied { index, term });
+            let open = turn.get_or_insert_with(|| machine.begin(0));
+            let applied = Applied { index, term };
             if let Some(change) = change {
                 open.apply_conf_change(applied, change.accepted(), change.conf_state);
             } else if let Some(compaction) = open.apply(applied, data, &|_| false)?.2.compaction {
@@ -162,10 +166,12 @@ impl Commits {
     /// Starts a background commit if the write buffer holds a full batch. Call it outside a turn.
     fn start_if_full(&mut self) -> Result<(), Error> {
         let running = self.running.as_ref().filter(|(thread, _)| !thread.is_finished());
-        let (leaving, pending) = (running.map(|(_, size)| *size).unwrap_or_default(), self.buffer.pending());
+        let leaving = running.map(|(_, size)| *size).unwrap_or_default();
+        let pending = self.buffer.pending();
         if pending.bytes >= leaving.bytes + BATCH_BYTES || pending.ops >= leaving.ops + BATCH_OPS {
             self.wait()?;
-            let (buffer, size) = (self.buffer.clone(), self.buffer.pending());
+            let buffer = self.buffer.clone();
+            let size = self.buffer.pending();
             let thread = thread::Builder::new().name("commit".into());
             self.running = Some((thread.spawn(move || buffer.commit(Durability::Buffered))?, size));
         }

@@ -184,7 +184,8 @@ impl Store {
             });
         }
         // The probe's name has as many path components as a head marker's.
-        let (name, mut is_listed) = (format!("{HEADS}/probe/{:016x}", fastrand::u64(..)), false);
+        let name = format!("{HEADS}/probe/{:016x}", fastrand::u64(..));
+        let mut is_listed = false;
         store.put(&name, Bytes::new())?;
         let listed = store.list_names(HEADS, None, &mut |listed, _, _| {
             is_listed |= listed == name;

@@ -87,8 +87,8 @@ mod tests {
     #[test]
     fn credentials_reload_only_for_complete_new_pair() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, old) =
-            (dir.path().join("credentials"), "[p]\naws_access_key_id=a\naws_secret_access_key=b");
+        let file = dir.path().join("credentials");
+        let old = "[p]\naws_access_key_id=a\naws_secret_access_key=b";
         let missing = SharedKeys::read(file.clone(), "p".into());
         fs::write(&file, old).unwrap();
         assert!(missing.are_outdated());

@@ -12,7 +12,8 @@ fn a_listing_may_take_longer_than_the_timeout_unless_it_stalls() {
     let list = |per_object: Duration, timeout: Duration| {
         let slow = ThrottleConfig { wait_list_per_entry: per_object, ..ThrottleConfig::default() };
         let objects = Arc::new(ThrottledStore::new(InMemory::new(), slow));
-        let (store, mut count) = (Store::open(".")?, 0);
+        let store = Store::open(".")?;
+        let mut count = 0;
         *store.clients.lock() = Some(Clients::of(objects, true));
         let store = Store { directory: None, ..store };
         (0..300).try_for_each(|number| store.put(&format!("log/{number}"), Bytes::new()))?;
@@ -28,10 +29,13 @@ fn a_listing_may_take_longer_than_the_timeout_unless_it_stalls() {
 
 #[test]
 fn listing_stops_reading_early() {
-    let (objects, store) = (Arc::new(InMemory::new()), Store::open(".").unwrap());
+    let objects = Arc::new(InMemory::new());
+    let store = Store::open(".").unwrap();
     *store.clients.lock() = Some(Clients::of(objects.clone(), true));
     let store = Store { directory: None, ..store };
-    (0..5).for_each(|number| store.put(&format!("log/{number}"), Bytes::new()).unwrap());
+    for number in 0..5 {
+        store.put(&format!("log/{number}"), Bytes::new()).unwrap();
+    }
     for (flow, is_sorted, expected) in
         [(Flow::Stop, false, 1), (Flow::Beyond, true, 1), (Flow::Beyond, false, 5)]
     {
@@ -44,9 +48,13 @@ fn listing_stops_reading_early() {
 
 #[test]
 fn the_deadline_of_an_upload_grows_until_a_slow_link_meets_it() {
-    let (link, bytes) = (Link(FASTEST_LINK.into()), 8 << 20);
-    let (first, needed) = (link.deadline(bytes), Duration::from_secs(bytes / (16 << 10)));
-    (0..2).for_each(|_| link.measure(bytes, link.deadline(bytes)));
+    let link = Link(FASTEST_LINK.into());
+    let bytes = 8 << 20;
+    let first = link.deadline(bytes);
+    let needed = Duration::from_secs(bytes / (16 << 10));
+    for _ in 0..2 {
+        link.measure(bytes, link.deadline(bytes));
+    }
     assert!(first < needed && needed < link.deadline(bytes));
     link.measure(100, Duration::from_millis(1));
     assert!(needed < link.deadline(bytes) && link.deadline(100) == STALL_TIMEOUT);

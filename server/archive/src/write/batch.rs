@@ -79,7 +79,9 @@ impl<'a> Batch<'a> {
         // A copy, because an entry may be a slice of a much larger network buffer.
         let mut copy =
             BytesMut::with_capacity(self.records.iter().map(|(record, _)| record.data.len()).sum());
-        self.records.iter().for_each(|(record, _)| copy.extend_from_slice(&record.data));
+        for (record, _) in &self.records {
+            copy.extend_from_slice(&record.data);
+        }
         let mut copy = copy.freeze();
         let own = |(record, is_change): (Record, bool)| {
             (Record { data: copy.split_to(record.data.len()), ..record }, is_change)

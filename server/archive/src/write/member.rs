@@ -103,7 +103,8 @@ impl Host for Member {
     }
 
     fn view(&self) -> Result<(Mark, Self::View), Error> {
-        let (view, began) = (self.source.view()?, Instant::now());
+        let view = self.source.view()?;
+        let began = Instant::now();
         loop {
             let mark = self.tail().mark(view.applied().index);
             match mark {
@@ -136,7 +137,8 @@ impl Host for Member {
             record.encode_length_delimited(&mut plain).expect("a vector grows");
         }
         let (sum, stored) = format::encode(&segment.stem(), &plain, &self.context.options.recipients)?;
-        let (segment, bytes) = (Segment { sum, ..segment }, stored.len() as u64);
+        let segment = Segment { sum, ..segment };
+        let bytes = stored.len() as u64;
         match self.store().put(&segment.name(), stored) {
             // An earlier attempt took effect although it failed, and a write-once store refuses to repeat it.
             Err(Error::Store { .. }) if self.is_stored(segment, bytes).await => {}
@@ -146,8 +148,10 @@ impl Host for Member {
     }
 
     fn spawn(&self, job: Job<Self::View>) -> Result<Task, Error> {
-        let (context, store) = (self.context.clone(), self.store().child());
-        let ((sender, result), own) = (mpsc::channel(), store.clone());
+        let context = self.context.clone();
+        let store = self.store().child();
+        let (sender, result) = mpsc::channel();
+        let own = store.clone();
         let run = move || match job {
             Job::Base { head, mark, view } => {
                 own.remove_abandoned_uploads();

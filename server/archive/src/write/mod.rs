@@ -242,12 +242,14 @@ impl Archiver {
         let settings = self.context.options.settings(source.cluster_id());
         let member = Member { context: self.context.clone(), source };
         let mut uploader = Uploader::new(member.clone(), settings);
-        let ((stop, stopping), (running, ended)) = (mpsc::channel(), mpsc::channel());
+        let (stop, stopping) = mpsc::channel();
+        let (running, ended) = mpsc::channel();
         let context = self.context.clone();
         let (confirming, confirmed) = mpsc::channel();
         thread::Builder::new().name("archive-clock".into()).spawn(move || member.confirm(&confirmed))?;
         thread::Builder::new().name("archive".into()).spawn(move || {
-            let (_running, tick) = (running, Duration::from_micros(uploader.tick_us().unsigned_abs()));
+            let _running = running;
+            let tick = Duration::from_micros(uploader.tick_us().unsigned_abs());
             // A panic must not stop the member: all members use the same store, and would stop together.
             loop {
                 let stepped =

@@ -10,7 +10,8 @@ use std::ops::ControlFlow;
 /// A hash of the first key written at `revision`; 0 if there is none. An encrypted archive leaves out the value, which
 /// may be a weak secret.
 pub(super) fn witness(machine: &Machine, revision: i64, has_value: bool) -> oxetcd_storage::Result<u32> {
-    let (from, to) = (Revision::new(revision, 0).to_bytes(), Revision::new(revision + 1, 0).to_bytes());
+    let from = Revision::new(revision, 0).to_bytes();
+    let to = Revision::new(revision + 1, 0).to_bytes();
     let mut witness = 0;
     machine.buffer().scan(Table::Key, &from, Some(&to), &mut |_, record| {
         let mut found = KeyValue::decode(record).unwrap_or_default();

@@ -7,7 +7,9 @@ impl World {
     pub(crate) fn fault(&mut self, at: usize) {
         let longest_ms = self.random.pick(&[300, 300, 3000, 15_000]).unwrap();
         let until_ms = self.now_ms + self.random.below(longest_ms);
-        let (kind, may_lose, may_move) = (self.random.below(12), self.may_lose(at), self.may_move(at));
+        let kind = self.random.below(12);
+        let may_lose = self.may_lose(at);
+        let may_move = self.may_move(at);
         if self.random.chance(100) {
             self.reuse_address(at);
         }
@@ -31,7 +33,11 @@ impl World {
                 self.give_away(former);
             }
             7 => host.side = self.random.below(3),
-            8 => self.hosts.iter_mut().for_each(|host| host.side = 0),
+            8 => {
+                for host in &mut self.hosts {
+                    host.side = 0;
+                }
+            }
             9 | 10 => host.stalled_until_ms = until_ms,
             11 => host.sync_ms = self.random.pick(&[5, 5, 150, 400]).unwrap(),
             _ => return,
@@ -46,7 +52,9 @@ impl World {
     pub(crate) fn heal(&mut self) {
         self.is_healed = true;
         self.end_doubtful_dials();
-        self.hosts.iter_mut().for_each(|host| (host.side, host.stalled_until_ms) = (0, 0));
+        for host in &mut self.hosts {
+            (host.side, host.stalled_until_ms) = (0, 0);
+        }
     }
 
     /// The member lists that a process may still act on.

@@ -10,17 +10,16 @@ use std::time::Duration;
 fn successor(members: [(i64, u64, &[u64]); 3]) -> Option<u64> {
     let listed = |id| Listed { id, peer_urls: vec![format!("http://m{id}")], ..Listed::default() };
     let answer = |(id, (priority, sync_ms, connected)): (u64, (i64, u64, &[u64]))| {
-        let (members, sync_ms, connected) =
-            ((1..=3).map(listed).collect(), Some(sync_ms), connected.to_vec());
+        let members = (1..=3).map(listed).collect();
+        let sync_ms = Some(sync_ms);
+        let connected = connected.to_vec();
         let running = Some(Running { members, priority, sync_ms, connected, ..Running::default() });
         Answer { url: format!("http://m{id}"), report: Report { id, running, ..Report::default() } }
     };
     let answers: Vec<Answer> = (1..).zip(members).map(answer).collect();
     let progress = (1..=3).map(|id| (id, Progress { matched: 0, is_connected: true })).collect();
-    let (own, mut steward) = (
-        answers[0].report.running.as_ref()?,
-        Steward::new(Limits { max_learners: 1, remove_after: None, founders: 3 }),
-    );
+    let own = answers[0].report.running.as_ref()?;
+    let mut steward = Steward::new(Limits { max_learners: 1, remove_after: None, founders: 3 });
     (0..60).map(Duration::from_secs).find_map(|now| {
         match steward.decide(&Round { now, id: 1, own, progress: &progress, answers: &answers }) {
             Ok(Some(Action::Transfer(to, _))) => Some(to),
@@ -39,7 +38,8 @@ fn a_successor_reaches_every_member_that_the_leader_reaches() {
 fn round_of_handover(leader_ms: &[u64], follower_ms: &[u64], round_trip_ms: u64) -> Option<usize> {
     let observed = |rounds: &[u64]| {
         let mut disk = DiskMonitor::default();
-        let (mut total_ms, mut count) = (0, 0);
+        let mut total_ms = 0;
+        let mut count = 0;
         for sync_ms in [1; 5].iter().chain(rounds) {
             total_ms += sync_ms;
             count += u64::from(*sync_ms > 0);

@@ -34,7 +34,9 @@ fn seeds() {
     });
     let count = runs.len();
     let mut seen = std::collections::BTreeMap::<&str, u64>::new();
-    runs.into_iter().flatten().for_each(|(kind, count)| *seen.entry(kind).or_default() += count);
+    for (kind, count) in runs.into_iter().flatten() {
+        *seen.entry(kind).or_default() += count;
+    }
     eprintln!("{seen:?}");
     for kind in ["add", "promote", "replace", "remove_silent", "move", "slow_disk", "priority", "set_aside"]
         .into_iter()

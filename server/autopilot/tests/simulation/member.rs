@@ -126,7 +126,8 @@ impl Member {
         writes: bool,
         oracle: &mut Oracle,
     ) -> Result<Vec<Message>, String> {
-        let (now, mut outbox) = (Duration::from_millis(now_ms - self.began_ms), Vec::new());
+        let now = Duration::from_millis(now_ms - self.began_ms);
+        let mut outbox = Vec::new();
         let view = View { applied: self.state.applied, now_ms };
         if writes {
             // The member's first write models the publishing of its attributes.
@@ -179,15 +180,20 @@ impl Member {
 
     /// Proposes a membership change.
     pub(crate) fn change(&mut self, kind: ConfChangeType, member: &Listed, now_ms: u64) {
-        let (id, node_id, context) = (Some(now_ms), Some(member.id), Some(context(member)));
+        let id = Some(now_ms);
+        let node_id = Some(member.id);
+        let context = Some(context(member));
         self.inbox.push(Input::ConfChange(ConfChange { id, r#type: Some(kind.into()), node_id, context }));
     }
 
     fn apply(&mut self, entry: &Entry, oracle: &mut Oracle) -> Check {
         self.state.applied = entry.index();
         if let Some((id, at_ms)) = entry.data().split_first_chunk::<8>() {
-            let (id, at_ms) = (u64::from_le_bytes(*id), u64::from_le_bytes(at_ms.try_into().unwrap()));
-            self.state.members.iter_mut().for_each(|member| member.has_served |= member.id == id);
+            let id = u64::from_le_bytes(*id);
+            let at_ms = u64::from_le_bytes(at_ms.try_into().unwrap());
+            for member in &mut self.state.members {
+                member.has_served |= member.id == id;
+            }
             self.has_joined |= id == self.id && at_ms >= self.began_ms;
         }
         oracle.applies(self.state.cluster_id, entry)

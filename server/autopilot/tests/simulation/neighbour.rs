@@ -67,7 +67,8 @@ impl Neighbour {
 impl World {
     /// Host `at` turns out to have the name and address of a dead neighbour, or `--initial-cluster` has a wrong address for it.
     pub(crate) fn reuse_address(&mut self, at: usize) {
-        let (name, url) = (self.hosts[at].name.clone(), self.hosts[at].url.clone());
+        let name = self.hosts[at].name.clone();
+        let url = self.hosts[at].url.clone();
         if self.random.chance(700) {
             self.neighbour.dead.retain(|member| member.name != name);
             self.neighbour.dead.push(listed(100 + 2 * at as u64, &name, &url));
@@ -92,10 +93,9 @@ impl World {
     /// Harmless dials continue.
     pub(crate) fn end_doubtful_dials(&mut self) {
         if self.neighbour.is_doubtful(self.token) {
-            self.neighbour
-                .dead
-                .iter_mut()
-                .for_each(|member| member.peer_urls = vec!["http://elsewhere".to_owned()]);
+            for member in &mut self.neighbour.dead {
+                member.peer_urls = vec!["http://elsewhere".to_owned()];
+            }
         }
     }
 }

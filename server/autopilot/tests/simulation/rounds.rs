@@ -30,7 +30,8 @@ pub(crate) struct Survey {
 
 impl World {
     pub(crate) fn continue_round(&mut self, at: usize) -> Check {
-        let (now_ms, mut survey) = (self.now_ms, std::mem::take(&mut self.hosts[at].survey));
+        let now_ms = self.now_ms;
+        let mut survey = std::mem::take(&mut self.hosts[at].survey);
         for (_, url) in survey.pending.extract_if(.., |(due_ms, _)| *due_ms <= now_ms) {
             match self.ask(at, &url) {
                 Some(report) => survey.answers.push(Answer { url, report }),
@@ -62,7 +63,8 @@ impl World {
                 let peers =
                     (0..self.hosts.len()).filter(|other| *other != at && self.is_connected(at, *other));
                 let connected = peers.map(|other| self.hosts[other].ran).collect();
-                let (sync_ms, is_demoted) = (member.disk.sync_ms(), member.disk.is_demoted(self.now()));
+                let sync_ms = member.disk.sync_ms();
+                let is_demoted = member.disk.is_demoted(self.now());
                 let running = Some(Running {
                     priority: host.priority,
                     sync_ms,
@@ -70,7 +72,8 @@ impl World {
                     connected,
                     ..member.state.clone()
                 });
-                let (name, peer_urls) = (host.name.clone(), vec![host.url.clone()]);
+                let name = host.name.clone();
+                let peer_urls = vec![host.url.clone()];
                 Some(Report {
                     id: member.id,
                     name,
@@ -89,7 +92,8 @@ impl World {
     }
 
     fn call(&mut self, from: usize, url: &String) {
-        let (own, now_ms) = (self.hosts[from].url.clone(), self.now_ms);
+        let own = self.hosts[from].url.clone();
+        let now_ms = self.now_ms;
         if let Some(Process::Running(member)) = self.host_at(from, url).map(|to| &mut self.hosts[to].process)
         {
             member.callers.retain(|(url, at_ms)| *url != own && at_ms + CALLER_LIFETIME_MS > now_ms);
@@ -106,7 +110,8 @@ impl World {
         };
         let own = (0..self.hosts.len()).filter(lists).map(|other| self.hosts[other].url.clone());
         let dialers: Vec<String> = own.chain(self.neighbour.dialers_of(url)).collect();
-        let (now_ms, forever) = (self.now_ms, self.sabotage == Some(Sabotage::DialsLast));
+        let now_ms = self.now_ms;
+        let forever = self.sabotage == Some(Sabotage::DialsLast);
         let Process::Waiting(room) = &mut self.hosts[at].process else { return Contacts::default() };
         room.dialed_at_ms.extend(dialers.into_iter().map(|url| (url, now_ms)));
         room.dialed_at_ms.retain(|_, at_ms| forever || *at_ms + CALLER_LIFETIME_MS > now_ms);
@@ -115,15 +120,19 @@ impl World {
 
     fn begin_round(&mut self, at: usize) -> Survey {
         let Some(report) = self.report(at) else { return Survey::default() };
-        let (contacts, mut urls) = (self.contacts(at), BTreeSet::new());
-        let (mut own, sync_ms) = (Default::default(), self.hosts[at].sync_ms);
+        let contacts = self.contacts(at);
+        let mut urls = BTreeSet::new();
+        let mut own = Default::default();
+        let sync_ms = self.hosts[at].sync_ms;
         if let Process::Waiting(room) = &self.hosts[at].process {
             urls = room.scout.urls(&contacts, &room.applicant.record);
         } else if let Some(state) = &report.running {
             if !state.lists_at(report.id, &report.peer_urls) {
                 let others: Vec<Report> =
                     self.seeds.keys().chain(report.urls()).filter_map(|url| self.ask(at, url)).collect();
-                others.iter().flat_map(Report::urls).for_each(|url| self.call(at, url));
+                for url in others.iter().flat_map(Report::urls) {
+                    self.call(at, url);
+                }
             }
             let Process::Running(member) = &mut self.hosts[at].process else { unreachable!() };
             member.observe_sync(sync_ms);
@@ -161,7 +170,8 @@ impl World {
     }
 
     fn decide_waiting(&mut self, at: usize, Survey { answers, contacts, .. }: Survey) -> Check {
-        let (host, fresh_id) = (&mut self.hosts[at], self.random.number() | 1);
+        let host = &mut self.hosts[at];
+        let fresh_id = self.random.number() | 1;
         let Process::Waiting(room) = &mut host.process else { return Ok(()) };
         let mut record = room.applicant.record.clone();
         if self.sabotage == Some(Sabotage::TokenOutranksId) {
@@ -185,7 +195,8 @@ impl World {
         }
         self.trace(at, || format!("{step:?}"));
         self.record(at, &step);
-        let (host, until_ms) = (&mut self.hosts[at], self.now_ms + self.random.below(600));
+        let host = &mut self.hosts[at];
+        let until_ms = self.now_ms + self.random.below(600);
         match step {
             Step::Wait(_) => {}
             Step::Apply { url, .. } => self.call(at, &url),
@@ -211,7 +222,8 @@ impl World {
             Some(Sabotage::LearnersAlwaysFit) => Limits { max_learners: usize::MAX, ..self.limits },
             _ => self.limits,
         };
-        let (now, status) = (self.now(), self.member(at).unwrap().replica.node().status());
+        let now = self.now();
+        let status = self.member(at).unwrap().replica.node().status();
         let of = |id, matched| match self.sabotage {
             Some(Sabotage::AllAreHealthy) => Progress { matched: u64::MAX, is_connected: true },
             _ => Progress {
@@ -250,7 +262,8 @@ impl World {
             (Some(Sabotage::SilenceIsEmpty), Some(waiting)) => {
                 for (id, host) in (1..).zip(&self.hosts[..self.founders]) {
                     let waiting = Some(Waiting { is_empty: true, first_founder: mine.id, ..waiting.clone() });
-                    let (name, peer_urls) = (host.name.clone(), vec![host.url.clone()]);
+                    let name = host.name.clone();
+                    let peer_urls = vec![host.url.clone()];
                     if name != mine.name && answers.iter().all(|answer| answer.url != host.url) {
                         let report = Report { id, name, peer_urls, waiting, ..Report::default() };
                         answers.push(Answer { url: host.url.clone(), report });
@@ -259,25 +272,39 @@ impl World {
             }
             (Some(Sabotage::FoundersAgree), _) => {
                 let others = answers.iter_mut().filter_map(|answer| answer.report.waiting.as_mut());
-                others.for_each(|other| other.first_founder = mine.id);
+                for other in others {
+                    other.first_founder = mine.id;
+                }
             }
             (Some(Sabotage::ReuseId), _) => {
-                lists.flat_map(|list| &mut list.members).for_each(|its| its.has_served = false)
+                for its in lists.flat_map(|list| &mut list.members) {
+                    its.has_served = false;
+                }
             }
             (Some(Sabotage::SetAsideAtOnce), Some(waiting)) => {
                 let former =
                     lists.flat_map(|list| &mut list.members).filter(|its| its.id == waiting.former_id);
-                former.for_each(|its| (its.id, its.has_served) = (mine.id, false));
+                for its in former {
+                    (its.id, its.has_served) = (mine.id, false);
+                }
             }
             (Some(Sabotage::TokensAgree), _) => {
                 let others = answers.iter_mut().filter(|answer| !answer.report.token.is_empty());
-                others.for_each(|answer| answer.report.token.clone_from(&mine.token));
+                for answer in others {
+                    answer.report.token.clone_from(&mine.token);
+                }
             }
             (Some(Sabotage::MissingTokenIsOwn), _) => {
                 let plain = answers.iter_mut().filter(|answer| answer.report.token.is_empty());
-                plain.for_each(|answer| answer.report.token.clone_from(&mine.token));
+                for answer in plain {
+                    answer.report.token.clone_from(&mine.token);
+                }
             }
-            (Some(Sabotage::SeedNamesAgree), _) => contacts.seeds.values_mut().for_each(|name| *name = None),
+            (Some(Sabotage::SeedNamesAgree), _) => {
+                for name in contacts.seeds.values_mut() {
+                    *name = None;
+                }
+            }
             (Some(Sabotage::DialersAreSeeds), _) => {
                 contacts.seeds.extend(contacts.dialers.iter().map(|url| (url.clone(), None)));
             }

@@ -16,8 +16,8 @@ fn leader(cluster_id: u64, token: &str, members: &[(&str, &str)]) -> Answer {
         ..Listed::default()
     };
     let members: Vec<Listed> = (1..).zip(members).map(listed).collect();
-    let (Listed { id, name, peer_urls, .. }, connected) =
-        (members[0].clone(), members.iter().map(|its| its.id).collect());
+    let Listed { id, name, peer_urls, .. } = members[0].clone();
+    let connected = members.iter().map(|its| its.id).collect();
     let running = Some(Running {
         cluster_id,
         members,

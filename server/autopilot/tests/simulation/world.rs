@@ -136,7 +136,8 @@ impl World {
         let size = founders + random.pick(&[0, 0, 1, 2]).unwrap();
         let losses = [Losses::None, Losses::Minority, Losses::Minority, Losses::AllButOneFounder];
         let losses = random.pick(&losses).unwrap();
-        let (has_priorities, spread_ms) = (random.chance(300), random.pick(&[1, 3000, 10_000]).unwrap());
+        let has_priorities = random.chance(300);
+        let spread_ms = random.pick(&[1, 3000, 10_000]).unwrap();
         let token = random.pick(&[DEFAULT_TOKEN, "ours"]).unwrap();
         let host = |at: usize| Host {
             priority: if has_priorities { random.below(3) as i64 } else { 0 },
@@ -187,7 +188,8 @@ impl World {
 
     /// Runs until the cluster is whole, and has been calm for a while.
     pub(crate) fn settle(&mut self) -> Check {
-        let (began_ms, mut calm_since_ms) = (self.now_ms, self.now_ms);
+        let began_ms = self.now_ms;
+        let mut calm_since_ms = self.now_ms;
         while self.now_ms < calm_since_ms + CALM_MS {
             let actions = self.oracle.actions;
             self.step()?;
@@ -239,7 +241,9 @@ impl World {
         let (due, later) =
             std::mem::take(&mut self.in_flight).into_iter().partition(|sent| sent.0 <= self.now_ms);
         self.in_flight = later;
-        due.into_iter().for_each(|(_, from, message)| self.deliver(from, message));
+        for (_, from, message) in due {
+            self.deliver(from, message);
+        }
         for at in 0..self.hosts.len() {
             match self.hosts[at].process {
                 _ if self.hosts[at].stalled_until_ms > self.now_ms => continue,
@@ -267,7 +271,8 @@ impl World {
         let id = self.member(at).unwrap().id;
         let knows = |other| self.member(other).is_some_and(|its| its.state.removed.contains(&id));
         let is_removed = (0..self.hosts.len()).any(|other| self.reaches(at, other) && knows(other));
-        let (host, writes) = (&mut self.hosts[at], self.random.chance(100));
+        let host = &mut self.hosts[at];
+        let writes = self.random.chance(100);
         let Process::Running(member) = &mut host.process else { return Ok(()) };
         host.ran = id;
         self.oracle.ran_at_ms.insert(id, self.now_ms);
@@ -291,7 +296,8 @@ impl World {
 
     fn start(&mut self, at: usize) -> Check {
         let founders = self.hosts[..self.founders].iter().map(|host| host.name.clone()).collect();
-        let (host, mut fresh_id) = (&mut self.hosts[at], self.random.number() | 1);
+        let host = &mut self.hosts[at];
+        let mut fresh_id = self.random.number() | 1;
         let disk = &mut host.disk;
         host.survey = Survey::default();
         if disk.record.may_open(disk.log.is_some()) {
@@ -328,7 +334,8 @@ impl World {
 
     fn open(&mut self, at: usize) -> Check {
         let seat = self.hosts[at].disk.record.seat.take();
-        let (host, seed) = (&mut self.hosts[at], self.random.number());
+        let host = &mut self.hosts[at];
+        let seed = self.random.number();
         let log = host.disk.log.get_or_insert_with(|| Log::new(seat.as_ref().unwrap()));
         let remotes = seat.map(|seat| seat.members).unwrap_or_default();
         let member = Member::start(log, remotes, self.now_ms, seed);

@@ -169,7 +169,8 @@ fn members_tls(settings: &Settings) -> Result<Option<TlsOptions>, OptionsError> 
 fn clients_tls(settings: &Settings) -> Result<Option<TlsOptions>, OptionsError> {
     let version =
         |flag| version(settings.text(flag)).map_err(|source| OptionsError::TlsVersion { flag, source });
-    let (min_version, max_version) = (version("tls-min-version")?, version("tls-max-version")?);
+    let min_version = version("tls-min-version")?;
+    let max_version = version("tls-max-version")?;
     let cipher_suites: Vec<String> =
         settings.list("listen-cipher-suites").iter().filter(|suite| !suite.is_empty()).cloned().collect();
     check_versions(min_version, max_version, &cipher_suites)?;

@@ -68,7 +68,8 @@ fn passwords_are_redacted_in_valid_and_malformed_urls() {
 #[test]
 fn no_message_has_the_password() {
     let flag = format!("--datastore-endpoint={URL}");
-    let (three_hyphens, variable) = (format!("-{flag}"), format!("ETCD_DATASTORE_ENDPOINT={URL}"));
+    let three_hyphens = format!("-{flag}");
+    let variable = format!("ETCD_DATASTORE_ENDPOINT={URL}");
     let cases: [(&[&str], &[&str]); 10] = [
         (&[&flag], &[]),
         (&["--force-new-cluster", &flag], &[]),

@@ -144,7 +144,8 @@ fn values_that_change_nothing_are_accepted() {
 
 #[test]
 fn v2_discovery_is_accepted_only_once_the_member_has_data() {
-    let ((_dir, used), flag) = (used_data_dir(), "--discovery=http://127.0.0.1:1/token");
+    let (_dir, used) = used_data_dir();
+    let flag = "--discovery=http://127.0.0.1:1/token";
     good(&[&used, flag, "--discovery-fallback=proxy"]);
     let refused = reason(&load(&[&format!("{used}/new"), flag], &[]).expect_err("it would bootstrap alone"));
     assert!(refused.contains("--discovery-endpoints"), "{refused}");

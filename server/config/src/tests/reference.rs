@@ -57,8 +57,8 @@ fn may_be_unset(name: &str) -> bool {
 
 #[test]
 fn unedited_sample_equals_default_config() {
-    let (sample, nothing): (Config, Config) =
-        (load_file(&sample()).expect("the sample is good"), load(&[], &[]).expect("nothing is good"));
+    let sample: Config = load_file(&sample()).expect("the sample is good");
+    let nothing: Config = load(&[], &[]).expect("nothing is good");
     assert_eq!(
         format!("{:?}", (&sample.member, &sample.cluster)),
         format!("{:?}", (nothing.member, nothing.cluster))

@@ -176,7 +176,8 @@ impl Composer<'_> {
     fn entries(&mut self, level: usize) -> Result<Vec<Entry>, Located<YamlError>> {
         let mut entries = Vec::new();
         while let Some(key) = self.node(level)? {
-            let (line, defined) = (key.line, self.defined);
+            let line = key.line;
+            let defined = self.defined;
             let Yaml::Scalar(key) = &key.yaml else { return Err(YamlError::InvalidKey.at(line)) };
             let Some(node) = self.node(level)? else { break };
             if key.kind == Type::Merge {
@@ -184,7 +185,8 @@ impl Composer<'_> {
                 continue;
             }
             self.budget.charge(&key.text).map_err(|error| error.at(line))?;
-            let (key, has_anchor) = (key.text.as_str().into(), self.defined > defined);
+            let key = key.text.as_str().into();
+            let has_anchor = self.defined > defined;
             entries.push(Entry { key, line, node, has_anchor, is_repeated: false, is_merged: false });
         }
         // The sort is stable, so the last of equal keys is the last in the file.

@@ -51,8 +51,10 @@ impl<'a> Events<'a> {
 /// The scanner panics at `[!tag, ...]`. Only it can tell a tag from a `!` in a string or a comment, so it is first run on
 /// a copy that has a space before each comma that could end a tag.
 fn refuse_tag_before_comma(text: &str) -> Result<(), Located<YamlError>> {
-    let (mut copy, mut spaces) = (String::with_capacity(text.len() + 1), Vec::new());
-    let (mut in_tag, mut is_verbatim) = (false, false);
+    let mut copy = String::with_capacity(text.len() + 1);
+    let mut spaces = Vec::new();
+    let mut in_tag = false;
+    let mut is_verbatim = false;
     for (at, character) in text.char_indices() {
         match character {
             '!' => (in_tag, is_verbatim) = (true, text[at..].starts_with("!<")),

@@ -142,7 +142,8 @@ fn take_over(
     occasion: Occasion,
     found: &mut Established,
 ) -> Result<(), EstablishError> {
-    let (applied, release) = (applied_in_log(buffer, files)?, release(buffer)?);
+    let applied = applied_in_log(buffer, files)?;
+    let release = release(buffer)?;
     // If no leader was ever elected, a restore wrote the database last. etcd 3.4's restore leaves the old
     // cluster's member tables in place.
     let is_fresh_restore = applied.term == BOOTSTRAP_TERM && applied.index == files.log.snapshot_index;
@@ -209,7 +210,8 @@ fn take_over(
 
 /// The applied index with its term from the log: etcd 3.4 stores no term, and its restore leaves the old cluster's.
 fn applied_in_log(buffer: &Buffer, files: &RaftFiles<'_>) -> Result<Applied, EstablishError> {
-    let (Applied { index, term }, log) = (meta::applied(buffer)?, files.log);
+    let Applied { index, term } = meta::applied(buffer)?;
+    let log = files.log;
     let logged = match index == log.snapshot_index {
         true => Some(log.snapshot_term),
         false => files.entries.and_then(|entries| entries.term(index)),
@@ -249,7 +251,8 @@ fn from_v2_store(
     listed: &Membership,
 ) -> Result<Membership, EstablishError> {
     if let Some(version) = replayed.cluster_version {
-        let (members, step) = (Members::open(buffer)?, buffer.begin());
+        let members = Members::open(buffer)?;
+        let step = buffer.begin();
         members.set_versions(&step, version);
     }
     let mut membership = replayed.membership;

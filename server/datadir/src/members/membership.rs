@@ -103,7 +103,9 @@ impl Membership {
     /// The roles according to the member list.
     pub fn listed_roles(&self) -> Roles {
         let mut roles = Roles::default();
-        self.members.values().for_each(|member| roles.set(member.id, member.is_learner));
+        for member in self.members.values() {
+            roles.set(member.id, member.is_learner);
+        }
         roles
     }
 

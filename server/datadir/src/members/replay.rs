@@ -117,7 +117,9 @@ impl Replayed {
             // database knows must have been accepted, so no limit applies to it.
             let max_learners = if stored.knows(change.id()) { usize::MAX } else { 1 };
             if self.membership.apply(&change, max_learners) {
-                v2_counts(&change).iter().for_each(|counted| self.tree.count_elsewhere(*counted));
+                for counted in v2_counts(&change) {
+                    self.tree.count_elsewhere(*counted);
+                }
                 self.has_changed |= entry.term() > BOOTSTRAP_TERM;
                 if matches!(change, MemberChange::Update { id, .. } if self.membership.raft.learners.contains(&id))
                 {

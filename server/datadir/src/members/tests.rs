@@ -73,7 +73,8 @@ impl Dir {
 
     fn append(&mut self, kind: EntryType, data: Vec<u8>) {
         self.index += 1;
-        let (term, index) = (Some(TERM), Some(self.index));
+        let term = Some(TERM);
+        let index = Some(self.index);
         let entry = Entry { r#type: Some(kind.into()), term, index, data: Some(data.into()) };
         self.wal.append(&[entry], Some(&HardState { term, vote: None, commit: index }), true).unwrap();
         meta::set_applied(&self.database.begin(), Applied { index: self.index, term: TERM });
@@ -86,7 +87,9 @@ impl Dir {
     }
 
     fn put(&mut self, path: &str, value: &str) {
-        let (method, path, val) = (Some("PUT".into()), Some(path.into()), Some(value.into()));
+        let method = Some("PUT".into());
+        let path = Some(path.into());
+        let val = Some(value.into());
         self.append(
             EntryType::EntryNormal,
             Request { id: Some(1), method, path, val, ..Request::default() }.encode_to_vec(),
@@ -96,7 +99,8 @@ impl Dir {
     /// Returns the file's path.
     fn snapshot(&mut self, members: Vec<Member>, raft: &Roles, tree: &Tree) -> PathBuf {
         let (cluster, _) = v2_membership::cluster(&list_into(&memory(), members, &[]));
-        let (conf_state, index) = (Some(raft.to_conf_state()), Some(self.index));
+        let conf_state = Some(raft.to_conf_state());
+        let index = Some(self.index);
         let snapshot = Snapshot {
             data: Some(v2_membership::save(tree, &cluster).unwrap().into()),
             metadata: Some(SnapshotMetadata { conf_state, index, term: Some(TERM) }),
@@ -114,7 +118,8 @@ impl Dir {
     }
 
     fn written_by_etcd(&self, version: &str) -> &Self {
-        let (members, step) = (Members::open(&self.database).unwrap(), self.database.begin());
+        let members = Members::open(&self.database).unwrap();
+        let step = self.database.begin();
         members.set_cluster_version(&step, version.to_owned());
         meta::follow_cluster_version(&step, version);
         step.put(Table::Meta, meta::V2_STALE, "");

@@ -95,7 +95,9 @@ fn table(engine: &dyn Engine, table: Table) -> BTreeMap<Vec<u8>, Vec<u8>> {
 
 fn notes(engine: &dyn Engine) -> Notes {
     let mut notes = Notes::default();
-    table(engine, Table::Meta).iter().for_each(|(key, value)| notes.take(key, value));
+    for (key, value) in &table(engine, Table::Meta) {
+        notes.take(key, value);
+    }
     notes
 }
 
@@ -184,7 +186,8 @@ fn a_bump_raises_the_revision_even_if_no_record_has_it() {
     for (mark, expected) in
         [(None, 2), (Some("finishedCompactRev"), 9001), (Some("scheduledCompactRev"), 9001)]
     {
-        let (dir, mut tables) = (tempfile::tempdir().expect("a folder"), old_cluster());
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut tables = old_cluster();
         tables.insert("key", BTreeMap::new());
         let compacted = mark.map(|key| (key.into(), Revision::new(9000, 0).to_bytes().to_vec()));
         tables.entry("meta").or_default().extend(compacted);
@@ -309,8 +312,10 @@ fn restore_while(
 ) -> Result<(), DatadirError> {
     let mut meanwhile = Some(meanwhile);
     let done = restore.execute(&mut |_| {
-        if when() {
-            meanwhile.take().into_iter().for_each(|meanwhile| meanwhile());
+        if when()
+            && let Some(meanwhile) = meanwhile.take()
+        {
+            meanwhile();
         }
     });
     assert!(meanwhile.is_none(), "it came to that");

@@ -30,7 +30,8 @@ fn on_share(work: impl FnOnce(&Path) -> Outcome) -> Outcome {
         return Ok(());
     }
     let build = tempfile::tempdir()?;
-    let (source, library) = (build.path().join("rename.c"), build.path().join("rename.so"));
+    let source = build.path().join("rename.c");
+    let library = build.path().join("rename.so");
     fs::write(&source, include_str!("rename.c"))?;
     assert!(
         Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status()?.success()
@@ -117,7 +118,8 @@ fn the_next_open_finishes_a_pending_rename() -> Outcome {
 #[test]
 fn a_snapshot_replaces_an_open_database() -> Outcome {
     on_share(|path| {
-        let (old, received) = (Bolt::open(path)?, path.with_file_name("received"));
+        let old = Bolt::open(path)?;
+        let received = path.with_file_name("received");
         put(&Bolt::open(&received)?, "received")?;
         let engine = Bolt::adopt(&received, path)?;
         drop(old);

@@ -129,7 +129,8 @@ fn a_first_forced_start_overrules_all_but_damage() {
 fn a_repeated_force_flag_overrules_nothing_and_yields_to_a_quorum() {
     let start = |refusals: &[Refusal], has_quorum| {
         let mut stored = Stored { forced_at: Some("a".into()), ..stored(refusals) };
-        let (before, start) = (stored.clone(), boot::decide(&stored, &log(4, &[]), flag("a"), || has_quorum));
+        let before = stored.clone();
+        let start = boot::decide(&stored, &log(4, &[]), flag("a"), || has_quorum);
         boot::note_start(&mut stored, flag("a"), start);
         assert_eq!(stored, before);
         boot::note_start(&mut stored, None, start);
@@ -205,7 +206,10 @@ fn a_sole_voter_listens_if_it_has_never_led_or_was_addressed_before() {
 #[test]
 fn lost_entries_are_stored_unless_the_log_is_freshly_restored() {
     let halted = |mut node: Node| {
-        let (from, to, term, commit) = (Some(2), Some(1), Some(5), Some(40));
+        let from = Some(2);
+        let to = Some(1);
+        let term = Some(5);
+        let commit = Some(40);
         let heartbeat = Message {
             r#type: Some(MessageType::MsgHeartbeat.into()),
             from,
@@ -224,7 +228,11 @@ fn lost_entries_are_stored_unless_the_log_is_freshly_restored() {
 #[test]
 fn a_conflict_of_logs_is_stored_with_its_entry() {
     let mut node = node(3, 1, false);
-    let (from, to, term, index, log_term) = (Some(2), Some(1), Some(5), Some(2), Some(4));
+    let from = Some(2);
+    let to = Some(1);
+    let term = Some(5);
+    let index = Some(2);
+    let log_term = Some(4);
     let r#type = Some(MessageType::MsgApp.into());
     assert!(node.step(Message { r#type, from, to, term, index, log_term, ..Message::default() }).is_err());
     assert_eq!(Refusal::of_halted(&node), Some((ConflictingLog, Some(Subject::Holds { index: 2, term: 1 }))));

@@ -256,7 +256,8 @@ impl Host for Scripted {
     }
 
     fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool> {
-        let (time, limit) = (self.script(peer.id).read_time, self.settings.request_timeout);
+        let time = self.script(peer.id).read_time;
+        let limit = self.settings.request_timeout;
         self.after(time.min(limit), time < limit)
     }
 

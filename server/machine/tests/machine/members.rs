@@ -84,7 +84,8 @@ proptest! {
     fn member_changes_match_model(changes in proptest::collection::vec(change(), 0..40)) {
         let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
         let machine = Machine::open(buffer.clone(), Default::default()).expect("memory can be read").0;
-        let (mut roster, mut model) = (Roster::default(), Model::default());
+        let mut roster = Roster::default();
+let mut model = Model::default();
         for (index, change) in (1..).zip(changes) {
             let verdict = roster.check(&change, MAX_LEARNERS);
             prop_assert_eq!(verdict, model.make(&change), "{:?}", change);

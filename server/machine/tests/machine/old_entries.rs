@@ -114,7 +114,8 @@ fn names_stay_distinct_and_are_stored_as_etcd_stores_them() {
 
 #[test]
 fn v2_keys_and_values_are_kept_as_etcd_shows_them() {
-    let (machine, text) = (empty(), |text: &str| Some(text.to_owned()));
+    let machine = empty();
+    let text = |text: &str| Some(text.to_owned());
     let put = Request {
         id: Some(1),
         method: text("PUT"),

@@ -44,9 +44,11 @@ impl World {
                 .expect("memory can be read");
         let mut world = World { machine, index: 0 };
         for (user, role) in [("root", "root"), ("admin", "root"), ("alice", "alice")] {
-            let (name, hashed_password) = (user.to_owned(), "aGFzaA==".to_owned());
+            let name = user.to_owned();
+            let hashed_password = "aGFzaA==".to_owned();
             let add = AuthUserAddRequest { name, hashed_password, ..Default::default() };
-            let (user, role) = (user.to_owned(), role.to_owned());
+            let user = user.to_owned();
+            let role = role.to_owned();
             let grant = AuthUserGrantRoleRequest { user, role: role.clone() };
             world.done(request(|all| all.auth_user_add = Some(add)));
             // For the second administrator, the role `root` exists already.
@@ -118,7 +120,8 @@ fn a_user_deleted_or_changed_between_check_and_apply() {
     for change in changes() {
         for write in writes() {
             let mut world = World::new();
-            let (late, change) = (world.by("alice", write), world.by("root", change.clone()));
+            let late = world.by("alice", write);
+            let change = world.by("root", change.clone());
             world.done(change.clone());
             let before = world.machine.store().revision();
             let refused = world.apply(late.clone());
@@ -134,7 +137,8 @@ fn a_user_deleted_or_changed_between_check_and_apply() {
 fn write_applied_before_auth_change_succeeds() {
     for write in writes() {
         let mut world = World::new();
-        let (early, change) = (world.by("alice", write), world.by("root", changes().swap_remove(0)));
+        let early = world.by("alice", write);
+        let change = world.by("root", changes().swap_remove(0));
         world.done(early);
         world.done(change);
     }
@@ -157,7 +161,8 @@ fn an_administrator_deleted_or_demoted_between_check_and_apply() {
         })]);
         for asked in asked {
             let mut world = World::new();
-            let (late, change) = (world.by("admin", asked), world.by("root", change.clone()));
+            let late = world.by("admin", asked);
+            let change = world.by("root", change.clone());
             world.done(change);
             let revision = world.machine.auth().revision();
             match world.apply(late.clone()) {

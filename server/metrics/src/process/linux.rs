@@ -93,7 +93,8 @@ fn soft(limit: Limit) -> u64 {
 /// values.
 fn network_bytes(text: &str) -> Option<(f64, f64)> {
     let mut lines = text.lines().filter_map(|line| line.strip_prefix("IpExt:"));
-    let (names, values) = (lines.next()?, lines.next()?);
+    let names = lines.next()?;
+    let values = lines.next()?;
     let value = |wanted| {
         let mut pairs = names.split_ascii_whitespace().zip(values.split_ascii_whitespace());
         pairs.find(|(name, _)| *name == wanted)?.1.parse().ok()

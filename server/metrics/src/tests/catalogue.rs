@@ -54,7 +54,8 @@ pub(super) fn used() -> Arc<Metrics> {
 
 pub(super) fn families(text: &str) -> BTreeMap<String, Family> {
     let mut families: BTreeMap<String, Family> = BTreeMap::new();
-    let (mut current, mut help) = (String::new(), String::new());
+    let mut current = String::new();
+    let mut help = String::new();
     for line in text.lines() {
         if let Some(rest) = line.strip_prefix("# HELP ") {
             help = rest.split_once(' ').map_or("", |(_, help)| help).to_owned();
@@ -96,7 +97,8 @@ fn every_metric_of_etcd_is_here_or_listed_as_absent() {
     let here = families(&used().render());
     for row in ETCD.lines().skip(1) {
         let mut cells = row.split('\t');
-        let (name, kind) = (cells.next().unwrap_or(""), cells.next().unwrap_or(""));
+        let name = cells.next().unwrap_or("");
+        let kind = cells.next().unwrap_or("");
         let labels: BTreeSet<String> =
             cells.next().unwrap_or("").split(',').filter(|l| !l.is_empty()).map(str::to_owned).collect();
         let bounds: Vec<&str> = cells.next().unwrap_or("").split(',').filter(|b| !b.is_empty()).collect();

@@ -51,7 +51,9 @@ impl Drop for Waiting<'_> {
 impl Passwords {
     pub(crate) fn new(cost: u32) -> Self {
         let threads = std::thread::available_parallelism().map_or(1, |count| count.get() / 2).max(1);
-        let (key, verified, waiting) = (rand::random(), Arc::default(), AtomicUsize::new(0));
+        let key = rand::random();
+        let verified = Arc::default();
+        let waiting = AtomicUsize::new(0);
         Passwords { cost, key, verified, threads: Pool::new(threads), waiting }
     }
 
@@ -103,7 +105,8 @@ impl Passwords {
     /// # Errors
     /// If the password is too long, the member is stopping or the queue is full.
     pub(crate) async fn hash_new(&self, password: String) -> Result<String, Error> {
-        let (cost, permit) = (self.cost, self.acquire("").await?);
+        let cost = self.cost;
+        let permit = self.acquire("").await?;
         let hashed = self.run_bcrypt(permit, move || password::hash(&password, cost)).await?;
         Ok(hashed?)
     }

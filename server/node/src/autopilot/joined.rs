@@ -44,8 +44,8 @@ pub(crate) async fn joined(
 /// Whether the cluster lists this name and these URLs under another id, which happens if the data directory
 /// is rolled back to a state from before the member was replaced.
 async fn has_successor(config: &Config, cluster: &ClusterView, record: Record) -> bool {
-    let (mut urls, own_urls) =
-        (BTreeSet::from_iter(record.peer_urls), sorted(&config.cluster.advertise_peer));
+    let mut urls = BTreeSet::from_iter(record.peer_urls);
+    let own_urls = sorted(&config.cluster.advertise_peer);
     urls.extend(seeds(config).await.into_keys());
     let (answers, _) = survey(cluster.peer_client(), &urls).await;
     let lists = answers.iter().filter_map(|answer| answer.report.running.as_ref());

@@ -40,7 +40,8 @@ const WARN_INTERVAL: Duration = Duration::from_secs(30);
 fn listed(member: &Member) -> Listed {
     let mut peer_urls = member.peer_urls.clone();
     peer_urls.sort();
-    let (name, has_served) = (member.name.clone(), !member.client_urls.is_empty());
+    let name = member.name.clone();
+    let has_served = !member.client_urls.is_empty();
     Listed { id: member.id, name, peer_urls, is_learner: member.is_learner, has_served }
 }
 

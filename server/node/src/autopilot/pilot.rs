@@ -76,7 +76,8 @@ impl Pilot {
     /// that state could disconnect the two permanently.
     pub(crate) fn check_reached(&self) -> Result<(), Unreached> {
         let members = self.cluster.members().iter().map(listed).collect();
-        let (own, id) = (Running { members, ..Running::default() }, self.log.member_id());
+        let own = Running { members, ..Running::default() };
+        let id = self.log.member_id();
         let advertised = sorted(&self.config.cluster.advertise_peer);
         // Being dialed is not enough: peers without a leader also dial a moved member at its new, unlisted
         // URLs.

@@ -46,7 +46,8 @@ impl Pilot {
     }
 
     fn state(&self) -> Running {
-        let (machine, progress) = (self.database.machine(), self.log.progress());
+        let machine = self.database.machine();
+        let progress = self.log.progress();
         let sync_ms = self.health.sync_ms();
         Running {
             cluster_id: self.cluster.cluster_id(),
@@ -74,21 +75,26 @@ impl Pilot {
         let founders = listed_initial_members(&self.config).map_or(0, |names| names.len());
         let limits = Limits { max_learners: self.config.cluster.max_learners, remove_after, founders };
         let mut warned_at = None;
-        let (mut term, mut steward, mut log) = (0, Steward::new(limits), WaitLog::default());
+        let mut term = 0;
+        let mut steward = Steward::new(limits);
+        let mut log = WaitLog::default();
         loop {
             tokio::time::sleep(Timer::AutopilotRound.cap(PAUSE)).await;
-            let (seen, own) = (self.log.leadership().seen(), self.state());
+            let seen = self.log.leadership().seen();
+            let own = self.state();
             let mut urls = BTreeSet::from_iter(self.callers.lock().urls());
             self.announce_move(&own).await;
-            let (mut hold, mut no_place) = (String::new(), None);
+            let mut hold = String::new();
+            let mut no_place = None;
             if seen.leader == self.log.member_id() {
                 if std::mem::replace(&mut term, seen.term) != seen.term {
                     steward = Steward::new(limits);
                 }
                 urls.extend(self.report().urls().cloned());
                 let (answers, _) = survey(self.cluster.peer_client(), &urls).await;
-                let (now, id, progress) =
-                    (self.began.elapsed(), self.log.member_id(), progress(&self.log, &self.cluster).await);
+                let now = self.began.elapsed();
+                let id = self.log.member_id();
+                let progress = progress(&self.log, &self.cluster).await;
                 let round = Round { now, id, own: &own, progress: &progress, answers: &answers };
                 let decided = steward.decide(&round);
                 no_place = steward.warning(&round);
@@ -194,7 +200,8 @@ fn warn_of(warning: Option<NoPlace>, warned_at: &mut Option<Instant>) {
 /// Whether the security settings let autopilot change the membership. Whoever can join gets all data, so if
 /// clients must authenticate, peers must too.
 fn may_change(config: &Config, has_users: bool) -> bool {
-    let (client, peer) = (&config.security.client, &config.security.peer);
+    let client = &config.security.client;
+    let peer = &config.security.peer;
     // Auto TLS accepts any certificate.
     let verifies_peers =
         peer.options.client_cert_auth && peer.options.trusted_ca_file.is_some() && !peer.auto_tls;

@@ -21,7 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The peer URLs in `--initial-cluster` with their names, or those in the SRV records as they are now.
 pub(super) async fn seeds(config: &Config) -> BTreeMap<String, Option<String>> {
-    let (discovery, mut urls) = (&config.cluster.discovery, BTreeMap::new());
+    let discovery = &config.cluster.discovery;
+    let mut urls = BTreeMap::new();
     if discovery.srv.is_empty() {
         for (name, its) in config.cluster.members().unwrap_or_default() {
             urls.extend(sorted(&its).into_iter().map(|url| (url, Some(name.clone()))));
@@ -42,7 +43,8 @@ pub(super) async fn seeds(config: &Config) -> BTreeMap<String, Option<String>> {
 
 /// Asks all `urls` at once. Returns the answers, and what went wrong with the others.
 pub(super) async fn survey(client: &PeerClient, urls: &BTreeSet<String>) -> (Vec<Answer>, Vec<String>) {
-    let (mut answers, mut failures) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut failures = Vec::new();
     for (url, report) in urls.iter().zip(join_all(urls.iter().map(|url| ask(client, url))).await) {
         match report {
             Ok(report) => answers.push(Answer { url: url.clone(), report }),

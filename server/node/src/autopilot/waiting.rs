@@ -61,8 +61,10 @@ pub(crate) fn joining(config: &Config) -> Result<Option<Joining>, FatalError> {
 impl WaitingRoom {
     /// Creates the waiting room; `None` if the member can open its data without waiting.
     pub(crate) fn enter(config: &Config, metrics: &Arc<Metrics>) -> Result<Option<Arc<Self>>, FatalError> {
-        let (files, founders) = (MemberFiles::of(config), initial_members(config)?);
-        let (record, has_log) = (files.load()?, files.has_log()?);
+        let files = MemberFiles::of(config);
+        let founders = initial_members(config)?;
+        let record = files.load()?;
+        let has_log = files.has_log()?;
         let may_open = record.as_ref().map_or(has_log, |record| record.may_open(has_log));
         if may_open || config.member.force_new_cluster && has_log {
             return Ok(None);
@@ -84,7 +86,8 @@ impl WaitingRoom {
             || format!("there is a database, but no write-ahead log in {}", files.wal_dir.display());
         let fault = found.has_data.then(|| record.fault.clone().unwrap_or_else(missing));
         let applicant = Mutex::new(Applicant::new(identity.clone(), record, found, fresh_id()));
-        let (callers, log) = (Mutex::default(), Mutex::default());
+        let callers = Mutex::default();
+        let log = Mutex::default();
         let room =
             WaitingRoom { files, stamp, fault, identity, applicant, callers, log, metrics: metrics.clone() };
         if let Some(error) = &room.fault {
@@ -122,7 +125,8 @@ impl WaitingRoom {
     /// Polls the other processes until this member can open its data directory, or until that directory
     /// changes.
     pub(crate) async fn wait(&self, config: &Config, client: &PeerClient) -> Result<Outcome, FatalError> {
-        let (began, mut scout) = (Instant::now(), Scout::new(self.identity.clone()));
+        let began = Instant::now();
+        let mut scout = Scout::new(self.identity.clone());
         loop {
             let seeds = seeds(config).await;
             let contacts = Contacts { seeds, dialers: self.callers.lock().urls().into_iter().collect() };

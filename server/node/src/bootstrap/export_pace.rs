@@ -38,7 +38,8 @@ mod tests {
     /// seconds until the export has finished, or until it was abandoned.
     fn export(megabytes: u64, rates: [u32; 2], stall_seconds: u64) -> Result<u64, u64> {
         let mut pace = ExportPace::new(megabytes * 1_000_000, Duration::from_secs(60)).ok_or(0_u64)?;
-        let (mut now, mut stall) = (Duration::ZERO, Duration::from_secs(stall_seconds));
+        let mut now = Duration::ZERO;
+        let mut stall = Duration::from_secs(stall_seconds);
         for rate in rates {
             for _ in 0..megabytes {
                 now += Duration::from_secs(1) / rate + std::mem::take(&mut stall);

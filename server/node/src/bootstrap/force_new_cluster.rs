@@ -85,7 +85,8 @@ pub(super) fn run(
     forcing: &Forcing<'_>,
 ) -> Result<bool, FatalError> {
     let snap_dir = &options.data_dir.join("member/snap");
-    let (id, stored) = (log.member_id, markers::read(snap_dir));
+    let id = log.member_id;
+    let stored = markers::read(snap_dir);
     if options.force_new_cluster && stored.forced_at.is_some() {
         tracing::warn!(
             "the previous start had --force-new-cluster too: remove the flag. To force another new cluster, delete {} first",

@@ -156,5 +156,7 @@ fn is_freshly_restored(log: &RestoredLog, applied: u64) -> bool {
 }
 
 pub(super) fn log_warnings(established: &Established) {
-    established.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    for warning in &established.warnings {
+        tracing::warn!("{warning}");
+    }
 }

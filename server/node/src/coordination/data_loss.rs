@@ -76,7 +76,8 @@ impl Returning {
         // A log that has never seen a leader comes from a bootstrap or a restore. If a peer knows that this
         // member has served clients, the member has lost its real log.
         if boot::is_fresh(self.term) {
-            let (others, limit) = (self.others(config), config.raft.election_timeout() / 2);
+            let others = self.others(config);
+            let limit = config.raft.election_timeout() / 2;
             // A sole member votes in no other member's election. The check matters less for it, so a slow DNS
             // lookup must not delay its startup.
             let patience = if self.members.len() < 2 { limit + GRACE } else { Duration::MAX };

@@ -35,9 +35,11 @@ pub(crate) async fn first_members(mut config: Config) -> Result<Config, FatalErr
 /// The members in the SRV records, with and without TLS. This member is identified by its address.
 async fn by_dns(config: &Config) -> Result<String, FatalError> {
     let resolver = Resolver::of_system()?;
-    let (discovery, own) = (&config.cluster.discovery, &config.member.name);
+    let discovery = &config.cluster.discovery;
+    let own = &config.member.name;
     let advertised: Vec<String> = config.cluster.advertise_peer.iter().map(Url::to_string).collect();
-    let (mut found, mut failures) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut failures = Vec::new();
     for scheme in ["https", "http"] {
         let service = service("etcd-server", &discovery.srv_name, scheme);
         match members(&resolver, scheme, &service, own, &discovery.srv, &advertised).await {

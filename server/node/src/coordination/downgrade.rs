@@ -154,7 +154,9 @@ fn parse_full(text: &str) -> Option<Version> {
     }
     let number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit()).then(|| part.parse().ok());
     let mut parts = text.splitn(3, '.').map(|part| number(part).flatten());
-    let (major, minor, _patch): (u64, u64, u64) = (parts.next()??, parts.next()??, parts.next()??);
+    let major: u64 = parts.next()??;
+    let minor: u64 = parts.next()??;
+    let _patch: u64 = parts.next()??;
     Some((major, minor))
 }
 

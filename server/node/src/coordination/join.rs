@@ -87,7 +87,8 @@ async fn matching_list(
         if lists.is_empty() {
             return Err(MembershipError::NoMemberList.into());
         }
-        let (name, wanted) = (name.to_owned(), wanted.to_owned());
+        let name = name.to_owned();
+        let wanted = wanted.to_owned();
         let verdict = tokio::task::spawn_blocking(move || judge(&name, &wanted, &lists)).await?;
         if let Verdict::Refused(MembershipError::UnresolvedMember { host, .. }) = &verdict
             && let Some(delay) = dns_retry.next_delay(host)
@@ -194,8 +195,10 @@ mod tests {
 
     #[tokio::test]
     async fn join_retries_peer_with_stale_member_list() {
-        let (a, b) = ("http://127.0.0.1:1", "http://127.0.0.1:2");
-        let (before, after) = (vec![member(8, a)], vec![member(8, a), member(7, b)]);
+        let a = "http://127.0.0.1:1";
+        let b = "http://127.0.0.1:2";
+        let before = vec![member(8, a)];
+        let after = vec![member(8, a), member(7, b)];
         let wanted = [("a", a), ("b", b)].map(|(name, url)| (name.to_owned(), vec![url.to_owned()]));
         let client = PeerClient::new(crate::peer::Dialer::default());
         let lags = peer(vec![before.clone(), before.clone(), after.clone()]).await;

@@ -212,15 +212,17 @@ mod tests {
 
     #[test]
     fn join_refuses_id_of_already_started_member() {
-        let (a, b) = ("http://127.0.0.1:1", "http://127.0.0.1:2");
+        let a = "http://127.0.0.1:1";
+        let b = "http://127.0.0.1:2";
         let wanted = [("a", a), ("b", b)].map(|(name, url)| (name.to_owned(), vec![url.to_owned()]));
         let judged = |all: &[&[(u64, &str, bool)]]| match judge("b", &wanted, &lists(all)) {
             Verdict::Joins(id, _) => Ok(id),
             Verdict::Unclear(id, _) => Err(format!("{id} perhaps")),
             Verdict::Refused(why) => Err(why.to_string()),
         };
-        let (new, old, wiped) =
-            ([(8, a, true), (7, b, false)], [(8, a, true), (6, b, true)], "has lost acknowledged");
+        let new = [(8, a, true), (7, b, false)];
+        let old = [(8, a, true), (6, b, true)];
+        let wiped = "has lost acknowledged";
         assert_eq!(judged(&[&new]), Ok(7));
         // Removed and added again: a lagging peer names the old one.
         assert_eq!(judged(&[&old, &new]), Ok(7));

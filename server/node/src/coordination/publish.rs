@@ -36,7 +36,8 @@ pub(crate) async fn publish(
 ) -> Result<(), FatalError> {
     #[cfg(feature = "failpoints")]
     crate::overload::background::failpoint("beforePublishing").await;
-    let (stopped, removed) = (shutdown.token(), shutdown.removed());
+    let stopped = shutdown.token();
+    let removed = shutdown.removed();
     loop {
         let tried = tokio::select! {
             () = stopped.cancelled() => {

@@ -18,7 +18,8 @@ use std::{
 pub(crate) async fn transfer(log: &LogClient, to: u64, timeout: Duration) -> Result<(), Error> {
     let me = log.member_id();
     let hex = |id: u64| format!("{id:x}");
-    let (local, target) = (hex(me), hex(to));
+    let local = hex(me);
+    let target = hex(to);
     let began = Instant::now();
     tracing::info!(
         "local-member-id" = local,

@@ -89,8 +89,8 @@ impl Database {
             return drop(self.store_finding(Finding::Outvoted));
         };
         let Some(dir) = &self.dir else { return };
-        let (path, note) =
-            (marker.path(dir.path()), subject.map(|subject| subject.to_string()).unwrap_or_default());
+        let path = marker.path(dir.path());
+        let note = subject.map(|subject| subject.to_string()).unwrap_or_default();
         // A directory that has replaced this member's must not inherit the marker.
         match dir.check().and_then(|()| marker.store_noting(dir.path(), &note)) {
             Ok(()) => tracing::warn!(path = %path.display(), "stored this refusal for later starts"),

@@ -16,7 +16,8 @@ impl Database {
         // The copy is made from a view.
         let _reader = self.long_reader();
         tracing::info!("starting defragment");
-        let (disk, began) = (&self.metrics.disk, Instant::now());
+        let disk = &self.metrics.disk;
+        let began = Instant::now();
         disk.defrag_inflight.set(1);
         let done =
             self.check_files().map_err(Error::from).and_then(|()| self.machine().buffer().defragment());
@@ -32,7 +33,8 @@ impl Database {
         }
         done.inspect(|()| tracing::info!("finished defragment")).inspect_err(|error| {
             // The copy needs about the bytes in use.
-            let (in_use_bytes, free_bytes) = (self.size().in_use_bytes, self.free_disk_bytes());
+            let in_use_bytes = self.size().in_use_bytes;
+            let free_bytes = self.free_disk_bytes();
             tracing::warn!(%error, in_use_bytes, free_bytes, "failed to defragment");
         })
     }

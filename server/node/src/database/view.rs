@@ -53,7 +53,8 @@ impl OpenView {
     ) -> oxetcd_storage::Result<OpenView> {
         let began = Instant::now();
         let export = Export::new(checkpoint)?;
-        let (open, times) = (metrics.mvcc.open_reads.clone(), metrics.disk.backend_snapshot.clone());
+        let open = metrics.mvcc.open_reads.clone();
+        let times = metrics.disk.backend_snapshot.clone();
         open.inc();
         Ok(OpenView { export, _buffer: buffer.clone(), open, times, began })
     }

@@ -129,7 +129,9 @@ impl<'a> Cluster<'a> {
     /// Makes autopilot fetch the report of the process at these comma-separated peer URLs.
     #[doc(hidden)]
     pub fn autopilot_called_by(self, urls: &str) {
-        self.autopilot.iter().for_each(|pilot| pilot.called_by(urls));
+        for pilot in &self.autopilot {
+            pilot.called_by(urls);
+        }
     }
 
     /// Whether the peers reach this member at its listed URLs. Only autopilot checks that.

@@ -97,7 +97,8 @@ impl Reread {
     pub async fn run(&self) -> Result<(Vec<Bytes>, Option<RangeRemainder>), Error> {
         let applied = self.0.clone();
         let begun = read::in_background(&self.0.reads, &self.0.client, move |reads, pause| {
-            let (Deferred { machine, ranges }, mut response) = (&applied.deferred, applied.response.clone());
+            let Deferred { machine, ranges } = &applied.deferred;
+            let mut response = applied.response.clone();
             let begun = ranges.open(&mut response, pause).and_then(|readers| {
                 let segments = match applied.form {
                     Form::PreviousValues => {

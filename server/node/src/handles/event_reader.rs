@@ -49,7 +49,8 @@ impl EventReader {
         previous: Arc<PreviousReader>,
         pause: &dyn Fn(),
     ) -> (Self, Vec<(Frame, usize)>) {
-        let (mut count, mut longest_len) = (0, 0);
+        let mut count = 0;
+        let mut longest_len = 0;
         let mut measure = |event: &Event| {
             count += 1;
             if count % MEASURED_EVENTS == 0 {
@@ -71,7 +72,8 @@ impl EventReader {
 
     /// Reads and encodes the next events, up to `max_bytes`.
     pub(super) fn next_part(&mut self, max_bytes: usize, pause: &dyn Fn()) -> Result<Vec<Bytes>> {
-        let (mut events, mut bytes) = (Vec::new(), 0);
+        let mut events = Vec::new();
+        let mut bytes = 0;
         for (event, _) in self.events.iter_from(self.next) {
             bytes += FRAMING_BYTES + event.kv.len() + previous_len(&self.previous, event).unwrap_or(0);
             if bytes > max_bytes && !events.is_empty() {
@@ -79,7 +81,8 @@ impl EventReader {
             }
             events.push(event);
         }
-        let (mut buffers, mut open) = (Vec::new(), Vec::new());
+        let mut buffers = Vec::new();
+        let mut open = Vec::new();
         for (at, (event, record)) in events.iter().zip(self.previous.read(&events, pause)?).enumerate() {
             Frame::encode_event(event, record.as_ref().filter(|_| !event.created), &mut open);
             // Splits an event that exceeds `max_bytes`. Such an event is always alone in its part.

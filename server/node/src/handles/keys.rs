@@ -74,7 +74,8 @@ impl Keys<'_> {
     /// Writes a key.
     pub async fn put(self, context: &Context, request: PutRequest) -> Result<PutResponse, Error> {
         check::put(&request)?;
-        let (bytes, mut span) = (quota::of_put(&request), spans::put(context.span.as_ref(), &request));
+        let bytes = quota::of_put(&request);
+        let mut span = spans::put(context.span.as_ref(), &request);
         self.reads.admission().wait_for_watchers(context.client).await;
         response!(
             self.writes,

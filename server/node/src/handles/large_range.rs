@@ -47,7 +47,8 @@ pub(super) fn begin(
 ) -> Result<(Vec<Bytes>, Option<RangeRemainder>), StoreError> {
     let part_bytes = small_part_bytes(reads, &segments);
     let is_whole = segments.iter().map(Segment::len).sum::<usize>() <= WHOLE_PARTS * part_bytes;
-    let (mut segments, bytes) = (segments.into(), if is_whole { usize::MAX } else { part_bytes });
+    let mut segments = segments.into();
+    let bytes = if is_whole { usize::MAX } else { part_bytes };
     let buffers = read_segments(&mut segments, bytes, bytes, pause)?;
     let remainder =
         (!segments.is_empty()).then(|| RangeRemainder::new(reads, client, machine, segments.into()));
@@ -71,7 +72,8 @@ fn read_segments(
     max_bytes: usize,
     pause: &dyn Fn(),
 ) -> Result<Vec<Bytes>, StoreError> {
-    let (mut buffers, mut bytes) = (Vec::new(), 0);
+    let mut buffers = Vec::new();
+    let mut bytes = 0;
     while bytes < wanted_bytes
         && let Some(segment) = segments.pop_front()
     {
@@ -194,7 +196,8 @@ impl RangeRemainder {
         mut self,
         work: impl FnOnce(&mut Cursor, &dyn Fn()) -> Result<T, Error> + Send + 'static,
     ) -> Result<(T, Self), Error> {
-        let (reads, client) = (self.0.reads.clone(), self.0.client.clone());
+        let reads = self.0.reads.clone();
+        let client = self.0.client.clone();
         let work = move |_: &_, pause: &dyn Fn()| Ok(work(&mut self.0, pause).map(|done| (done, self)));
         read::in_background(&reads, &client, work).await?
     }

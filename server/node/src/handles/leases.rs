@@ -150,7 +150,8 @@ impl Leases<'_> {
     /// Lists all leases. Needs read permission on their keys.
     pub async fn list(self, context: &Context) -> Result<LeaseLeasesResponse, Error> {
         let caller = context.require_user(self.authorizer).await?;
-        let (client, machine) = (Client::new(caller.as_ref(), context.client), self.reads.machine());
+        let client = Client::new(caller.as_ref(), context.client);
+        let machine = self.reads.machine();
         let is_revoked = context.reject_revoked_token(self.authorizer, caller.as_ref()).is_err();
         let reader = caller.filter(|caller| is_revoked || machine.auth().may_administer(caller).is_err());
         let items = {

@@ -65,7 +65,8 @@ impl Maintenance<'_> {
     /// Returns this member's status to any user.
     pub async fn status(self, context: &Context) -> Result<StatusResponse, Error> {
         context.require_user(self.authorizer).await?;
-        let (progress, size) = (self.log.progress(), self.database.size());
+        let progress = self.log.progress();
+        let size = self.database.size();
         let Downgrade { target_version, enabled } = self.cluster.downgrade().unwrap_or_default();
         let no_leader = (progress.leader == 0).then(|| Error::NoLeader.to_string());
         Ok(StatusResponse {

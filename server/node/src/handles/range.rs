@@ -61,7 +61,8 @@ pub(super) async fn execute(
     if let Some(result) = read::unless_long(reads, &client, request, budget, Store::try_range).await? {
         return Ok(EncodedRange::complete(reads, result));
     }
-    let (request, client) = (request.clone(), client());
+    let request = request.clone();
+    let client = client();
     let own = client.clone();
     let large = read::in_background(reads, &client, move |reads, pause| {
         let machine = reads.machine().clone();

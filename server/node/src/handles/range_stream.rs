@@ -55,7 +55,8 @@ impl Pager {
         if let Some(page) = self.stream.try_next_page(self.keys, read::inline_budget()).transpose() {
             return self.answer(page, began);
         }
-        let (reads, client) = (self.reads.clone(), self.client.clone());
+        let reads = self.reads.clone();
+        let client = self.client.clone();
         let small =
             move |_: &ReadPath| Ok((self.stream.try_next_page(self.keys, read::small_budget()), self));
         let (page, mut pager) = read::as_small_read(&reads, &client, small).await?;

@@ -142,7 +142,8 @@ pub(super) async fn in_turn<T: Send + 'static>(
     work: impl FnOnce(&Arc<ReadPath>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
     CodePath::LongRead.taken();
-    let (turn, reads) = (RefCell::new(turn), reads.clone());
+    let turn = RefCell::new(turn);
+    let reads = reads.clone();
     let done = background::cancellable(move |end_if_cancelled| {
         let pause = || {
             end_if_cancelled();
@@ -241,7 +242,8 @@ impl Query<'_> {
     }
 
     fn count(self, reads: &ReadPath, outcome: Option<&impl Outcome>, executing: Instant) {
-        let (metrics, mut ranges) = (reads.metrics(), 0);
+        let metrics = reads.metrics();
+        let mut ranges = 0;
         let mut count = |range: &RangeRequest| {
             ranges += 1;
             if let Some(prefixes) = metrics.prefixes.get() {
@@ -270,7 +272,8 @@ impl Query<'_> {
     }
 
     fn record_duration(self, reads: &ReadPath, success: bool, took: Duration) {
-        let (server, expected) = (&reads.metrics().server, reads.limits().warn_apply);
+        let server = &reads.metrics().server;
+        let expected = reads.limits().warn_apply;
         let op = match self {
             Query::Range(_) => Op::Range,
             Query::Txn(_) => Op::ReadonlyTxn,

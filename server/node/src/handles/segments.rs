@@ -122,7 +122,8 @@ pub(super) fn of_operations(
 
 /// An operation whose response, in `field`, consists of `head` and `rest`.
 fn operation(field: u32, head: &impl Message, mut rest: Vec<Segment>) -> Vec<Segment> {
-    let (len, mut first) = (head.encoded_len() + rest.iter().map(Segment::len).sum::<usize>(), Vec::new());
+    let len = head.encoded_len() + rest.iter().map(Segment::len).sum::<usize>();
+    let mut first = Vec::new();
     begin_field(RESPONSES, key_len(field) + encoded_len_varint(len as u64) + len, &mut first);
     begin_field(field, len, &mut first);
     first.extend(head.encode_to_vec());

@@ -93,7 +93,9 @@ impl<E> Sending<E> {
             if self.may_spool && remainder.holds_back_cleanup() {
                 self.may_spool = false;
                 remainder = remainder.spool().await?;
-                self.held.iter_mut().for_each(|held| held.resize(remainder.working_bytes()));
+                for held in &mut self.held {
+                    held.resize(remainder.working_bytes());
+                }
             }
             let is_in_the_way = !remainder.0.is_of_write && !self.may_spool && remainder.holds_back_cleanup();
             if began.elapsed() > if is_in_the_way { UNSPOOLED_TIMEOUT } else { UNREAD_TIMEOUT } {
@@ -110,7 +112,8 @@ impl<E> Sending<E> {
         let mut max_bytes = remainder.0.large_part_bytes.min(remainder.encoded_len());
         let mut reserved = None;
         if let Some(held) = &mut self.held {
-            let (account, held_bytes) = (held.account().clone(), held.bytes());
+            let account = held.account().clone();
+            let held_bytes = held.bytes();
             max_bytes = max_bytes.min(account.spare_bytes()).max(part_bytes);
             // A call must not wait for memory while it holds some that its client cannot free by reading. So
             // a small reservation is released before the wait, and a call with a large one overdraws the
@@ -127,7 +130,9 @@ impl<E> Sending<E> {
             let bytes = charge.bytes() + buffers.iter().map(Bytes::len).sum::<usize>();
             charge.resize(bytes);
         }
-        self.held.iter_mut().for_each(|held| held.resize(remainder.working_bytes()));
+        for held in &mut self.held {
+            held.resize(remainder.working_bytes());
+        }
         drop(reserved);
         self.ready.extend(buffers);
         Ok(remainder)

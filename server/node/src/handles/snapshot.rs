@@ -63,7 +63,8 @@ fn stream_with_timeout(export: OpenView, timeout: Duration) -> Result<SnapshotSt
     let (sender, blocks) = mpsc::channel(QUEUE_CHUNKS / BLOCK_CHUNKS);
     // The thread overwrites this error when it finishes, so the error remains only after a panic.
     let failure = Arc::new(Mutex::new(Some(Error::Panicked)));
-    let (runtime, reported) = (Handle::current(), Arc::clone(&failure));
+    let runtime = Handle::current();
+    let reported = Arc::clone(&failure);
     background::with_low_priority("snapshot", move || {
         let client = Client { sender, runtime, timeout };
         let sent = send(&export, &client);
@@ -104,7 +105,8 @@ impl Client {
 
 fn send(export: &OpenView, client: &Client) -> Result<(), ExportFailure> {
     let file = export.snapshot_file()?;
-    let (total, version) = (file.bytes(), export.storage_version());
+    let total = file.bytes();
+    let version = export.storage_version();
     tracing::info!("total-bytes" = total, "sending database snapshot to client");
     let sending = Sending { client, version, left: total, chunk: Vec::new(), block: Vec::new() };
     let out = file.write_with_checksum(sending)?;
@@ -160,7 +162,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_stalled_client_releases_its_view() {
-        let (engine, mut batch) = (Memory::new(), Batch::new());
+        let engine = Memory::new();
+        let mut batch = Batch::new();
         let conf_state = Some(br#"{"voters":[5],"auto_leave":false}"#.to_vec());
         let applied = Applied { index: 7, term: 2 };
         Notes { applied, conf_state, storage_version: None }.put_into(&mut batch);

@@ -63,7 +63,8 @@ pub(super) async fn read(
     {
         return Ok(EncodedTxn::whole(response));
     }
-    let (request, client) = (request.clone(), client());
+    let request = request.clone();
+    let client = client();
     let own = client.clone();
     let large = read::in_background(reads, &client, move |reads, pause| {
         let machine = reads.machine().clone();

@@ -61,9 +61,15 @@ pub(super) async fn write(
     // A cancelled call frees its memory, but its entry stays in the log. So on cancellation the entry is
     // charged to the account, until it is applied or times out.
     let cancelled = scopeguard::guard((proposal.id, proposal.entry_bytes), |(id, bytes)| {
-        context.account.iter().for_each(|account| log.waiters().keep(id, account.charge(bytes)));
+        for account in &context.account {
+            log.waiters().keep(id, account.charge(bytes));
+        }
     });
-    let mut event = |name| span.iter_mut().for_each(|span| span.event(name));
+    let mut event = |name| {
+        if let Some(span) = span {
+            span.event(name);
+        }
+    };
     event("Send raft proposal");
     let response = loop {
         match redirection.interrupt(context.retries, &mut proposal).await {

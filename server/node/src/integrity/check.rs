@@ -218,10 +218,12 @@ fn compare_compacted(integrity: &Integrity, own: KeyValueHash, asked: &[Asked], 
         };
         tracing::warn!("peer-id" = format!("{:x}", other.member), reason, "Skipped peer's hash");
     }
-    let (checked, all) = (hashes.len() - 1, asked.len());
+    let checked = hashes.len() - 1;
+    let all = asked.len();
     let wrong = dissenters(&hashes, all + 1);
     if wrong.is_empty() {
-        let (revision, compacted) = (own.revision, own.compact_revision);
+        let revision = own.revision;
+        let compacted = own.compact_revision;
         if checked == all {
             *agreed = own.revision.max(*agreed);
             tracing::info!(

@@ -81,7 +81,8 @@ impl Host for Integrity {
     fn own_hash(&self, revision: i64) -> BoxFuture<'_, Option<OwnHash>> {
         async move {
             let (own, _) = self.hash_in_background(revision).await.ok()?;
-            let (compact_revision, revision) = (own.etcd.compact_revision, own.etcd.revision);
+            let compact_revision = own.etcd.compact_revision;
+            let revision = own.etcd.revision;
             Some(OwnHash {
                 accepted: own.accepted(),
                 compact_revision,

@@ -170,7 +170,8 @@ async fn fetch(
     wait: Wait,
     purpose: Purpose,
 ) -> Result<Sample, NoSample> {
-    let (client, limit) = (integrity.cluster.peer_client(), limit_of(wait));
+    let client = integrity.cluster.peer_client();
+    let limit = limit_of(wait);
     if !is_official(client, peer, limit).await.map_err(unreachable)? {
         let mut request = hash_request(integrity.cluster.cluster_id(), revision).within(limit);
         if purpose == Purpose::Gate {
@@ -213,7 +214,8 @@ async fn ask_with_permit(
         }
         _ => timeout(limit_of(wait), integrity.official_scan_permit()).await.map_err(|_| timed_out())?,
     };
-    let (client, peer) = (integrity.cluster.peer_client().clone(), peer.clone());
+    let client = integrity.cluster.peer_client().clone();
+    let peer = peer.clone();
     let request = hash_request(integrity.cluster.cluster_id(), revision).within(OFFICIAL_SCAN_TIMEOUT);
     // etcd does not end a scan whose caller has gone, so the permit outlasts this call.
     let asking = integrity.tasks.shutdown().token().run_until_cancelled_owned(async move {

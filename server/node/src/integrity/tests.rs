@@ -78,7 +78,8 @@ async fn official_members_are_ranked_and_spared_scans() -> Outcome {
     with_member(async |node, _| {
         let member = &*node.0.integrity;
         let officials = Officials::join(member).await;
-        let (election_timeout, request_timeout) = (SHORT * 100, SHORT * 100);
+        let election_timeout = SHORT * 100;
+        let request_timeout = SHORT * 100;
         let settings = Settings { is_enabled: true, is_requested: false, election_timeout, request_timeout };
         let gate = Gate::new(settings, None, Box::new(drop));
         assert!(timeout(SHORT, deferred::confirms(&gate, member)).await.is_err());

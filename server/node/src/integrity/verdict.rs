@@ -71,7 +71,9 @@ mod tests {
 
     #[test]
     fn majority_hash_identifies_corrupt_members() {
-        let (a, b, c) = (0xa, 0xb, 0xc);
+        let a = 0xa;
+        let b = 0xb;
+        let c = 0xc;
         /// Members and hashes; the number of members; the corrupt members.
         type Case<'a> = (&'a [(u64, u32)], usize, &'a [u64]);
         let cases: &[Case<'_>] = &[

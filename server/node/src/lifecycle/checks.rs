@@ -21,7 +21,9 @@ pub fn check_tls(config: &Config) -> Result<(), FatalError> {
     if config.security.client.auto_tls {
         config.security.client.auto_tls = false;
         let listen = &mut config.listen;
-        [&mut listen.client, &mut listen.client_http, &mut listen.metrics].into_iter().for_each(Vec::clear);
+        for list in [&mut listen.client, &mut listen.client_http, &mut listen.metrics] {
+            list.clear();
+        }
     }
     if config.security.peer.auto_tls {
         config.security.peer.auto_tls = false;

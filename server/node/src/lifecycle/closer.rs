@@ -20,7 +20,9 @@ impl Threads {
     /// Joins all of them. One that has panicked has failed the member.
     pub(super) fn join(&self) {
         let threads = std::mem::take(&mut *self.0.lock());
-        threads.into_iter().for_each(|thread| drop(thread.join()));
+        for thread in threads {
+            drop(thread.join());
+        }
     }
 }
 

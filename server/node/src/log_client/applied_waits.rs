@@ -66,7 +66,9 @@ impl AppliedWaits {
         let now = std::mem::replace(&mut *waiting, later);
         self.next.store(lowest(&waiting), Ordering::SeqCst);
         drop(waiting);
-        now.into_values().for_each(answer);
+        for waiter in now.into_values() {
+            answer(waiter);
+        }
     }
 
     /// Fails all present and future waiters, because the apply loop has ended.
@@ -95,7 +97,9 @@ mod tests {
     fn waiters_are_answered_in_order_of_their_index() {
         let waits = AppliedWaits::default();
         waits.reached(3);
-        let (mut past, mut soon, mut later) = (waits.until(3), waits.until(5), waits.until(9));
+        let mut past = waits.until(3);
+        let mut soon = waits.until(5);
+        let mut later = waits.until(9);
         assert!(past.try_recv().is_ok() && soon.try_recv().is_err());
         waits.reached(4);
         assert!(soon.try_recv().is_err());

@@ -195,7 +195,8 @@ mod tests {
     #[test]
     fn request_ids_carry_the_member_and_never_repeat() {
         let ids = RequestIds::new(0xabcd_ef01);
-        let (a, b) = (ids.next(), ids.next());
+        let a = ids.next();
+        let b = ids.next();
         assert!(a != b && a >> 48 == 0xef01 && b >> 48 == 0xef01);
     }
 }

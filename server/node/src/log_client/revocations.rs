@@ -60,7 +60,8 @@ mod tests {
     fn an_earlier_revocation_does_not_hide_a_later_one() {
         let request =
             InternalRaftRequest { lease_revoke: Some(LeaseRevokeRequest { id: 7 }), ..Default::default() };
-        let (data, revocations) = (request.encode_to_vec(), Revocations::default());
+        let data = request.encode_to_vec();
+        let revocations = Revocations::default();
         for index in [10, 12, 10] {
             revocations.record(&mut [(index, &data[..])].into_iter(), 9);
         }

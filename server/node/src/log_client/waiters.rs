@@ -96,7 +96,9 @@ impl Waiters {
             }
         }
         drop(open);
-        gone.iter().for_each(|id| self.forget(*id));
+        for id in &gone {
+            self.forget(*id);
+        }
         gone
     }
 

@@ -31,7 +31,8 @@ pub(crate) fn entry(data: Bytes) -> String {
     } else if let Some(compaction) = &request.compaction {
         line.group("compaction", |line| line.field("revision", compaction.revision));
     } else if let Some(grant) = &request.lease_grant {
-        let (ttl, id) = (grant.ttl, grant.id);
+        let ttl = grant.ttl;
+        let id = grant.id;
         line.group("lease_grant", |line| line.field("ttl", format_args!("{ttl}-second id:{id:016x}")));
     } else if let Some(revoke) = &request.lease_revoke {
         line.group("lease_revoke", |line| line.field("id", format_args!("{:016x}", revoke.id)));
@@ -140,9 +141,21 @@ impl Line {
     }
 
     fn txn(&mut self, txn: &TxnRequest) {
-        self.group("compare", |line| txn.compare.iter().for_each(|compare| line.compare(compare)));
-        self.group("success", |line| txn.success.iter().for_each(|op| line.op(op)));
-        self.group("failure", |line| txn.failure.iter().for_each(|op| line.op(op)));
+        self.group("compare", |line| {
+            for compare in &txn.compare {
+                line.compare(compare);
+            }
+        });
+        self.group("success", |line| {
+            for op in &txn.success {
+                line.op(op);
+            }
+        });
+        self.group("failure", |line| {
+            for op in &txn.failure {
+                line.op(op);
+            }
+        });
     }
 
     fn compare(&mut self, compare: &Compare) {

@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 /// Exports how often changed certificate files were reloaded.
 pub fn count_reloads(metrics: &Metrics) {
     metrics.on_scrape(|metrics| {
-        let (now, queues) = (oxetcd_tls::reloads(), &metrics.queues);
+        let now = oxetcd_tls::reloads();
+        let queues = &metrics.queues;
         for (counter, value) in [(&queues.tls_reloads, now.done), (&queues.tls_reload_failures, now.failed)] {
             counter.inc_by(value.saturating_sub(counter.get()));
         }
@@ -20,6 +21,8 @@ pub(crate) fn count_refusals(metrics: &Metrics) {
     let scraping = Mutex::new(());
     metrics.on_scrape(move |metrics| {
         let _scraping = scraping.lock();
-        refusal_counts().for_each(|(reason, total)| metrics.queues.transport_refused(reason, total));
+        for (reason, total) in refusal_counts() {
+            metrics.queues.transport_refused(reason, total);
+        }
     });
 }

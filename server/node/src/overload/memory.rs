@@ -176,8 +176,8 @@ fn limit_files(cgroups: &str, mounts: &str) -> Vec<PathBuf> {
     let has_memory = |list: &str| list.split(',').any(|name| name == "memory");
     let mut files = Vec::new();
     for (mount, filesystem) in mounts.lines().filter_map(|line| line.split_once(" - ")) {
-        let (mount, filesystem): (Vec<_>, Vec<_>) =
-            (mount.split(' ').collect(), filesystem.split(' ').collect());
+        let mount: Vec<_> = mount.split(' ').collect();
+        let filesystem: Vec<_> = filesystem.split(' ').collect();
         let ([_, _, _, root, point, ..], [kind, _, options]) = (&mount[..], &filesystem[..]) else {
             continue;
         };

@@ -99,7 +99,8 @@ impl Admission {
     /// Waits until no other task holds the lock of `key`.
     pub(crate) async fn exclusive(&self, key: impl std::hash::Hash) -> OwnedMutexGuard<()> {
         let lock = {
-            let (key, mut locks) = (ClientId::of(key), self.exclusive.lock());
+            let key = ClientId::of(key);
+            let mut locks = self.exclusive.lock();
             locks.retain(|_, lock| lock.strong_count() > 0);
             let lock = locks.get(&key).and_then(Weak::upgrade).unwrap_or_default();
             locks.insert(key, Arc::downgrade(&lock));

@@ -106,7 +106,8 @@ pub(crate) fn mention_proxy(base: &str, error: impl fmt::Display) -> String {
 
 impl PeerRequest {
     fn new(method: Method, path: &str, body: Bytes) -> Self {
-        let (timeout, limit_bytes) = (TIMEOUT, REPLY_LIMIT_BYTES);
+        let timeout = TIMEOUT;
+        let limit_bytes = REPLY_LIMIT_BYTES;
         PeerRequest { method, path: path.to_owned(), headers: HeaderMap::new(), body, timeout, limit_bytes }
     }
 

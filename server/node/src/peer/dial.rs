@@ -35,7 +35,9 @@ pub struct Dialer {
 
 impl Connect for Dialer {
     fn connect(&self, url: &PeerUrl) -> BoxFuture<'static, io::Result<Box<dyn Socket>>> {
-        let (proxies, local, url) = (Proxies::of_environment(), self.local, url.clone());
+        let proxies = Proxies::of_environment();
+        let local = self.local;
+        let url = url.clone();
         match &self.tls {
             Some(tls) if url.is_tls() => {
                 let tls = tls.clone();
@@ -74,7 +76,8 @@ impl tower::Service<Uri> for Dialer {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let (scheme, authority) = (uri.scheme_str(), uri.authority().map(|authority| authority.as_str()));
+        let scheme = uri.scheme_str();
+        let authority = uri.authority().map(|authority| authority.as_str());
         let url = format!("{}://{}", scheme.unwrap_or_default(), authority.unwrap_or_default());
         let dialer = self.clone();
         Box::pin(async move {

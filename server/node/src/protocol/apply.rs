@@ -79,7 +79,9 @@ pub fn turn<O: TurnObserver>(
     entries: &mut impl ExactSizeIterator<Item = Entry>,
     observe: impl FnOnce() -> O,
 ) -> Result<(), FatalError> {
-    let (mut outcomes, mut changes, mut events) = (Vec::with_capacity(entries.len()), Vec::new(), Vec::new());
+    let mut outcomes = Vec::with_capacity(entries.len());
+    let mut changes = Vec::new();
+    let mut events = Vec::new();
     let mut applied = host.applied();
     let mut turn = machine.begin(host.now_ms());
     let revision_before = machine.store().revision();

@@ -156,7 +156,8 @@ fn start<L: FnOnce() + Send + 'static>(
 }
 
 fn history(database: &Arc<Database>) -> StoreHistory {
-    let (reader, stopper) = (database.clone(), database.clone());
+    let reader = database.clone();
+    let stopper = database.clone();
     StoreHistory {
         machine: Box::new(move || reader.owned_machine()),
         fail: Box::new(move |error| stopper.check_read(&error)),

@@ -58,7 +58,8 @@ pub(crate) fn run(
         is_outdated: booted.snapshots.is_outdated,
         is_engine_volatile: booted.home.is_volatile(),
     };
-    let (snapshots, snapshot_wanted) = (Arc::new(booted.snapshots.store), Arc::new(AtomicBool::new(false)));
+    let snapshots = Arc::new(booted.snapshots.store);
+    let snapshot_wanted = Arc::new(AtomicBool::new(false));
     let logged_bytes = Arc::new(AtomicU64::new(booted.wal.entries.bytes_after(booted.snapshots.index)));
     let snapshotter = Snapshotter {
         store: snapshots.clone(),

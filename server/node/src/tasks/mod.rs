@@ -217,7 +217,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_monitor_starts_again_after_growing_pauses_until_it_returns() {
-        let (tasks, mut runs) = (tasks(), 0);
+        let tasks = tasks();
+        let mut runs = 0;
         let (sender, mut starts) = mpsc::unbounded_channel();
         tasks.monitor("faulty", move || {
             runs += 1;

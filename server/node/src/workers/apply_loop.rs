@@ -119,7 +119,8 @@ impl ApplyLoop {
             entries.last().is_none_or(|entry| entry.index <= self.log.progress().committed),
             "an entry is recorded as committed before it is applied"
         );
-        let (bytes, mut entries) = (Entry::total_bytes(&entries), entries.into_iter());
+        let bytes = Entry::total_bytes(&entries);
+        let mut entries = entries.into_iter();
         let batch_limit = Limit::TurnEntries.cap(BATCH_LIMIT);
         CodePath::SeveralTurns.taken_if(entries.len() > batch_limit);
         while entries.len() > 0 {

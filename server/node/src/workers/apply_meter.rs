@@ -111,7 +111,8 @@ impl<'a> ApplyMeter<'a> {
 /// The counters are shared with the scraping thread, so they are updated only once per batch.
 impl Drop for ApplyMeter<'_> {
     fn drop(&mut self) {
-        let (mvcc, counted) = (&self.metrics.mvcc, &self.counted);
+        let mvcc = &self.metrics.mvcc;
+        let counted = &self.counted;
         mvcc.puts.inc_by(counted.puts);
         mvcc.put_bytes.add((self.store.put_bytes() - self.earlier_put_bytes) as i64);
         mvcc.deletes.inc_by(counted.deletes);

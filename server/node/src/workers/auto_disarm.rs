@@ -45,7 +45,8 @@ impl AutoDisarm {
             return Vec::new();
         }
         let in_use_bytes = self.database.size().in_use_bytes;
-        let (me, leader) = (self.log.member_id(), self.log.progress().leader);
+        let me = self.log.member_id();
+        let leader = self.log.progress().leader;
         let machine = self.database.machine();
         let mut alarms = machine.alarms().list(Some(AlarmType::Nospace));
         alarms.retain(|alarm| {

@@ -175,7 +175,8 @@ impl Worker {
     ) -> Result<Progress, FatalError> {
         let limit = self.batch_limit.min(max_deletions).max(1);
         let removed = job.removed();
-        let (mut progress, mut worked) = (Progress::More, Duration::ZERO);
+        let mut progress = Progress::More;
+        let mut worked = Duration::ZERO;
         let slice = Limit::CompactionSliceRecords.cap(SLICE_RECORDS);
         for done in (0..limit).step_by(slice) {
             let began = Instant::now();

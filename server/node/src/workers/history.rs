@@ -33,7 +33,9 @@ impl StoreHistory {
             Ok((batches, next)) => {
                 // Events after `to_rev` are read again by a later call.
                 let wanted = batches.into_iter().take_while(|batch| batch.revision <= to_rev);
-                wanted.flat_map(|batch| batch.events).for_each(visit);
+                for event in wanted.flat_map(|batch| batch.events) {
+                    visit(event);
+                }
                 Ok(next.min(to_rev + 1))
             }
             Err(error) => Err(self.read_failed(machine, error)),

@@ -26,7 +26,8 @@ pub(crate) async fn watch_database(
         Some(dir) => dir.display().to_string(),
         None => "--datastore-endpoint".to_owned(),
     };
-    let (mut has_warned, mut next_attempt) = (false, 0);
+    let mut has_warned = false;
+    let mut next_attempt = 0;
     loop {
         let committed = log.progress().committed;
         tokio::time::sleep(INTERVAL).await;

@@ -71,7 +71,8 @@ impl LeaseLoop {
         if !self.leases.machine().v2().lock().has_ttl_keys() {
             return;
         }
-        let (method, time) = (Some("SYNC".to_owned()), Some(unix_nanos()));
+        let method = Some("SYNC".to_owned());
+        let time = Some(unix_nanos());
         let sync = Request { method, time, ..Default::default() };
         if let Err(error) = self.log.submit_v2(sync, Some(term)) {
             tracing::warn!(%error, "failed to propose the time for v2 key expiry");

@@ -47,7 +47,8 @@ pub(crate) fn sample(
 }
 
 fn look_at_member(metrics: &Metrics, database: &Database, log: &LogClient) {
-    let (server, mvcc) = (&metrics.server, &metrics.mvcc);
+    let server = &metrics.server;
+    let mvcc = &metrics.mvcc;
     let Progress { committed, applied, leader, .. } = log.progress();
     server.has_leader.set(i64::from(leader != 0));
     server.proposals_committed.set(committed as i64);
@@ -108,7 +109,8 @@ fn look_at_members(metrics: &Metrics, database: &Database, member_id: u64) {
 }
 
 fn sample_queues(metrics: &Metrics, database: &Database, log: &LogClient) {
-    let (queues, machine) = (&metrics.queues, database.machine());
+    let queues = &metrics.queues;
+    let machine = database.machine();
     let Progress { committed, applied, .. } = log.progress();
     let pending = machine.buffer().pending();
     queues.raft_inbox.set(log.backend().queue_len() as i64);
@@ -119,14 +121,16 @@ fn sample_queues(metrics: &Metrics, database: &Database, log: &LogClient) {
 }
 
 fn look_at_v2(metrics: &Metrics, database: &Database) {
-    let (store, machine) = (&metrics.store, database.machine());
+    let store = &metrics.store;
+    let machine = database.machine();
     // Held to the end, so that two scrapes do not add the same difference.
     let tree = machine.v2().lock();
     metrics.server.v2_written.set(i64::from(tree.is_in_use()));
     let stats = tree.stats();
     store.watchers.set(stats.watchers as i64);
     store.expires.inc_by(stats.expire_count.saturating_sub(store.expires.get()));
-    let (reads, writes) = ([&store.reads, &store.reads_failed], [&store.writes, &store.writes_failed]);
+    let reads = [&store.reads, &store.reads_failed];
+    let writes = [&store.writes, &store.writes_failed];
     for (families, action, succeeded, failed) in [
         (reads, "get", stats.gets_success, stats.gets_fail),
         (writes, "set", stats.sets_success, stats.sets_fail),
@@ -146,7 +150,8 @@ fn look_at_v2(metrics: &Metrics, database: &Database) {
 }
 
 fn look_at_hub(metrics: &Metrics, hub: &Hub) {
-    let (mvcc, stats) = (&metrics.mvcc, hub.stats());
+    let mvcc = &metrics.mvcc;
+    let stats = hub.stats();
     metrics.queues.watch_memory_bytes.set(hub.memory_bytes() as i64);
     mvcc.watch_streams.set(stats.streams as i64);
     mvcc.watchers.set(stats.watchers as i64);

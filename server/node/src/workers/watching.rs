@@ -39,7 +39,8 @@ impl Watching {
             let _ = waker.try_send(());
         });
         let is_stopped = Arc::new(AtomicBool::new(false));
-        let (thread_hub, thread_is_stopped) = (hub.clone(), is_stopped.clone());
+        let thread_hub = hub.clone();
+        let thread_is_stopped = is_stopped.clone();
         tasks.essential_thread("watch", move || catch_up(&thread_hub, &wakes, &thread_is_stopped))?;
         Ok(Watching { hub, is_stopped, wake })
     }

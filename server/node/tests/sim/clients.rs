@@ -74,8 +74,8 @@ impl Clients {
         now_ms: u64,
     ) -> (i64, Option<bool>) {
         if !self.states.contains_key(&index) {
-            let (mut model, request) =
-                (self.model_at(index), InternalRaftRequest::decode(data).unwrap_or_default());
+            let mut model = self.model_at(index);
+            let request = InternalRaftRequest::decode(data).unwrap_or_default();
             let succeeds = match &request.header {
                 None => None,
                 Some(header) if auth_enabled && header.username == STRANGER => {
@@ -101,11 +101,14 @@ impl Clients {
 
     /// A random write, by a client that has seen the state at `index`.
     pub(crate) fn write(&mut self, index: u64, context: &mut Context<'_>) -> (Vec<u8>, Option<Purpose>) {
-        let (model, random) = (self.model_at(index), &mut *context.random);
-        let (key, lease) = (random.pick(&KEYS).unwrap(), self.promises.pick(random));
+        let model = self.model_at(index);
+        let random = &mut *context.random;
+        let key = random.pick(&KEYS).unwrap();
+        let lease = self.promises.pick(random);
         let value = random.number().to_string().repeat(random.pick(&[1, 1, 40]).unwrap());
-        let (put, mut request, mut purpose) =
-            (PutRequest::new(key, value), InternalRaftRequest::default(), None);
+        let put = PutRequest::new(key, value);
+        let mut request = InternalRaftRequest::default();
+        let mut purpose = None;
         match (random.below(16), lease) {
             (0, _) => return (v2_write(key, context), None),
             (1, _) => return (by(STRANGER, InternalRaftRequest { put: Some(put), ..request }), None),
@@ -121,8 +124,8 @@ impl Clients {
                 request.txn = Some(swap.and_then(PutRequest::new("last", key)));
             }
             (8 | 9, _) => {
-                let (lease, ttl_s) =
-                    (random.between(1, 1 << 60) as i64, random.pick(&[1, 1, 2, 3, 12]).unwrap());
+                let lease = random.between(1, 1 << 60) as i64;
+                let ttl_s = random.pick(&[1, 1, 2, 3, 12]).unwrap();
                 request.lease_grant = Some(LeaseGrantRequest { id: lease, ttl: ttl_s });
                 purpose = Some(Purpose::Grant { lease, ttl_s, began_ms: context.true_ms });
             }
@@ -143,7 +146,8 @@ impl Clients {
 }
 
 fn user_request(random: &mut Random) -> InternalRaftRequest {
-    let (mut request, root) = (InternalRaftRequest::default(), || "root".to_owned());
+    let mut request = InternalRaftRequest::default();
+    let root = || "root".to_owned();
     match random.below(8) {
         0 | 1 => {
             let options = Some(UserAddOptions { no_password: true });

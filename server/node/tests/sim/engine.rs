@@ -40,7 +40,8 @@ impl Lossy {
 
     /// The engine of an [`export`].
     pub(crate) fn import(mut data: Bytes) -> Result<Lossy> {
-        let (engine, mut batch) = (Lossy::default(), Batch::new());
+        let engine = Lossy::default();
+        let mut batch = Batch::new();
         while !data.is_empty() {
             let [table, key, value] = [(); 3].map(|()| data.get_u32() as usize);
             batch.put(Table::ALL[table], data.split_to(key), data.split_to(value));
@@ -55,7 +56,9 @@ pub(crate) fn export(buffer: &Buffer, wanted: impl Fn(Table) -> bool) -> Result<
     let mut data = Vec::new();
     for (at, table) in Table::ALL.into_iter().enumerate().filter(|(_, table)| wanted(*table)) {
         buffer.scan(table, &[], None, &mut |key, value| {
-            [at, key.len(), value.len()].into_iter().for_each(|number| data.put_u32(number as u32));
+            for number in [at, key.len(), value.len()] {
+                data.put_u32(number as u32);
+            }
             data.put_slice(key);
             data.put_slice(value);
             ControlFlow::Continue(())

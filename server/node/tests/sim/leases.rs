@@ -54,7 +54,8 @@ impl Leases {
 
     pub(crate) fn keep_alive(&mut self, clients: &mut Clients, context: &mut Context<'_>) -> Check {
         let Some(term) = context.leads_in else { return Ok(()) };
-        let (host, began_ms) = (self.host.clone(), context.true_ms);
+        let host = self.host.clone();
+        let began_ms = context.true_ms;
         let lease = clients.promises.pick_renewal(term, &host.machine.load().leases().lock(), context.random);
         let Some(lease) = lease else { return Ok(()) };
         self.tasks.push(Box::pin(async move {
@@ -107,7 +108,8 @@ impl Leases {
         clients: &mut Clients,
         context: &Context<'_>,
     ) -> Check {
-        let (host, lessor) = (&*self.host, &self.host.lessor);
+        let host = &*self.host;
+        let lessor = &self.host.lessor;
         if let Some(promotion) = promotion {
             lessor.promote(host, promotion);
             let term = lessor.primary_in().expect("it was promoted");

@@ -40,9 +40,13 @@ fn seeds() {
         (outcome.map(|outcome| outcome.counts), clients.take().seen)
     });
     let count = runs.len() as u64;
-    let (mut counts, mut seen, mut failures) = (Counts::default(), BTreeMap::<_, u64>::new(), Vec::new());
+    let mut counts = Counts::default();
+    let mut seen = BTreeMap::<_, u64>::new();
+    let mut failures = Vec::new();
     for (outcome, by_clients) in runs {
-        by_clients.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count);
+        for (what, count) in by_clients {
+            *seen.entry(what).or_default() += count;
+        }
         match outcome {
             Ok(of_seed) => counts.add(&of_seed),
             Err(violation) => failures.push(violation.to_string()),

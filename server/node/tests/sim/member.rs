@@ -60,7 +60,8 @@ impl Member {
     }
 
     fn check_keys(&self) -> Check {
-        let (machine, mut clients) = (self.shared.machine.load(), self.clients.borrow_mut());
+        let machine = self.shared.machine.load();
+        let mut clients = self.clients.borrow_mut();
         let found = machine.store().range(&RangeRequest::prefix(""))?.to_message()?.kvs;
         clients.see("ranges");
         match clients.model_at(machine.applied()?.index).keys.values().eq(&found) {
@@ -71,11 +72,13 @@ impl Member {
 
     /// Compares HashKV, the v2 tree, and the tables that no compaction in the background touches.
     fn check_hash(&self) -> Check {
-        let (machine, mut clients) = (self.shared.machine.load(), self.clients.borrow_mut());
+        let machine = self.shared.machine.load();
+        let mut clients = self.clients.borrow_mut();
         let tables = export(machine.buffer(), |table| !matches!(table, Table::Key | Table::Meta))?;
         let hash = mix_bytes(machine.store().hash_kv(0)?.0.hash.into(), &tables);
         let tree = machine.v2().lock().get("/1", true, 0).map(|event| event.node).ok();
-        let (index, hash) = (machine.applied()?.index, mix_bytes(hash, format!("{tree:?}").as_bytes()));
+        let index = machine.applied()?.index;
+        let hash = mix_bytes(hash, format!("{tree:?}").as_bytes());
         clients.see("hashes");
         match *clients.hashes.entry(index).or_insert(hash) == hash {
             true => Ok(()),
@@ -86,7 +89,8 @@ impl Member {
 
 impl oxetcd_sim::Machine for Member {
     fn request(&mut self, context: &mut Context<'_>) -> Check {
-        let (machine, clients) = (self.shared.machine.load(), &mut *self.clients.borrow_mut());
+        let machine = self.shared.machine.load();
+        let clients = &mut *self.clients.borrow_mut();
         if context.random.chance(300) {
             self.leases.keep_alive(clients, context)?;
         }
@@ -106,7 +110,8 @@ impl oxetcd_sim::Machine for Member {
     }
 
     fn apply(&mut self, Command { index, term, data, awaited }: Command, context: &mut Context<'_>) -> Check {
-        let (machine, mut clients) = (self.shared.machine.load(), self.clients.borrow_mut());
+        let machine = self.shared.machine.load();
+        let mut clients = self.clients.borrow_mut();
         let (revision, succeeds) =
             clients.expect((index, term), &data, machine.auth().is_enabled(), context.true_ms);
         (self.shared.now_ms, self.shared.is_awaited) = (context.clock_ms, awaited.is_some());
@@ -197,7 +202,8 @@ impl oxetcd_sim::Machine for Member {
 
     fn digest(&self) -> Check<u64> {
         let machine = self.shared.machine.load();
-        let (store, leases) = (machine.store(), machine.leases().lock());
+        let store = machine.store();
+        let leases = machine.leases().lock();
         let keys = [
             store.revision(),
             store.compacted(),

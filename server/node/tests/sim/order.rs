@@ -34,7 +34,8 @@ pub(crate) struct Published {
 
 impl Published {
     pub(crate) fn new((machine, compaction): (Machine, Option<Compaction>)) -> Published {
-        let (applied, auth_revision) = (machine.applied().unwrap().index, machine.auth().revision());
+        let applied = machine.applied().unwrap().index;
+        let auth_revision = machine.auth().revision();
         let machine = Arc::new(ArcSwap::from_pointee(machine));
         let current = machine.clone();
         let history = StoreHistory {

@@ -44,7 +44,8 @@ impl Promises {
     /// A holder counts its TTL from its request, less what clocks may be wrong. A confirmation is good for half an election
     /// timeout of the slowest clock, and a successor adds a whole one of the fastest.
     pub(crate) fn promise(&mut self, lease: i64, ttl_s: i64, began_ms: u64, context: &Context<'_>) {
-        let (fast, slow) = (100 - context.drift_percent, 100 + context.drift_percent);
+        let fast = 100 - context.drift_percent;
+        let slow = 100 + context.drift_percent;
         let uncovered = (context.election_ms / 2 * slow).saturating_sub(context.election_ms * fast);
         // Clocks count whole milliseconds.
         let lasts_ms = ((ttl_s as u64 * 1000 * fast).saturating_sub(uncovered) / 100).saturating_sub(2);

@@ -55,7 +55,8 @@ impl Primary {
 
     /// Runs `task`, and answers the calls that it waits for, each after `meanwhile`. Returns those calls too.
     fn run<T>(&self, task: impl Future<Output = T>, meanwhile: impl Fn()) -> (T, Vec<Call>) {
-        let (mut task, mut answered) = (pin!(task), Vec::new());
+        let mut task = pin!(task);
+        let mut answered = Vec::new();
         loop {
             if let Some(result) = (&mut task).now_or_never() {
                 return (result, answered);

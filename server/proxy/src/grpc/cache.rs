@@ -129,7 +129,9 @@ impl Cache {
         state.visit_candidates(key, &written, |cache_key, entry| {
             stale.extend(overlap(&entry.keys, &written).then(|| cache_key.clone()));
         });
-        stale.iter().for_each(|cache_key| drop(state.entries.remove(cache_key)));
+        for cache_key in &stale {
+            drop(state.entries.remove(cache_key));
+        }
     }
 
     /// Removes the entries for compacted revisions.
@@ -155,7 +157,9 @@ impl State {
     fn visit_candidates(&self, start: &Bytes, written: &KeyRange, mut visit: impl FnMut(&CacheKey, &Entry)) {
         let mut visit_from = |first: &Bytes, is_wanted: &dyn Fn(&[u8]) -> bool| {
             let entries = self.entries.range(CacheKey::first_with(first)..);
-            entries.take_while(|(key, _)| is_wanted(&key.prefix)).for_each(|(key, entry)| visit(key, entry));
+            for (key, entry) in entries.take_while(|(key, _)| is_wanted(&key.prefix)) {
+                visit(key, entry);
+            }
         };
         visit_from(start, &|prefix| written.contains(prefix));
         let mut shorter = start.clone();
@@ -200,7 +204,8 @@ mod tests {
     use super::*;
 
     fn read(key: &str, end: &str) -> RangeRequest {
-        let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+        let key = key.to_owned().into();
+        let range_end = end.to_owned().into();
         RangeRequest { key, range_end, ..Default::default() }
     }
 
@@ -214,7 +219,8 @@ mod tests {
 
     #[test]
     fn an_entry_serves_the_same_request_and_user_until_it_expires() {
-        let (cache, now) = (Cache::default(), Instant::now());
+        let cache = Cache::default();
+        let now = Instant::now();
         let request = read("a", "");
         cache.add(CacheKey::new(Some(b"t"), &request), &request, &response(1), cache.generation(), now);
         let serializable = RangeRequest { serializable: true, ..request.clone() };
@@ -226,7 +232,8 @@ mod tests {
 
     #[test]
     fn large_and_expired_responses_do_not_accumulate() {
-        let (cache, now) = (Cache::default(), Instant::now());
+        let cache = Cache::default();
+        let now = Instant::now();
         let large = Bytes::from(vec![0; 10 << 20]);
         for number in 0..20 {
             let request = RangeRequest { serializable: true, ..read(&number.to_string(), "") };
@@ -242,7 +249,8 @@ mod tests {
 
     #[test]
     fn no_stale_response_after_a_write() {
-        let (cache, now) = (Cache::default(), Instant::now());
+        let cache = Cache::default();
+        let now = Instant::now();
         let range = read("a", "c");
         let cache_key = CacheKey::new(None, &range);
         let before = cache.generation();
@@ -270,33 +278,37 @@ mod tests {
     }
 
     proptest::proptest! {
-        #[test]
-        fn a_write_removes_exactly_the_entries_that_it_overlaps(
-            reads in proptest::collection::vec(("[ab\0]{0,4}", "[ab\0]{0,4}"), 1..30),
-            (key, end) in ("[ab\0]{0,4}", "[ab\0]{0,3}"),
-        ) {
-            let (requests, now) = (Vec::from_iter(reads.iter().map(|(key, end)| read(key, end))), Instant::now());
-            let (cache, written) = (filled(&requests, now), KeyRange::new(bytes(&key), bytes(&end)));
-            cache.invalidate(&bytes(&key), &bytes(&end));
-            for request in requests {
-                let is_kept = cache.get(&CacheKey::new(None, &request), now).is_some();
-                proptest::prop_assert_eq!(is_kept, !overlap(&KeyRange::new(request.key, request.range_end), &written));
+            #[test]
+            fn a_write_removes_exactly_the_entries_that_it_overlaps(
+                reads in proptest::collection::vec(("[ab\0]{0,4}", "[ab\0]{0,4}"), 1..30),
+                (key, end) in ("[ab\0]{0,4}", "[ab\0]{0,3}"),
+            ) {
+                let requests = Vec::from_iter(reads.iter().map(|(key, end)| read(key, end)));
+    let now = Instant::now();
+                let cache = filled(&requests, now);
+    let written = KeyRange::new(bytes(&key), bytes(&end));
+                cache.invalidate(&bytes(&key), &bytes(&end));
+                for request in requests {
+                    let is_kept = cache.get(&CacheKey::new(None, &request), now).is_some();
+                    proptest::prop_assert_eq!(is_kept, !overlap(&KeyRange::new(request.key, request.range_end), &written));
+                }
             }
         }
-    }
 
     #[test]
     fn a_write_examines_only_the_entries_near_its_key() {
         let reads = |n| [read(&format!("/{n:04}/a"), ""), read(&format!("/{n:04}/"), &format!("/{n:04}0"))];
         let cache = filled(&Vec::from_iter((0..1000).flat_map(reads)), Instant::now());
-        let (key, mut examined) = (bytes("/0500/a"), 0);
+        let key = bytes("/0500/a");
+        let mut examined = 0;
         cache.0.lock().visit_candidates(&key, &KeyRange::Single(key.clone()), |_, _| examined += 1);
         assert_eq!(examined, 2);
     }
 
     #[test]
     fn compacted_revisions_are_removed_and_the_size_is_bounded() {
-        let (cache, now) = (Cache::default(), Instant::now());
+        let cache = Cache::default();
+        let now = Instant::now();
         for revision in [0, 4, 5] {
             let request = RangeRequest { revision, ..read("a", "") };
             cache.add(CacheKey::new(None, &request), &request, &response(revision), cache.generation(), now);

@@ -35,7 +35,9 @@ pub(crate) async fn forward(
     limit_bytes: usize,
 ) -> Response<Body> {
     let (mut head, body) = request.into_parts();
-    HOP_BY_HOP.iter().for_each(|name| drop(head.headers.remove(*name)));
+    for name in &HOP_BY_HOP {
+        drop(head.headers.remove(*name));
+    }
     // Keeps only the path: the upstream connection supplies scheme and authority.
     let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
     head.uri = path.parse().unwrap_or_default();

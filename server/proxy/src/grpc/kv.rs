@@ -72,7 +72,9 @@ fn written(txn: &TxnRequest, keys: &mut Vec<(Bytes, Bytes)>) {
 impl KvProxy {
     /// Invalidates the cache for the written ranges. Called both before and after a write.
     fn invalidate(&self, written: &[(Bytes, Bytes)]) {
-        written.iter().for_each(|(key, end)| self.cache.invalidate(key, end));
+        for (key, end) in written {
+            self.cache.invalidate(key, end);
+        }
         self.metrics.cache_keys.set(self.cache.len() as i64);
     }
 

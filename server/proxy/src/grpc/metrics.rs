@@ -68,6 +68,8 @@ fn refusals() -> IntCounterVec {
     let help = "Connections and requests refused by TLS or HTTP, by reason.";
     let counters = IntCounterVec::new(Opts::new("oxetcd_transport_refused_total", help), &["reason"]);
     let counters = counters.expect("the name is a valid constant");
-    refusal_counts().for_each(|(reason, total)| counters.with_label_values(&[reason]).inc_by(total));
+    for (reason, total) in refusal_counts() {
+        counters.with_label_values(&[reason]).inc_by(total);
+    }
     counters
 }

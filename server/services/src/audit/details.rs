@@ -97,7 +97,9 @@ fn txn(lines: &mut Vec<u8>, txn: TxnRequest) {
 }
 
 fn ops(lines: &mut Vec<u8>, compares: &mut Vec<u8>, txn: &TxnRequest) {
-    txn.compare.iter().for_each(|compare| op(compares, "compare", &compare.key, &compare.range_end));
+    for compare in &txn.compare {
+        op(compares, "compare", &compare.key, &compare.range_end);
+    }
     for request in txn.success.iter().chain(&txn.failure).filter_map(|RequestOp { request }| request.as_ref())
     {
         match request {

@@ -46,7 +46,9 @@ impl Lines {
             id(lines, "granted_lease", lease.cast_unsigned());
         }
         if let Some(http) = &record.http {
-            http.names.0.lock().iter().for_each(|(field, value)| name(lines, field, value.as_bytes()));
+            for (field, value) in http.names.0.lock().iter() {
+                name(lines, field, value.as_bytes());
+            }
             number(lines, "status", http.status.map_or(0, |status| status.as_u16().into()));
         }
         lines.extend_from_slice(b",\"result\":\"");
@@ -127,7 +129,9 @@ pub(super) fn name(lines: &mut Vec<u8>, field: &str, value: &[u8]) {
 
 fn key(lines: &mut Vec<u8>, parts: &[&str]) {
     lines.extend_from_slice(b",\"");
-    parts.iter().for_each(|part| lines.extend_from_slice(part.as_bytes()));
+    for part in parts {
+        lines.extend_from_slice(part.as_bytes());
+    }
     lines.extend_from_slice(b"\":");
 }
 

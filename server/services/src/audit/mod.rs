@@ -73,14 +73,18 @@ impl Audit {
         if file.is_none() {
             tracing::warn!(path = %path.display(), "the audit log is a pipe without a reader; records wait for one");
         }
-        let (queue, (running, ended)) = (Arc::new(Queue::default()), mpsc::channel());
-        let (records, lost, owned_path) = (queue.clone(), dropped.clone(), path.to_owned());
+        let queue = Arc::new(Queue::default());
+        let (running, ended) = mpsc::channel();
+        let records = queue.clone();
+        let lost = dropped.clone();
+        let owned_path = path.to_owned();
         let writer = move || {
             write(&records, &owned_path, file, &lost);
             drop(running);
         };
         std::thread::Builder::new().name("audit".into()).spawn(writer).map_err(failed)?;
-        let (last_overflow, ended) = (Mutex::new(None), Mutex::new(ended));
+        let last_overflow = Mutex::new(None);
+        let ended = Mutex::new(ended);
         Ok(Arc::new(Audit { queue, dropped, last_overflow, ended, flush_timeout: FLUSH_TIMEOUT }))
     }
 
@@ -131,7 +135,9 @@ fn push_or_drop(lines: &mut Lines, dropped: &IntCounter, push: impl FnOnce(&mut 
 
 /// Writes until the queue is closed and empty. Without a `file`, the first lines wait for a reader of the pipe at `path`.
 fn write(queue: &Queue, path: &Path, mut file: Option<LogFile>, dropped: &IntCounter) {
-    let (mut lines, mut records, mut fails) = (Lines::default(), Records::default(), false);
+    let mut lines = Lines::default();
+    let mut records = Records::default();
+    let mut fails = false;
     while queue.take(&mut records) {
         lines.text.clear();
         for (record, request) in records.iter() {
@@ -191,7 +197,9 @@ mod tests {
         let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&pipe));
         let dropped = IntCounter::new("dropped", "lines").expect("a counter");
         let audit = open(Path::new(&path), &dropped, Duration::from_millis(10));
-        (0..20_000).for_each(|_| audit.record(record(), &[]));
+        for _ in 0..20_000 {
+            audit.record(record(), &[]);
+        }
         drop(audit);
     }
 
@@ -215,7 +223,9 @@ mod tests {
         let dropped = IntCounter::new("dropped", "lines").expect("a counter");
         for _ in 0..2 {
             let audit = open(&path, &dropped, Duration::MAX);
-            (0..1000).for_each(|_| audit.record(record(), &[]));
+            for _ in 0..1000 {
+                audit.record(record(), &[]);
+            }
         }
         let text = std::fs::read_to_string(&path).expect("a text");
         assert_eq!((text.lines().count(), dropped.get()), (2000, 0));
@@ -245,7 +255,9 @@ mod tests {
     fn write_failure_only_drops_and_counts_lines() {
         let dropped = IntCounter::new("dropped", "lines").expect("a counter");
         let audit = open(Path::new("/dev/full"), &dropped, Duration::MAX);
-        (0..100).for_each(|_| audit.record(record(), &[]));
+        for _ in 0..100 {
+            audit.record(record(), &[]);
+        }
         drop(audit);
         assert_eq!(dropped.get(), 100);
     }

@@ -83,7 +83,9 @@ impl Records {
             /// The field of a put's value, which is never logged.
             const VALUE: u32 = 2;
             let others = fields::of(request).filter(|field| field.tag != VALUE);
-            others.for_each(|field| self.requests.extend_from_slice(field.whole));
+            for field in others {
+                self.requests.extend_from_slice(field.whole);
+            }
         } else {
             self.requests.extend_from_slice(request);
         }
@@ -145,7 +147,8 @@ mod tests {
 
     #[test]
     fn full_queue_rejects_without_blocking() {
-        let (queue, mut taken) = (Queue::default(), Records::default());
+        let queue = Queue::default();
+        let mut taken = Records::default();
         let large = vec![0; 1 << 20];
         assert!((0..64).all(|_| queue.push(record(), &large)));
         assert!(!queue.push(record(), &[0]), "64 MiB are all that may wait");
@@ -158,7 +161,8 @@ mod tests {
 
     #[test]
     fn queue_keeps_requests_but_strips_put_values() {
-        let (queue, mut taken) = (Queue::default(), Records::default());
+        let queue = Queue::default();
+        let mut taken = Records::default();
         // Fields 1 and 2 of two bytes each.
         let request = [0x0a, 2, b'k', b'1', 0x12, 2, b'v', b'1'];
         queue.push(record(), &request);

@@ -56,7 +56,8 @@ impl CallMemory {
     /// Starts the accounting of a call. Takes from `extensions` the charge of a request that was translated
     /// from JSON, or decompressed.
     pub(crate) fn take(account: Option<Account>, extensions: &mut Extensions) -> Self {
-        let (charge, failure) = (extensions.remove(), extensions.remove());
+        let charge = extensions.remove();
+        let failure = extensions.remove();
         CallMemory { account, charge, failure, request_bytes: 0, has_written: false, is_sorting: false }
     }
 
@@ -104,7 +105,9 @@ impl CallMemory {
 
     /// Turns the reservation of a sort into the charge of its response.
     fn sorted(&self, encoded: Encoded) -> Encoded {
-        self.charge.iter().for_each(|charge| charge.lock().resize(encoded.held_bytes()));
+        for charge in &self.charge {
+            charge.lock().resize(encoded.held_bytes());
+        }
         encoded
     }
 
@@ -119,7 +122,9 @@ impl CallMemory {
         let request = self.charge.take();
         let read = || async {
             let encoded = read().await;
-            request.iter().for_each(Charge::release);
+            for charge in &request {
+                charge.release();
+            }
             encoded
         };
         let (encoded, charge) =
@@ -134,14 +139,19 @@ impl CallMemory {
         if self.is_sorting {
             return Ok(self.sorted(encoded));
         }
-        let (bytes, request) = (encoded.held_bytes(), self.charge.take());
+        let bytes = encoded.held_bytes();
+        let request = self.charge.take();
         let account = self.account.as_ref().filter(|account| account.counts(bytes));
         let (Some(account), Some((idle_bytes, again))) = (account, encoded.again.take()) else {
             self.charge = account.map(|account| account.charge(bytes));
-            request.iter().for_each(Charge::release);
+            for charge in &request {
+                charge.release();
+            }
             return Ok(encoded);
         };
-        request.iter().for_each(Charge::release);
+        for charge in &request {
+            charge.release();
+        }
         self.charge = account.try_reserve(bytes);
         if self.charge.is_some() {
             return Ok(encoded);

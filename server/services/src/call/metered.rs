@@ -53,7 +53,8 @@ impl Messages {
     /// Takes the next bytes. Returns how many messages begin in them, and how many bytes of messages there
     /// are.
     pub(super) fn take(&mut self, mut data: &[u8]) -> (u64, usize) {
-        let (mut begun, mut bytes) = (0, 0);
+        let mut begun = 0;
+        let mut bytes = 0;
         while !data.is_empty() {
             if self.left > 0 {
                 let part = self.left.min(data.len());
@@ -142,31 +143,33 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        #[test]
-        fn messages_are_counted_across_any_chunking(
-            lengths in prop::collection::vec(0usize..40, 0..20),
-            cuts in prop::collection::vec(1usize..30, 1..40),
-        ) {
-            let mut wire = Vec::new();
-            for length in &lengths {
-                wire.push(0);
-                wire.extend((*length as u32).to_be_bytes());
-                wire.resize(wire.len() + length, 7);
-            }
-            let mut meter = Messages::default();
-            let (mut messages, mut bytes, mut rest) = (0, 0, &wire[..]);
-            for cut in cuts.iter().cycle() {
-                if rest.is_empty() {
-                    break;
+            #[test]
+            fn messages_are_counted_across_any_chunking(
+                lengths in prop::collection::vec(0usize..40, 0..20),
+                cuts in prop::collection::vec(1usize..30, 1..40),
+            ) {
+                let mut wire = Vec::new();
+                for length in &lengths {
+                    wire.push(0);
+                    wire.extend((*length as u32).to_be_bytes());
+                    wire.resize(wire.len() + length, 7);
                 }
-                let (piece, behind) = rest.split_at((*cut).min(rest.len()));
-                let (begun, more) = meter.take(piece);
-                messages += begun;
-                bytes += more;
-                rest = behind;
+                let mut meter = Messages::default();
+                let mut messages = 0;
+    let mut bytes = 0;
+    let mut rest = &wire[..];
+                for cut in cuts.iter().cycle() {
+                    if rest.is_empty() {
+                        break;
+                    }
+                    let (piece, behind) = rest.split_at((*cut).min(rest.len()));
+                    let (begun, more) = meter.take(piece);
+                    messages += begun;
+                    bytes += more;
+                    rest = behind;
+                }
+                prop_assert_eq!(messages, lengths.len() as u64);
+                prop_assert_eq!(bytes, lengths.iter().sum::<usize>());
             }
-            prop_assert_eq!(messages, lengths.len() as u64);
-            prop_assert_eq!(bytes, lengths.iter().sum::<usize>());
         }
-    }
 }

@@ -125,7 +125,9 @@ impl Kv for LocalKv {
     }
 
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, LocalError>> {
-        let (node, closing, context) = (self.node.clone(), self.closing.clone(), self.context().clone());
+        let node = self.node.clone();
+        let closing = self.closing.clone();
+        let context = self.context().clone();
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) };
         let requests = stream::iter([Ok::<_, Infallible>(create)]);
         let opened = async move { Ok(node.watches().open(context, requests, closing)?.decoded()) };

@@ -191,21 +191,24 @@ async fn encode_many<M: Message + 'static>(response: M, items: usize) -> Result<
 }
 
 async fn put(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
-    let (keys, request) = (call.node.keys(), call.decode()?);
+    let keys = call.node.keys();
+    let request = call.decode()?;
     memory.expect(keys.previous_len_of_put(&request)).await?;
     let encoded = encode(keys.put(call.context, request).await)?;
     memory.written(encoded).await
 }
 
 async fn delete_range(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
-    let (keys, request) = (call.node.keys(), call.decode()?);
+    let keys = call.node.keys();
+    let request = call.decode()?;
     memory.expect(keys.previous_len_of_delete(&request)).await?;
     let encoded = encode_parts(keys.delete_range_encoded(call.context, request).await.map_err(status::of)?)?;
     memory.written(encoded).await
 }
 
 async fn txn(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
-    let (keys, request) = (call.node.keys(), call.decode()?);
+    let keys = call.node.keys();
+    let request = call.decode()?;
     let run = |request| async move {
         encode_parts(keys.txn_encoded(call.context, request).await.map_err(status::of)?)
     };

@@ -42,7 +42,8 @@ fn frame(
     remainder: Option<RangeRemainder>,
     tail: &impl Message,
 ) -> Result<Encoded, Status> {
-    let (head_length, tail_length) = (head.encoded_len(), tail.encoded_len());
+    let head_length = head.encoded_len();
+    let tail_length = tail.encoded_len();
     let kvs_length =
         kvs.iter().map(Bytes::len).sum::<usize>() + remainder.as_ref().map_or(0, RangeRemainder::encoded_len);
     let length = head_length + kvs_length + tail_length;
@@ -54,11 +55,14 @@ fn frame(
     // Encoding into a growable buffer cannot fail.
     let _ = head.encode(&mut first);
     if is_small {
-        kvs.iter().for_each(|chunk| first.extend_from_slice(chunk));
+        for chunk in &kvs {
+            first.extend_from_slice(chunk);
+        }
         let _ = tail.encode(&mut first);
         return Ok(Reply { first: first.freeze(), rest: VecDeque::new(), later: None }.into());
     }
-    let (mut rest, tail) = (VecDeque::from(kvs), Bytes::from(tail.encode_to_vec()));
+    let mut rest = VecDeque::from(kvs);
+    let tail = Bytes::from(tail.encode_to_vec());
     let later = remainder.map(|remainder| Box::new((remainder, tail.clone())));
     if later.is_none() && !tail.is_empty() {
         rest.push_back(tail);

@@ -20,7 +20,9 @@ pub(super) async fn only_request<M: Message + Default>(
     let mut requests = streaming::requests(&head.headers, body, node.limits().max_message_bytes())?;
     let message = requests.next().await.ok_or_else(|| Status::internal("Missing request message."))??;
     // Releases the charge for a gateway request's JSON: no call may wait for memory while it holds some.
-    head.extensions.remove::<Charge>().iter().for_each(Charge::release);
+    for charge in &head.extensions.remove::<Charge>() {
+        charge.release();
+    }
     Ok((
         head.extensions.remove().unwrap_or_default(),
         head.extensions.remove().map(Account::detached),

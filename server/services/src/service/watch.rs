@@ -44,7 +44,8 @@ impl WatchService {
     }
 
     fn open(self, request: Request<Body>) -> Result<Response<Body>, Status> {
-        let ((mut head, body), metrics) = (request.into_parts(), self.node.metrics().clone());
+        let (mut head, body) = request.into_parts();
+        let metrics = self.node.metrics().clone();
         let requests = streaming::requests(&head.headers, body, self.node.limits().max_message_bytes())?;
         // The watch stream ends at a request that cannot be read, and does not report why.
         let failure = Arc::new(Mutex::new(None));
@@ -66,14 +67,18 @@ impl WatchService {
         let frames = self.node.watches().open_with(context, requests, self.closing, options);
         let frames = frames.map_err(status::of)?;
         let account = head.extensions.remove::<Account>().map(Account::detached);
-        account.iter().for_each(|account| account.inner().mark_as_watch());
+        for account in &account {
+            account.inner().mark_as_watch();
+        }
         let drops_reasons = head
             .headers
             .get(USER_AGENT)
             .is_some_and(|agent| streaming::drops_cancel_reasons(agent.as_bytes()));
         // Such a client also gives up its watches after a stream reset, but resumes them after a lost
         // connection.
-        account.iter().filter(|_| drops_reasons).for_each(|account| account.inner().prefer_close());
+        for account in account.iter().filter(|_| drops_reasons) {
+            account.inner().prefer_close();
+        }
         let responses = frames.in_parts().map(move |message| {
             let (frame, later) = message.map_err(status::of)?;
             match &frame.reply().body {
@@ -112,7 +117,9 @@ impl WatchFrame {
                 (fields.len() + events.remaining_len(), Source::InParts(fields.into(), events))
             }
         };
-        account.iter().for_each(|account| account.inner().set_event_bytes(event_bytes));
+        for account in &account {
+            account.inner().set_event_bytes(event_bytes);
+        }
         let charge =
             account.filter(|_| is_in_parts || length >= LARGE_BYTES).map(|account| account.charge(0));
         WatchFrame { length, source, charge }

@@ -15,7 +15,8 @@ fn auth(user: &str) -> Vec<Case> {
     let self_or = |name: &str| vec![Need::Valid, Need::AdminOr(name.to_owned())];
     let permission = Permission { perm_type: 2, key: "g".into(), ..Default::default() };
     let path = |method: &str| format!("/etcdserverpb.Auth/{method}");
-    let (name, role) = (ghost(), ghost());
+    let name = ghost();
+    let role = ghost();
     vec![
         case(path("AuthEnable"), &pb::AuthEnableRequest {}, admin()),
         case(path("AuthStatus"), &pb::AuthStatusRequest {}, vec![Need::Valid]),
@@ -56,7 +57,8 @@ fn auth(user: &str) -> Vec<Case> {
 }
 
 fn members_and_maintenance() -> Vec<Case> {
-    let (admin, user) = (|| vec![Need::Admin], || vec![Need::User]);
+    let admin = || vec![Need::Admin];
+    let user = || vec![Need::User];
     let cluster = |method: &str| format!("/etcdserverpb.Cluster/{method}");
     let maintenance = |method: &str| format!("/etcdserverpb.Maintenance/{method}");
     let alarm = |action: pb::alarm_request::AlarmAction| pb::AlarmRequest {
@@ -93,7 +95,8 @@ fn members_and_maintenance() -> Vec<Case> {
 fn leases(user: &str, leases: &Leases) -> Vec<Case> {
     let path = |method: &str| format!("/etcdserverpb.Lease/{method}");
     let ttl = |id, keys| pb::LeaseTimeToLiveRequest { id, keys };
-    let (mine, other) = (vec![own(user)], vec![one("x")]);
+    let mine = vec![own(user)];
+    let other = vec![one("x")];
     let reads = |keys: &Vec<Range>| vec![Need::User, Need::ReadOfLease(keys.clone())];
     let writes = |keys: &Vec<Range>| vec![Need::User, Need::WriteOfLease(keys.clone())];
     // There are leases with keys of every user.
@@ -121,7 +124,8 @@ fn leases(user: &str, leases: &Leases) -> Vec<Case> {
 /// Locks and elections are made of operations over keys, and need what these need.
 fn coordination(user: &str, leases: &Leases) -> Vec<Case> {
     let mine = own(user);
-    let (read, write) = (|| Need::Read(own(user)), || Need::Write(own(user)));
+    let read = || Need::Read(own(user));
+    let write = || Need::Write(own(user));
     let others = || between("x/", "x0");
     let name = |end: &str| bytes::Bytes::from([&mine.0[..], end.as_bytes()].concat());
     let lease = leases.own;

@@ -30,15 +30,18 @@ fn shapes() -> Vec<Range> {
 fn operations(user: &str, leases: &Leases) -> Vec<Operation> {
     let mut all = Vec::new();
     for range in shapes() {
-        let (key, range_end) = (range.0.clone(), range.1.clone());
+        let key = range.0.clone();
+        let range_end = range.1.clone();
         for serializable in [false, true] {
-            let (key, range_end) = (key.clone().into(), range_end.clone().into());
+            let key = key.clone().into();
+            let range_end = range_end.clone().into();
             let request = pb::RangeRequest { key, range_end, serializable, ..Default::default() };
             let needs = vec![Need::Read(range.clone())];
             all.push(Operation { request: Request::RequestRange(request), needs, is_harmless: true });
         }
         for prev_kv in [false, true] {
-            let (key, range_end) = (key.clone().into(), range_end.clone().into());
+            let key = key.clone().into();
+            let range_end = range_end.clone().into();
             let request = pb::DeleteRangeRequest { key, range_end, prev_kv };
             let read = prev_kv.then(|| Need::Read(range.clone()));
             let needs = [Need::Write(range.clone())].into_iter().chain(read).collect();
@@ -59,7 +62,8 @@ fn puts(user: &str, leases: &Leases) -> Vec<Operation> {
             for (lease, hangs_on) in
                 [(0, None), (leases.own, Some(own(user))), (leases.other, Some(one("x")))]
             {
-                let (key_bytes, value) = (key.to_owned().into(), user.to_owned().into());
+                let key_bytes = key.to_owned().into();
+                let value = user.to_owned().into();
                 let request = pb::PutRequest { key: key_bytes, value, lease, prev_kv, ..Default::default() };
                 let read = prev_kv.then(|| Need::Read(one(key)));
                 let hangs_on = hangs_on.map(|range| Need::WriteOfLease(vec![range]));
@@ -79,7 +83,8 @@ fn op(request: Request) -> pb::RequestOp {
 }
 
 fn txn(compare: Vec<pb::Compare>, request: Request, is_success: bool) -> pb::TxnRequest {
-    let (operations, none) = (vec![op(request)], Vec::new());
+    let operations = vec![op(request)];
+    let none = Vec::new();
     match is_success {
         true => pb::TxnRequest { compare, success: operations, failure: none },
         false => pb::TxnRequest { compare, success: none, failure: operations },
@@ -106,7 +111,8 @@ fn nestings(request: &Request, is_harmless: bool) -> Vec<pb::TxnRequest> {
 
 /// Comparisons over a range of keys, which require read permission.
 fn compares(user: &str, range: &Range) -> Vec<pb::TxnRequest> {
-    let (key, range_end) = (range.0.clone().into(), range.1.clone().into());
+    let key = range.0.clone().into();
+    let range_end = range.1.clone().into();
     let compare = pb::Compare { key, range_end, ..Default::default() };
     let inner = pb::TxnRequest { compare: vec![compare], ..Default::default() };
     let nested = |is_success| txn(Vec::new(), Request::RequestTxn(inner.clone()), is_success);
@@ -159,7 +165,8 @@ pub fn cases(user: &str, leases: &Leases) -> Vec<Case> {
             }
             all.push(case("/etcdserverpb.KV/Txn", &txn, needs));
         }
-        let (key, range_end) = (range.0.clone().into(), range.1.clone().into());
+        let key = range.0.clone().into();
+        let range_end = range.1.clone().into();
         let create = pb::WatchCreateRequest { key, range_end, ..Default::default() };
         let union = pb::watch_request::RequestUnion::CreateRequest(create);
         let watch = pb::WatchRequest { request_union: Some(union) };

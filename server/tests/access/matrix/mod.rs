@@ -32,7 +32,8 @@ pub struct Case {
 }
 
 pub fn case(path: impl Into<String>, message: &(impl Message + std::fmt::Debug), needs: Vec<Need>) -> Case {
-    let (path, text) = (path.into(), format!("{message:?}"));
+    let path = path.into();
+    let text = format!("{message:?}");
     Case { path, message: message.encode_to_vec().into(), text, needs }
 }
 

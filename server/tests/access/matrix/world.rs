@@ -45,7 +45,8 @@ async fn encrypted(endpoint: &str, options: TlsOptions) -> Channel {
     let tls = Arc::new(ClientTls::new(options, Protocol::Grpc).expect("files that can be used"));
     let to: Arc<str> = endpoint.into();
     let connector = tower::service_fn(move |_: http::Uri| {
-        let (tls, to) = (tls.clone(), to.clone());
+        let tls = tls.clone();
+        let to = to.clone();
         async move { Ok::<_, io::Error>(TokioIo::new(tls.connect(TcpStream::connect(&*to).await?, &to).await?)) }
     });
     Endpoint::from_static("http://localhost").connect_with_connector(connector).await.expect("connected")
@@ -78,7 +79,9 @@ impl World {
         }
         let text = |name: &str| path(name).display().to_string();
         let url = "https://127.0.0.1:0";
-        let (cert, key, ca) = (text("root.crt"), text("root.key"), text("ca.crt"));
+        let cert = text("root.crt");
+        let key = text("root.key");
+        let ca = text("ca.crt");
         let listen = ["--listen-client-urls", url, "--advertise-client-urls", url, "--client-cert-auth"];
         let files = ["--cert-file", &cert, "--key-file", &key, "--trusted-ca-file", &ca];
         let flags: Vec<_> = listen.into_iter().chain(files).map(str::to_owned).collect();
@@ -119,7 +122,8 @@ impl World {
     /// A user and its roles, `NAME-0` and so on; the administrator's has no number.
     async fn add(&self, user: &User) {
         let mut auth = self.auth();
-        let (name, password) = (user.name.to_owned(), PASSWORD.to_owned());
+        let name = user.name.to_owned();
+        let password = PASSWORD.to_owned();
         // Where certificates name users, most of these have no password.
         let no_password = !self.channels.is_empty() && ![ROOT, "both"].contains(&user.name);
         let add = pb::AuthUserAddRequest {
@@ -138,7 +142,8 @@ impl World {
         for (role, grants) in roles {
             auth.role_add(pb::AuthRoleAddRequest { name: role.clone() }).await.expect("added");
             for (perm_type, (key, range_end)) in grants {
-                let (key, range_end) = (key.clone().into(), range_end.clone().into());
+                let key = key.clone().into();
+                let range_end = range_end.clone().into();
                 let perm = Some(Permission { perm_type: *perm_type, key, range_end });
                 let grant = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm };
                 auth.role_grant_permission(grant).await.expect("granted");
@@ -157,7 +162,8 @@ impl World {
     }
 
     async fn put(&self, key: &str, lease: i64) {
-        let (key, value) = (key.to_owned().into(), ROOT.into());
+        let key = key.to_owned().into();
+        let value = ROOT.into();
         let put = pb::PutRequest { key, value, lease, ..Default::default() };
         KvClient::new(self.channel.clone()).put(by(Some(&self.root), put)).await.expect("put");
     }
@@ -186,7 +192,8 @@ impl World {
 
     /// Leases for the calls of a user, with their keys.
     pub async fn leases(&self, user: &str) -> Leases {
-        let (own, gone) = (format!("own/{user}/leased"), format!("own/{user}/gone"));
+        let own = format!("own/{user}/leased");
+        let gone = format!("own/{user}/gone");
         Leases {
             own: self.lease(Some(&own)).await,
             other: self.lease(Some("x")).await,
@@ -216,7 +223,8 @@ impl World {
         // Lock keys have empty values, which name no writer.
         let telling = range.kvs.into_iter().filter(|kv| !kv.value.is_empty());
         let wrong = telling.filter(|kv| {
-            let (key, writer) = (String::from_utf8_lossy(&kv.key), String::from_utf8_lossy(&kv.value));
+            let key = String::from_utf8_lossy(&kv.key);
+            let writer = String::from_utf8_lossy(&kv.value);
             let standing = super::Standing::Named { user: writer.into_owned(), is_current: true };
             super::verdict(&standing, &[super::Need::Write(one(&key))]).is_err()
         });

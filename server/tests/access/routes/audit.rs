@@ -27,7 +27,8 @@ impl Audited {
     }
 
     async fn start_with(flags: &[&str]) -> Audited {
-        let (dir, failpoints) = (tempfile::tempdir().unwrap(), oxetcd_testkit::free_address().to_string());
+        let dir = tempfile::tempdir().unwrap();
+        let failpoints = oxetcd_testkit::free_address().to_string();
         let flag = format!("--audit-log={}", dir.path().join("audit").display());
         let world =
             World::start_with(false, &[&[&*flag], flags].concat(), &[("GOFAIL_HTTP", &failpoints)]).await;
@@ -70,7 +71,8 @@ fn may_have_effect(row: &Row) -> bool {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn every_route_is_recorded_with_its_user_and_keys() {
-    let (mut audited, mut rpc) = (Audited::start().await, String::new());
+    let mut audited = Audited::start().await;
+    let mut rpc = String::new();
     audited.world.client(Caller::Root, &audited.world.http, "").send(POST, "/v3/auth/status", "{}").await;
     audited.take("the set-up", |line| line["method"] == "etcdserverpb.Auth/AuthStatus").await;
     for row in table::rows().iter().filter(|row| may_have_effect(row) && !row.path().starts_with("/v3beta")) {

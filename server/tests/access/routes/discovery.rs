@@ -82,7 +82,8 @@ async fn every_http_route_is_in_the_table() {
     let flags = ["--listen-metrics-urls=http://127.0.0.1:0", "--enable-pprof", "--unsafe-no-fsync"];
     let server = Server::start(dir.path(), &flags);
     let metrics = server.metrics().expect("a metrics port");
-    let (rows, mut found) = (rows(), Vec::new());
+    let rows = rows();
+    let mut found = Vec::new();
     for (port, address) in
         [(Port::Client, server.endpoint()), (Port::Metrics, metrics), (Port::Peer, server.peer())]
     {

@@ -106,7 +106,9 @@ impl World {
         for (serial, name) in [(20, "root"), (21, "user"), (22, "")] {
             pki.issue(&pki.ca, &format!("as-{name}"), &subject(name, &["127.0.0.1"], false, serial));
         }
-        let (grpc, metrics, peer) = (Listener::new(), Listener::new(), Listener::new());
+        let grpc = Listener::new();
+        let metrics = Listener::new();
+        let peer = Listener::new();
         let http = if separate_http { Listener::new() } else { grpc.clone() };
         let mut command = std::process::Command::new(server_program());
         command.arg("--data-dir").arg(data_dir(&pki)).args(["--bcrypt-cost=4", "--unsafe-no-fsync"]);
@@ -206,7 +208,8 @@ impl World {
     }
 
     fn client(&self, caller: Caller, listener: &Listener, path: &str) -> Client {
-        let (root, foreign) = (Some(&*self.root_token), Some("https://other.example".to_owned()));
+        let root = Some(&*self.root_token);
+        let foreign = Some("https://other.example".to_owned());
         let (authorization, certificate, origin) = match caller {
             Caller::Anonymous => (None, None, None),
             Caller::BadToken => (Some("aaaaaaaaaaaaaaaa.1"), None, None),

@@ -73,7 +73,8 @@ pub fn variants() -> Vec<Variant> {
 }
 
 pub fn rows() -> Vec<Row> {
-    let (mut rules, mut rows) = (HashMap::new(), Vec::new());
+    let mut rules = HashMap::new();
+    let mut rows = Vec::new();
     for line in lines().filter(|line| !line.starts_with("variant")) {
         let words: Vec<&str> = line.split_whitespace().collect();
         if let ["rule", class, marks @ ..] = &words[..] {
@@ -81,16 +82,17 @@ pub fn rows() -> Vec<Row> {
             continue;
         }
         let [ports, class, methods, paths, ..] = words[..] else { panic!("too short: {line}") };
-        let (body, is_ours) = (words.get(4).copied().unwrap_or_default(), class.starts_with('['));
+        let body = words.get(4).copied().unwrap_or_default();
+        let is_ours = class.starts_with('[');
         let verdicts = &rules[class.trim_matches(['[', ']'])];
         let mut add = |port, protocol, pattern| {
             rows.push(Row { port, protocol, pattern, body, verdicts: verdicts.clone(), is_ours });
         };
         if ports != "rpc" {
             for name in ports.split(',') {
-                methods
-                    .split(',')
-                    .for_each(|method| add(port(name), Protocol::Http(method), paths.to_owned()));
+                for method in methods.split(',') {
+                    add(port(name), Protocol::Http(method), paths.to_owned());
+                }
             }
             continue;
         }

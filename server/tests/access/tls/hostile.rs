@@ -127,7 +127,8 @@ impl Attack {
     async fn run(self: &Arc<Self>, hellos: usize, frames: usize, seed: u64) {
         let mut workers = JoinSet::new();
         for worker in 0..WORKERS {
-            let (this, mut rng) = (self.clone(), Rng::with_seed(seed * 1000 + worker as u64 + 1));
+            let this = self.clone();
+            let mut rng = Rng::with_seed(seed * 1000 + worker as u64 + 1);
             workers.spawn(async move {
                 for to in &this.listeners {
                     for _ in 0..hellos / WORKERS {

@@ -18,7 +18,8 @@ fn anybody() -> TlsOptions {
 async fn one_port_speaks_grpc_and_http() {
     let pki = Pki::new();
     let server = Server::start(&data_dir(&pki), &strs(&pki.client_flags()));
-    let (to, caller) = (server.endpoint(), pki.caller("client"));
+    let to = server.endpoint();
+    let caller = pki.caller("client");
     let grpc = channel(to, &caller).await.expect("connected");
     for key in ["a", "b"] {
         put(&grpc, key).await.expect("put");
@@ -113,11 +114,12 @@ async fn versions_and_cipher_suites() {
         max_version: Some(TlsVersion::V12),
         ..pki.stranger()
     };
-    let (aes_128, aes_256) =
-        ("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384");
+    let aes_128 = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
+    let aes_256 = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
     let old = TlsOptions { max_version: Some(TlsVersion::V12), ..pki.stranger() };
     let new = TlsOptions { min_version: TlsVersion::V13, ..pki.stranger() };
-    let (suite_256, suite_128) = (suite(aes_256), suite(aes_128));
+    let suite_256 = suite(aes_256);
+    let suite_128 = suite(aes_128);
     // Flags, callers that come in, callers that do not.
     let cases: [(&[&str], Vec<&TlsOptions>, Vec<&TlsOptions>); 4] = [
         (&[], vec![&old, &new], vec![]),
@@ -144,7 +146,9 @@ async fn versions_and_cipher_suites() {
 fn invalid_tls_flags_fail_startup() {
     let pki = Pki::new();
     let data = data_dir(&pki).display().to_string();
-    let (cert, key, other_key) = (pki.text("server.crt"), pki.text("server.key"), pki.text("client.key"));
+    let cert = pki.text("server.crt");
+    let key = pki.text("server.key");
+    let other_key = pki.text("client.key");
     let cases: [(&[&str], &str); 8] = [
         (&["--cert-file", &cert], "KeyFile and CertFile must both be present"),
         (&["--cert-file", &cert, "--key-file", &other_key], "server.crt"),

@@ -24,7 +24,8 @@ const KEPT: &str = "failed to reload TLS files; keeping the previous ones";
 async fn half_written_files_keep_previous_tls_config() {
     let pki = Pki::new();
     let server = Server::start(&data_dir(&pki), &strs(&pki.client_flags()));
-    let (to, caller) = (server.endpoint().to_owned(), pki.caller("client"));
+    let to = server.endpoint().to_owned();
+    let caller = pki.caller("client");
     let standing = channel(&to, &caller).await.expect("connected");
     put(&standing, "a").await.expect("put");
     let mut failures = 0;
@@ -111,7 +112,9 @@ async fn no_damaged_file_lets_a_revoked_certificate_in() {
     let mut flags = pki.client_flags();
     flags.extend(["--client-crl-file".to_owned(), pki.text("crl.pem")]);
     let server = Server::start(&data_dir(&pki), &strs(&flags));
-    let (to, victim, other) = (server.endpoint(), pki.caller("revoked"), pki.caller("client"));
+    let to = server.endpoint();
+    let victim = pki.caller("revoked");
+    let other = pki.caller("client");
     assert_eq!(get(to, &victim, "/health").await.expect("not revoked yet").0, 200);
 
     let list = pki.ca.revoke(&[crate::access::pki::REVOKED]).expect("a list");

@@ -19,7 +19,8 @@ const PASSWORD: &str = "correct horse";
 /// Users `root` and `alice`, who may read and write `a`.
 async fn users(auth: &mut AuthClient<tonic::transport::Channel>) {
     for name in ["root", "alice"] {
-        let (name, password) = (name.to_owned(), PASSWORD.to_owned());
+        let name = name.to_owned();
+        let password = PASSWORD.to_owned();
         let role = pb::AuthRoleAddRequest { name: name.clone() };
         let grant = pb::AuthUserGrantRoleRequest { user: name.clone(), role: name.clone() };
         auth.user_add(pb::AuthUserAddRequest { name, password, ..Default::default() }).await.expect("added");

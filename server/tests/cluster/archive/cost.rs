@@ -30,7 +30,8 @@ async fn replayed_compactions_do_not_read_the_store() {
     }
     let archive = Archive::new();
     let server = Server::start(&archive.path("data"), &[]);
-    let (url, value) = (server.url(), "v".repeat(VALUE_BYTES));
+    let url = server.url();
+    let value = "v".repeat(VALUE_BYTES);
     for key in (0..VALUES).map(|number| format!("large/{number}")) {
         ask_until(|| ask::put(&url, &key, &value)).await;
     }

@@ -77,7 +77,8 @@ async fn retention_deletes_only_what_its_own_history_no_longer_needs() {
     let stranger = archive.start("stranger", &[]);
     put(&stranger.url(), "stranger").await;
     stop(stranger);
-    let (strangers, stranger) = (archive.objects(""), archive.histories().remove(0).0);
+    let strangers = archive.objects("");
+    let stranger = archive.histories().remove(0).0;
 
     let server = archive.start("data", &["--archive-retention=1000h", "--archive-base-interval=1ms"]);
     for value in ["2", "3", "4"] {
@@ -87,7 +88,9 @@ async fn retention_deletes_only_what_its_own_history_no_longer_needs() {
     let (own, spans) = archive.histories().remove(1);
     assert_eq!(spans, [(1, 4)]);
     let foreign = [format!("v1/{own}/log/00000000000000000001-notes.txt"), "README".to_owned()];
-    foreign.iter().for_each(|name| fs::write(archive.path("objects").join(name), "").expect("written"));
+    for name in &foreign {
+        fs::write(archive.path("objects").join(name), "").expect("written");
+    }
 
     // After a restart, the member has to recognize its history.
     let server = archive.start("data", &["--archive-retention=1ms"]);

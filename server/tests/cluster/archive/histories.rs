@@ -54,7 +54,8 @@ async fn time_between_histories_needs_history_flag() {
         stop(server);
         (archive.histories().pop().expect("a history").0, format!("--to-time={}", jiff::Timestamp::now()))
     };
-    let ((first, between), (_, after)) = (live("earlier").await, live("later").await);
+    let (first, between) = live("earlier").await;
+    let (_, after) = live("later").await;
     let refusal = archive.value(&[&between]).unwrap_err();
     assert!(refusal.contains(&format!("pass --history {first}")), "{refusal}");
     assert_eq!(archive.value(&[&between, "--history", &first]).as_deref(), Ok("earlier"));
@@ -200,7 +201,8 @@ async fn the_saved_tail_stays_until_it_is_archived_or_archiving_ends() {
 #[ignore = "full tier"]
 async fn suggested_bump_exceeds_all_revisions_on_repeated_restore() {
     let mut seen = 0;
-    let (first, second) = (Archive::new(), Archive::new());
+    let first = Archive::new();
+    let second = Archive::new();
     let server = first.start("data", &[]);
     for value in ["2", "3", "4"] {
         put(&server.url(), value).await;
@@ -210,8 +212,8 @@ async fn suggested_bump_exceeds_all_revisions_on_repeated_restore() {
     for revision in ["4", "2"] {
         let printed =
             first.run("restore", &["--output=restored.db", "--to-revision", revision]).expect("restored");
-        let (file, bump) =
-            (first.path("restored.db").display().to_string(), printed["bump_revision"].to_string());
+        let file = first.path("restored.db").display().to_string();
+        let bump = printed["bump_revision"].to_string();
         let args = ["snapshot", "restore", &file, "--mark-compacted", "--bump-revision", &bump];
         etcdutl(server_program(), &args, &second.path(revision));
         let server = second.start(revision, &[]);

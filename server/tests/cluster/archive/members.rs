@@ -108,7 +108,8 @@ async fn partitioned_follower_backfills_archive_with_uncertain_times() {
     for (kept, by_snapshot) in [(2, true), (1_000_000, false)] {
         let kept = format!("--snapshot-catchup-entries={kept}");
         let count = if by_snapshot { "--snapshot-count=10" } else { "--snapshot-count=10000" };
-        let (archive, common) = (Archive::new(), [count, &kept]);
+        let archive = Archive::new();
+        let common = [count, &kept];
         let flags = archive.flags(&common);
         let mut cluster = Cluster::start_each(&program(), &[&common, &words(&flags), &common]).await;
         cluster.move_leader(0).await;
@@ -117,7 +118,8 @@ async fn partitioned_follower_backfills_archive_with_uncertain_times() {
         cluster.isolate(1, Fault::Refused);
         until("it has lost its leader", || cluster.member(1).metric("etcd_server_has_leader", "") == 0.0)
             .await;
-        let (wanted, time) = (put(&url, "wanted").await, Timestamp::now());
+        let wanted = put(&url, "wanted").await;
+        let time = Timestamp::now();
         let mut last = wanted;
         // Enough for the leader to drop the entries that it need not keep.
         while last < wanted + 600 {

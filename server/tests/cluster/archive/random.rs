@@ -24,7 +24,8 @@ const BURST: usize = 6;
 type Answers = BTreeMap<i64, Vec<KeyValue>>;
 
 async fn request(mut client: Client, mut rng: Rng) -> Result<(), etcd_client::Error> {
-    let (key, other) = (format!("k{}", rng.u8(..20)), format!("k{}", rng.u8(..20)));
+    let key = format!("k{}", rng.u8(..20));
+    let other = format!("k{}", rng.u8(..20));
     let value: Vec<u8> = (0..rng.usize(..300)).map(|_| rng.u8(..)).collect();
     match rng.u8(..10) {
         0 => drop(client.delete(key, rng.bool().then(|| DeleteOptions::new().with_prefix())).await?),
@@ -53,7 +54,8 @@ async fn burst(url: &str, rng: &mut Rng, answers: &mut Answers) -> Result<(), Bo
     let mut client = Client::connect([url], None).await?;
     let requests = futures::future::join_all((0..BURST).map(|_| request(client.clone(), rng.fork())));
     tokio::time::timeout(ANSWER_LIMIT, requests).await?;
-    let (mut kv, newest) = (KvClient::new(ask::connect(url).await?), ask::get(url, "k").await?.header);
+    let mut kv = KvClient::new(ask::connect(url).await?);
+    let newest = ask::get(url, "k").await?.header;
     let newest = newest.ok_or("no header")?.revision;
     for revision in answers.last_key_value().map_or(1, |(known, _)| known + 1)..=newest {
         let found = ask::within(ANSWER_LIMIT, kv.range(RangeRequest { revision, ..everything() })).await?;
@@ -68,10 +70,12 @@ async fn burst(url: &str, rng: &mut Rng, answers: &mut Answers) -> Result<(), Bo
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn restores_match_recorded_cluster_state() {
-    let (seed, restores) =
-        (env_number::<u64>("OXETCD_SEED").unwrap_or(1), env_number("OXETCD_RESTORES").unwrap_or(RESTORES));
+    let seed = env_number::<u64>("OXETCD_SEED").unwrap_or(1);
+    let restores = env_number("OXETCD_RESTORES").unwrap_or(RESTORES);
     eprintln!("OXETCD_SEED={seed}");
-    let (archive, mut rng, mut answers) = (Archive::new(), Rng::with_seed(seed), Answers::new());
+    let archive = Archive::new();
+    let mut rng = Rng::with_seed(seed);
+    let mut answers = Answers::new();
     let flags = archive.flags(&[
         "--archive-base-interval=2s",
         "--snapshot-count=50",
@@ -101,7 +105,8 @@ async fn restores_match_recorded_cluster_state() {
     archive.reaches(put(&cluster.running_urls()[0], "last").await).await;
     cluster.stop_each(&cluster.indices()).await;
 
-    let (histories, mut archived) = (archive.histories(), Vec::new());
+    let histories = archive.histories();
+    let mut archived = Vec::new();
     for (history, spans) in &histories {
         let revisions = spans.iter().flat_map(|(first, last)| answers.range(first..=last));
         archived.extend(revisions.map(|(revision, keys)| (history, revision, keys)));

@@ -10,7 +10,8 @@ const SECRET: &str = "test-secret";
 
 /// Starts the server, creates a bucket, and points `archive` at it.
 fn serve(archive: &mut Archive) -> Process {
-    let (address, dir) = (free_address(), archive.path("seaweed"));
+    let address = free_address();
+    let dir = archive.path("seaweed");
     let credentials = [("AWS_ACCESS_KEY_ID", KEY), ("AWS_SECRET_ACCESS_KEY", SECRET)];
     fs::create_dir(&dir).expect("a folder");
     let mut weed = Command::new("weed");
@@ -95,7 +96,8 @@ async fn s3_holds_an_archive_and_its_hanging_delays_no_write() {
     assert!(revision == 13 && keys.len() == 11 && keys[1..].iter().all(|kv| kv.value == large));
 
     // The file has keys from the start, or a metadata service would be asked.
-    let (file, next) = (archive.path("credentials"), archive.path("next-credentials"));
+    let file = archive.path("credentials");
+    let next = archive.path("next-credentials");
     let profile = |secret| format!("[test]\naws_access_key_id={KEY}\naws_secret_access_key={secret}\n");
     fs::write(&file, profile("wrong")).expect("written");
     archive.env.retain(|(name, _)| !name.contains("ACCESS_KEY"));

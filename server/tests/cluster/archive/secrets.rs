@@ -22,7 +22,8 @@ async fn a_member_without_its_recipients_serves_and_adds_nothing() {
     let server = archive.start("data", &[&new_key(&archive, "key")]);
     put(&server.url(), "sealed").await;
     stop(server);
-    let (objects, missing) = (archive.objects(""), "--archive-recipients-file=no-such-file");
+    let objects = archive.objects("");
+    let missing = "--archive-recipients-file=no-such-file";
     for (name, flag) in [("data", "--name=default"), ("stranger", "--name=default"), ("data", missing)] {
         let server = archive.start(name, &[flag]);
         put(&server.url(), "secret").await;

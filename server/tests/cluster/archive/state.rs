@@ -12,7 +12,8 @@ use std::{fs, ops::ControlFlow, os::unix::fs::PermissionsExt, path::Path};
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 fn records(path: &Path) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
-    let (reader, mut records) = (Reader::open(path).expect("a database"), Vec::new());
+    let reader = Reader::open(path).expect("a database");
+    let mut records = Vec::new();
     for table in Table::ALL.map(Table::name) {
         let visit = |key: &[u8], value: &[u8]| {
             let mut value = value.to_vec();
@@ -84,7 +85,8 @@ async fn a_lease_keeps_the_minimum_ttl_of_its_cluster() -> Outcome {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn a_restore_to_a_time_has_exactly_the_writes_before_it() {
-    let (archive, before) = (Archive::new(), Timestamp::now());
+    let archive = Archive::new();
+    let before = Timestamp::now();
     let mut times = Vec::new();
     // Within one segment, between segments, and across a restart.
     for interval in ["--archive-interval=1h", "--archive-interval=1ms"] {
@@ -112,7 +114,8 @@ async fn entries_that_change_nothing_cause_no_upload() -> Outcome {
     // From now on the leader logs its clock twice a second.
     v2::ask(&server.url(), "PUT", "/v2/keys/expiring?value=1&ttl=1000").await?;
     until("all is archived", || metric(&server, AGE) == 0.0).await;
-    let (objects, applied) = (archive.objects("/log/"), ask::status(&server.url()).await?.raft_applied_index);
+    let objects = archive.objects("/log/");
+    let applied = ask::status(&server.url()).await?.raft_applied_index;
     let mut client = Client::connect([server.url()], None).await?;
     client.delete("absent", None).await?;
     client.user_list().await?;
@@ -130,7 +133,8 @@ async fn entries_that_change_nothing_cause_no_upload() -> Outcome {
 #[ignore = "full tier"]
 async fn only_the_secret_key_reads_an_encrypted_archive() -> Outcome {
     use age::{secrecy::ExposeSecret, x25519::Identity};
-    let (archive, key) = (Archive::new(), Identity::generate());
+    let archive = Archive::new();
+    let key = Identity::generate();
     fs::write(archive.path("key"), format!("\u{feff}# comment\r\n{}\r\n", key.to_string().expose_secret()))?;
     fs::write(archive.path("other"), Identity::generate().to_string().expose_secret())?;
     let server = archive.start("data", &[&format!("--archive-recipients={}", key.to_public())]);

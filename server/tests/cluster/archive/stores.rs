@@ -59,7 +59,8 @@ impl Bucket {
     fn list(&mut self, prefix: &str, query: &BTreeMap<&str, &str>) -> String {
         let after = query.get("continuation-token").or(query.get("start-after")).copied().unwrap_or_default();
         let found = self.objects.iter().filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after);
-        let (mut text, now) = (String::new(), jiff::Timestamp::now());
+        let mut text = String::new();
+        let now = jiff::Timestamp::now();
         for (count, (name, content)) in found.enumerate() {
             if query.contains_key("delimiter") {
                 let directory = name[prefix.len()..].split('/').next().unwrap_or_default();
@@ -117,11 +118,15 @@ fn serve_request(bucket: &Mutex<Bucket>, mut stream: &TcpStream) -> io::Result<(
 
 /// An archive in a mock, on a host without CA certificates. Credentials and endpoint are explicit.
 pub(super) fn mocked(scheme: &str) -> (Archive, Arc<Mutex<Bucket>>) {
-    let (mut archive, bucket) = (Archive::new(), Arc::<Mutex<Bucket>>::default());
-    let (listener, served) = (TcpListener::bind("127.0.0.1:0").expect("a port"), bucket.clone());
+    let mut archive = Archive::new();
+    let bucket = Arc::<Mutex<Bucket>>::default();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let served = bucket.clone();
     let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
     thread::spawn(move || {
-        listener.incoming().flatten().for_each(|stream| drop(serve_request(&served, &stream)))
+        for stream in listener.incoming().flatten() {
+            drop(serve_request(&served, &stream));
+        }
     });
     archive.url = if scheme == "s3" { "s3://bucket/prod".to_owned() } else { format!("{endpoint}/prod") };
     let path = |name| archive.path(name).display().to_string();

@@ -24,7 +24,9 @@ async fn a_cluster_is_founded_only_when_every_founder_is_empty_and_willing() {
         return;
     }
     let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
-    [0, 1].into_iter().for_each(|index| cluster.member(index).launch());
+    for index in [0, 1] {
+        cluster.member(index).launch();
+    }
     assert_not_founded(&mut cluster, SILENT).await;
     assert!(cluster.member(0).metric("oxetcd_autopilot_waiting", "") > 0.0);
 
@@ -93,7 +95,9 @@ async fn restores_start_no_second_cluster() {
 
     // Restore one member while the old cluster still runs.
     cluster.wipe(0);
-    let (file, initial, member) = (backup.to_string_lossy(), cluster.initial_cluster(), cluster.member(0));
+    let file = backup.to_string_lossy();
+    let initial = cluster.initial_cluster();
+    let member = cluster.member(0);
     let url = format!("--initial-advertise-peer-urls={}", member.peer_url());
     etcdutl(
         &member.program,
@@ -107,7 +111,9 @@ async fn restores_start_no_second_cluster() {
     // Only the restored member has data, and it runs without autopilot. The empty members must not outvote
     // it.
     cluster.member(0).flags.clear();
-    [1, 2].into_iter().for_each(|index| cluster.wipe(index));
+    for index in [1, 2] {
+        cluster.wipe(index);
+    }
     cluster.launch_stopped();
     cluster.whole().await;
     cluster.assert_everywhere("key", Some("value")).await;
@@ -124,7 +130,9 @@ async fn clones_of_a_waiting_founder_get_ids_of_their_own() {
     cluster.member(0).launch();
     cluster.member(0).waits_because("needs all founders").await;
     let image = cluster.member(0).data_dir();
-    [1, 2].into_iter().for_each(|index| copy_dir(&image, &cluster.member(index).data_dir()));
+    for index in [1, 2] {
+        copy_dir(&image, &cluster.member(index).data_dir());
+    }
     cluster.launch_stopped();
     assert_eq!(BTreeSet::from_iter(cluster.whole().await.into_values()).len(), 3);
 }

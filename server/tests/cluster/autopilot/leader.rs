@@ -35,7 +35,8 @@ async fn leader_with_slow_disk_steps_down_despite_priority() {
     let member = cluster.member(SLOW);
     member.logs(r#""action":"slow_disk""#, 1).await;
     assert_eq!(member.metric("oxetcd_autopilot_actions_total", "slow_disk"), 1.0);
-    let (log, wal_dir) = (member.log(), member.data_dir().join("member/wal").display().to_string());
+    let log = member.log();
+    let wal_dir = member.data_dir().join("member/wal").display().to_string();
     assert!(log.lines().any(|line| line.contains("slow_disk") && line.contains(&wal_dir)));
 
     // The highest priority has the slow disk, so the second highest is chosen.

@@ -36,8 +36,10 @@ async fn a_silent_voter_is_removed_only_for_a_learner_that_has_caught_up() {
         return;
     }
     let mut cluster = Cluster::on_autopilot(&["--autopilot-remove-after=1s"]).await;
-    let (before, leader) = (cluster.whole().await, cluster.leader().await);
-    let (silent, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+    let before = cluster.whole().await;
+    let leader = cluster.leader().await;
+    let silent = cluster.others(&[leader])[0];
+    let url = cluster.member(leader).url();
     let id = before[&silent];
     cluster.kill(silent);
     cluster.discard(silent);
@@ -75,7 +77,8 @@ async fn moved_member_is_unready_until_peer_urls_are_updated() {
     }
     // With users and open peers the leader leaves the move to the operator.
     let mut cluster = Cluster::on_autopilot(&["--bcrypt-cost=4"]).await;
-    let (id, url) = (cluster.whole().await[&2], cluster.member(0).url());
+    let id = cluster.whole().await[&2];
+    let url = cluster.member(0).url();
     enable_auth(&url).await;
     cluster.kill(2);
     let member = cluster.member(2);
@@ -135,10 +138,13 @@ async fn auth_without_peer_auth_leaves_membership_changes_to_operator() {
     }
     let mut cluster = Cluster::on_autopilot(&["--bcrypt-cost=4"]).await;
     cluster.put_everywhere("key", "value").await;
-    let (before, leader) = (cluster.whole().await, cluster.leader().await);
-    let (victim, url) = (cluster.others(&[leader])[0], cluster.member(leader).url());
+    let before = cluster.whole().await;
+    let leader = cluster.leader().await;
+    let victim = cluster.others(&[leader])[0];
+    let url = cluster.member(leader).url();
     enable_auth(&url).await;
-    let (data, dir) = (damage(&mut cluster, victim), member_dir(&mut cluster, victim));
+    let data = damage(&mut cluster, victim);
+    let dir = member_dir(&mut cluster, victim);
     cluster.launch_stopped();
     let reason = cluster.member(victim).waits_because("only under --peer-client-cert-auth").await;
     let quoted: Vec<&str> = reason.split('`').skip(1).step_by(2).collect();

@@ -35,7 +35,8 @@ async fn without_a_quorum_members_wait_and_name_the_command() {
     // The quorum returns by itself.
     let [down, damaged, _] = by_role(&mut cluster).await;
     cluster.kill(down);
-    let (data, dir) = (damage(&mut cluster, damaged), member_dir(&mut cluster, damaged));
+    let data = damage(&mut cluster, damaged);
+    let dir = member_dir(&mut cluster, damaged);
     cluster.member(damaged).launch();
     cluster.member(damaged).waits_because(RECOVERY).await;
     assert_in_place(&dir, &data);
@@ -64,7 +65,8 @@ async fn a_waiting_member_opens_a_volume_that_is_mounted_late() {
         return;
     }
     let mut cluster = Cluster::on_autopilot(&[]).await;
-    let (before, [down, late, _]) = (cluster.whole().await, by_role(&mut cluster).await);
+    let before = cluster.whole().await;
+    let [down, late, _] = by_role(&mut cluster).await;
     cluster.kill(down);
     cluster.kill(late);
     // Replacing a link is atomic, as mounting is.
@@ -91,7 +93,8 @@ async fn a_rolled_back_member_is_replaced() {
     let mut cluster = Cluster::on_autopilot(&[]).await;
     let victim = loop {
         let [_, victim, _] = by_role(&mut cluster).await;
-        let (id, dir) = (cluster.id(victim).await, cluster.member(victim).data_dir());
+        let id = cluster.id(victim).await;
+        let dir = cluster.member(victim).data_dir();
         let old = dir.with_extension("old");
         cluster.member(victim).terminate().await;
         copy_dir(&dir, &old);
@@ -126,7 +129,8 @@ async fn damaged_member_with_separate_wal_dir_is_replaced() {
         member.env = vec![("ETCD_WAL_DIR", member.data_dir().with_file_name("log").display().to_string())];
     }
     cluster.launch_stopped();
-    let (before, victim) = (cluster.whole().await, cluster.leader().await);
+    let before = cluster.whole().await;
+    let victim = cluster.leader().await;
     lose_page(&mut cluster, victim).await;
     assert!(ask::get(&cluster.member(victim).url(), KEY).await.is_err(), "the page is intact");
     let dir = member_dir(&mut cluster, victim);
@@ -151,7 +155,8 @@ async fn a_member_ahead_of_the_majority_stops_with_its_data_in_place() {
         return;
     }
     let mut cluster = rolled_back(Cluster::on_autopilot(&[]).await).await;
-    let (id, dir) = (cluster.id(AHEAD).await, member_dir(&mut cluster, AHEAD));
+    let id = cluster.id(AHEAD).await;
+    let dir = member_dir(&mut cluster, AHEAD);
     // A supervisor's restart changes nothing.
     for _ in 0..2 {
         cluster.member(AHEAD).launch();
@@ -171,15 +176,20 @@ async fn three_set_aside_copies_block_start_until_deleted() {
     }
     let mut cluster = Cluster::on_autopilot(&[]).await;
     let [_, victim, _] = by_role(&mut cluster).await;
-    let (id, dir) = (cluster.id(victim).await, member_dir(&mut cluster, victim));
+    let id = cluster.id(victim).await;
+    let dir = member_dir(&mut cluster, victim);
     let data = damage(&mut cluster, victim);
-    (1..=3).for_each(|number| fs::create_dir(dir.join(format!("set-aside-{number}"))).expect("made"));
+    for number in 1..=3 {
+        fs::create_dir(dir.join(format!("set-aside-{number}"))).expect("made");
+    }
     cluster.launch_stopped();
     assert!(cluster.member(victim).ready_or_ended().await.is_err_and(|status| !status.success()));
     assert!(cluster.member(victim).log().contains("it has set its data aside 3 times already"));
     assert_eq!((cluster.id(victim).await, &digests(&dir)), (id, &data));
 
-    copies(&dir).iter().for_each(|copy| fs::remove_dir(copy).expect("still empty"));
+    for copy in &copies(&dir) {
+        fs::remove_dir(copy).expect("still empty");
+    }
     cluster.launch_stopped();
     assert_ne!(cluster.whole().await[&victim], id);
     assert_set_aside(&dir, &data);
@@ -193,11 +203,12 @@ async fn repaired_member_restores_quorum_and_stale_volume_is_replaced() {
     }
     let mut cluster = Cluster::on_autopilot(&[]).await;
     cluster.put_everywhere("key", "value").await;
-    let (before, [down, victim, _]) = (cluster.whole().await, by_role(&mut cluster).await);
+    let before = cluster.whole().await;
+    let [down, victim, _] = by_role(&mut cluster).await;
     cluster.member(victim).terminate().await;
     cluster.kill(down);
-    let (dir, database) =
-        (cluster.member(victim).data_dir(), member_dir(&mut cluster, victim).join("snap/db"));
+    let dir = cluster.member(victim).data_dir();
+    let database = member_dir(&mut cluster, victim).join("snap/db");
     let intact = fs::read(&database).expect("read");
     fs::write(&database, [0xa5; 32 << 10]).expect("written");
     cluster.member(victim).launch();

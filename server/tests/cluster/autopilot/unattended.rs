@@ -109,7 +109,9 @@ async fn grow_and_shrink(cluster: &mut Cluster) {
 
 /// Lets a mishap befall a member, and waits until the cluster is whole again.
 async fn repair(cluster: &mut Cluster, index: Index, mishap: Mishap, rng: Option<&mut Rng>) {
-    let (before, began, dir) = (cluster.whole().await, Instant::now(), member_dir(cluster, index));
+    let before = cluster.whole().await;
+    let began = Instant::now();
+    let dir = member_dir(cluster, index);
     let mut data = None;
     match mishap {
         Mishap::Wiped => cluster.wipe(index),

@@ -13,7 +13,8 @@ async fn certificates_expire() {
     if !require_program("openssl", &["version"]) {
         return;
     }
-    let (dir, authority) = (TempDir::with_prefix("it's here").unwrap(), Authority::new("ca").unwrap());
+    let dir = TempDir::with_prefix("it's here").unwrap();
+    let authority = Authority::new("ca").unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
     let issue = |name: &str, expired| {
         let subject =
@@ -30,7 +31,8 @@ async fn certificates_expire() {
     fs::write(path("ca.crt"), authority.cert() + &fs::read_to_string(path("server.crt")).unwrap()).unwrap();
     issue("client", false);
 
-    let (mut cluster, url) = (Cluster::planned(1).await, format!("https://{}", free_address()));
+    let mut cluster = Cluster::planned(1).await;
+    let url = format!("https://{}", free_address());
     cluster.member(0).flags = vec![
         format!("--listen-client-urls={},{url}", cluster.member(0).url()),
         format!("--advertise-client-urls={url}"),
@@ -97,7 +99,8 @@ async fn users_with_and_without_a_quorum() {
 #[ignore = "full tier"]
 async fn unreachable_urls_and_metrics_are_unknown() {
     let mut cluster = Cluster::start(3).await;
-    let (url, hidden) = (cluster.member(0).url(), cluster.member(2).url());
+    let url = cluster.member(0).url();
+    let hidden = cluster.member(2).url();
     restart_with(&mut cluster, 2, &[&format!("--advertise-client-urls=http://{}", free_address())]).await;
     let report = Doctor::at(&url).awaiting("m2 is connected to its peers").finds(&["unreachable"]).await;
     report.assert_shows("unreachable", "unknown", "m2 ");

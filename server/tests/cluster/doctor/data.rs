@@ -16,7 +16,8 @@ use tempfile::TempDir;
 
 /// Overwrites a key with 3 MB of history, and sets the quota so that `metric` is this `share` of it.
 async fn fill(cluster: &mut Cluster, metric: &str, share: f64) {
-    let (url, value) = (cluster.member(0).url(), "v".repeat(100_000));
+    let url = cluster.member(0).url();
+    let value = "v".repeat(100_000);
     restart_with(cluster, 0, &["--quota-backend-bytes=1000000000"]).await;
     for _ in 0..30 {
         ask_until(|| ask::put(&url, "key", &value)).await;
@@ -41,7 +42,8 @@ pub(super) async fn the_quota_fills(program: &Path, metric: &str) {
     let report = doctor.finds(&["quota"]).await;
     report.assert_shows("quota", "critical", "m0 uses ");
     assert_eq!(report.lines("quota", "remedy").contains(" defrag "), !metric.contains("in_use"));
-    let (remedy, files) = (report.lines("quota", "remedy"), TempDir::new().expect("a folder"));
+    let remedy = report.lines("quota", "remedy");
+    let files = TempDir::new().expect("a folder");
     let directory = files.path().display();
     shell(&format!("cd '{directory}'\n{remedy}")).await;
     doctor.after(&["quota"]).finds(&[]).await;

@@ -31,7 +31,8 @@ async fn a_new_cluster_is_healthy_and_nothing_is_logged() {
     // A new cluster logs entries of its own for a while.
     let end = Instant::now() + LIMIT;
     loop {
-        let (before, output) = (index().await, doctor.run().await);
+        let before = index().await;
+        let output = doctor.run().await;
         if output.status.success() && index().await == before {
             assert_eq!(
                 (&output.stdout[..], &output.stderr[..]),
@@ -163,7 +164,8 @@ async fn endpoints_of_two_clusters() {
         member.initial.0 = format!("{}={}", member.name, member.peer_url());
     }
     cluster.start_together(&[0, 1]).await;
-    let (one, other) = (cluster.member(0).url(), cluster.member(1).url());
+    let one = cluster.member(0).url();
+    let other = cluster.member(1).url();
     let report = Doctor::at(&format!("{one},{other}")).finds(&["mixed-clusters"]).await;
     report.assert_shows("mixed-clusters", "critical", &other);
     report.paste("mixed-clusters").await;

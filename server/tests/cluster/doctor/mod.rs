@@ -195,8 +195,10 @@ async fn output(mut command: Command) -> Output {
 async fn shell(script: &str) {
     // An attempt that timed out may still have had its effect.
     const DONE: [&str; 3] = ["member not found", "can only promote a learner member\n", "has been compacted"];
-    let (etcdctl, dir) = (beside("oxetcd-cli", "etcdctl"), TempDir::new().expect("a folder"));
-    let (end, mut has_timed_out) = (Instant::now() + LIMIT, false);
+    let etcdctl = beside("oxetcd-cli", "etcdctl");
+    let dir = TempDir::new().expect("a folder");
+    let end = Instant::now() + LIMIT;
+    let mut has_timed_out = false;
     loop {
         let mut command = Command::new("sh");
         command.args(["-ec", script]).current_dir(dir.path()).env("PATH", path_with(&etcdctl));

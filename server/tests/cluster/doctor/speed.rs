@@ -20,7 +20,8 @@ use tokio::{
 
 /// Starts three members, and returns the address that controls the failpoints of member 0.
 async fn with_failpoints() -> (Cluster, String) {
-    let (mut cluster, control) = (Cluster::planned(3).await, free_address().to_string());
+    let mut cluster = Cluster::planned(3).await;
+    let control = free_address().to_string();
     cluster.member(0).env = vec![("GOFAIL_HTTP", control.clone())];
     cluster.start_together(&[0, 1, 2]).await;
     (cluster, control)
@@ -73,7 +74,8 @@ async fn disks_that_hang() {
     // A lone member needs no peer for a read.
     for (size, evidence) in [(1, "has pending writes"), (3, "served no linearizable read")] {
         let mut cluster = Cluster::planned(size).await;
-        let (all, controls) = (cluster.indices(), [0; 3].map(|_| free_address().to_string()));
+        let all = cluster.indices();
+        let controls = [0; 3].map(|_| free_address().to_string());
         for &index in &all {
             cluster.member(index).env = vec![("GOFAIL_HTTP", controls[index].clone())];
         }
@@ -128,7 +130,8 @@ async fn delay_pipe(Pipe { mut from, mut to }: Pipe, delay: &watch::Receiver<Dur
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn a_slow_network() {
-    let (mut cluster, delay) = (Cluster::planned(2).await, watch::Sender::new(Duration::from_millis(110)));
+    let mut cluster = Cluster::planned(2).await;
+    let delay = watch::Sender::new(Duration::from_millis(110));
     let mut initial = Vec::new();
     let mut relays = Vec::new();
     for index in [0, 1] {
@@ -178,7 +181,8 @@ async fn a_watcher_that_does_not_read() {
         return;
     }
     let mut cluster = Cluster::start(1).await;
-    let (url, value) = (cluster.member(0).url(), "v".repeat(1_000_000));
+    let url = cluster.member(0).url();
+    let value = "v".repeat(1_000_000);
     let mut command = Command::new(beside("oxetcd-cli", "etcdctl"));
     command.args(["watch", "key", "--endpoints", &url]);
     let watcher = Process::spawn(command);

@@ -55,7 +55,8 @@ async fn reports_split_brain_with_auth_enabled() {
 #[ignore = "full tier"]
 async fn separate_clusters_with_one_id() {
     let mut cluster = Cluster::planned(2).await;
-    let (peer_url, client_url) = (cluster.member(0).peer_url(), cluster.member(0).url());
+    let peer_url = cluster.member(0).peer_url();
+    let client_url = cluster.member(0).url();
     for index in [0, 1] {
         let member = cluster.member(index);
         member.initial.0 = format!("same={peer_url}");
@@ -82,11 +83,13 @@ async fn members_that_were_restored_from_different_backups() {
     let flags = ["--feature-gates=InitialCorruptCheck=false"];
     let mut cluster = Cluster::start_with(&program(), 2, &flags).await;
     let files = tempfile::tempdir().unwrap();
-    let (older, kept) = (files.path().join("older.db"), files.path().join("kept"));
+    let older = files.path().join("older.db");
+    let kept = files.path().join("kept");
     cluster.put_everywhere("key", "old").await;
     ask::save(&cluster.member(0).url(), &older).await;
     cluster.put_everywhere("key", "new").await;
-    let (newer, dir) = (cluster.backup(0).await, cluster.member(0).data_dir());
+    let newer = cluster.backup(0).await;
+    let dir = cluster.member(0).data_dir();
     cluster.restore(&newer, &[0, 1], &[]);
     fs::rename(&dir, &kept).unwrap();
     fs::create_dir(&dir).unwrap();
@@ -107,11 +110,14 @@ async fn a_restarted_member_waits_for_its_quorum() {
         return;
     }
     let mut cluster = Cluster::start(3).await;
-    (0..3).for_each(|index| cluster.kill(index));
+    for index in 0..3 {
+        cluster.kill(index);
+    }
     let metrics = format!("http://{}", free_address());
     cluster.member(0).flags.push(format!("--listen-metrics-urls={metrics}"));
     cluster.member(0).launch();
-    let (silent, closed) = (cluster.member(0).url(), cluster.member(1).url());
+    let silent = cluster.member(0).url();
+    let closed = cluster.member(1).url();
     let report = Doctor::at(&format!("{silent},{closed}")).finds(&["not-serving", "endpoint"]).await;
     report.assert_shows("not-serving", "critical", &format!("{silent}: the port accepts connections"));
     report.assert_shows("endpoint", "unknown", &format!("{closed}: connection refused"));

@@ -91,7 +91,9 @@ async fn queued_writes_are_dropped_when_their_clients_leave() {
     failpoints.reached(SYNC).await;
     puts.extend((0..PUTS).map(|_| start_put("queued")));
     until("the puts arrive", async || count("grpc_server_msg_received_total") == total).await;
-    puts.iter().for_each(|put| put.abort());
+    for put in &puts {
+        put.abort();
+    }
     until("the puts end", async || count("grpc_server_handled_total") == total).await;
     failpoints.resume(SYNC);
     assert_eq!(final_version(&url, "queued").await, 0);

@@ -34,7 +34,8 @@ async fn depose(cluster: &mut Cluster, controls: &[Failpoints]) -> Index {
 async fn assert_leader_stays(cluster: &mut Cluster) {
     let leader = cluster.leader().await;
     let member = cluster.member(leader);
-    let (url, before) = (member.url(), leader_and_term(member).await);
+    let url = member.url();
+    let before = leader_and_term(member).await;
     for _ in 0..PUTS {
         ask_until(|| ask::put(&url, "key", "")).await;
     }
@@ -120,7 +121,9 @@ async fn renewals_wait_for_no_sync() {
     let mut leases = LeaseClient::new(ask::connect(&url).await.unwrap());
     let id = answered(leases.lease_grant(LeaseGrantRequest::new(600))).await.unwrap().get_ref().id;
     cluster.put_everywhere("granted", "").await;
-    controls.iter().for_each(|control| control.pause(SYNC));
+    for control in &controls {
+        control.pause(SYNC);
+    }
     tokio::spawn(async move { ask::put(&url, "key", "").await });
     for control in &controls {
         control.reached(SYNC).await;
@@ -130,5 +133,7 @@ async fn renewals_wait_for_no_sync() {
     for _ in 0..RENEWALS {
         assert_eq!(answered(responses.message()).await.unwrap().unwrap().ttl, 600);
     }
-    controls.iter().for_each(|control| control.resume(SYNC));
+    for control in &controls {
+        control.resume(SYNC);
+    }
 }

@@ -40,7 +40,8 @@ impl Cluster {
 
     /// Launches a new member that `--initial-cluster` does not name.
     pub(crate) async fn launch_newcomer(&mut self) -> Index {
-        let (initial, index) = (self.members[0].initial.clone(), self.prepare(&program()).await);
+        let initial = self.members[0].initial.clone();
+        let index = self.prepare(&program()).await;
         let member = self.member(index);
         (member.initial, member.metrics) = (initial, Some(free_address()));
         member.launch();
@@ -54,7 +55,9 @@ impl Cluster {
 
     /// Launches all members that do not run.
     pub(crate) fn launch_stopped(&mut self) {
-        self.members.iter_mut().filter(|member| !member.is_running()).for_each(Member::launch);
+        for member in self.members.iter_mut().filter(|member| !member.is_running()) {
+            member.launch();
+        }
     }
 
     /// Kills a member and deletes its data dir.
@@ -84,7 +87,8 @@ impl Cluster {
     pub(crate) async fn whole(&mut self) -> BTreeMap<Index, u64> {
         self.announce();
         until(async || {
-            let (mut ids, mut expected) = (BTreeMap::new(), Vec::new());
+            let mut ids = BTreeMap::new();
+            let mut expected = Vec::new();
             for member in &self.members {
                 assert!(member.is_running(), "{} has exited", member.name);
                 let status = ask::status(&member.url()).await;

@@ -115,7 +115,9 @@ impl Cluster {
 
     /// Starts all members, and waits until they serve.
     pub(crate) async fn launch_all(&mut self) {
-        self.members.iter_mut().for_each(Member::launch);
+        for member in &mut self.members {
+            member.launch();
+        }
         for member in &mut self.members {
             member.ready().await;
         }
@@ -165,7 +167,9 @@ impl Cluster {
     /// Gives all members the `--initial-cluster` that lists their current addresses.
     pub(crate) fn same_initial_cluster(&mut self) {
         let initial = self.initial_cluster();
-        self.members.iter_mut().for_each(|member| member.initial.0.clone_from(&initial));
+        for member in &mut self.members {
+            member.initial.0.clone_from(&initial);
+        }
     }
 
     /// A member that is not started yet.
@@ -236,7 +240,8 @@ impl Cluster {
 
     /// A member that is not started yet, on the data of another one that is stopped, and at other addresses.
     pub(crate) async fn copy_of(&mut self, index: Index) -> Index {
-        let (program, initial) = (self.member(index).program.clone(), self.member(index).initial.clone());
+        let program = self.member(index).program.clone();
+        let initial = self.member(index).initial.clone();
         let copy = self.prepare(&program).await;
         copy_dir(&self.member(index).data_dir(), &self.member(copy).data_dir());
         self.member(copy).initial = initial;
@@ -253,7 +258,9 @@ impl Cluster {
 
     /// SIGKILL for all at once; waits until all serve again.
     pub(crate) async fn crash_and_restart_all(&mut self) {
-        self.members.iter_mut().for_each(Member::kill);
+        for member in &mut self.members {
+            member.kill();
+        }
         self.launch_all().await;
     }
 

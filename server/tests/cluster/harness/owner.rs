@@ -79,7 +79,8 @@ fn a_socket_of_this_process_is_found_and_others_are_not() {
     let there = v4(listener.local_addr().expect("bound"));
     let socket = TcpStream::connect(there).expect("it listens");
     let here = v4(socket.local_addr().expect("connected"));
-    let (me, init) = (std::process::id(), 1);
+    let me = std::process::id();
+    let init = 1;
     assert_eq!(of_socket(here, there, &[init, me]), Some(me));
     assert_eq!(of_socket(here, there, &[init]), None);
     let elsewhere = SocketAddrV4::new(*there.ip(), 1);

@@ -72,7 +72,9 @@ impl Cluster {
 
     /// Starts these members together, and waits until all serve.
     pub(crate) async fn start_together(&mut self, members: &[Index]) {
-        members.iter().for_each(|index| self.member(*index).launch());
+        for index in members {
+            self.member(*index).launch();
+        }
         for index in members {
             self.member(*index).ready().await;
         }
@@ -113,7 +115,8 @@ impl Cluster {
 
     /// Follows the advice that a refused member has logged for a cluster with a quorum.
     pub(crate) async fn replace_as_advised(&mut self, index: Index) {
-        let (id, log) = (self.id(index).await, self.member(index).log());
+        let id = self.id(index).await;
+        let log = self.member(index).log();
         assert!(log.contains("Move its data dir aside and keep it"), "{log}");
         assert!(log.contains(&format!("`etcdctl member remove {id:x}` and `etcdctl member add`")), "{log}");
         self.remove(index).await;

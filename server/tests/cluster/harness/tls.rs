@@ -31,7 +31,8 @@ impl Pki {
     }
 
     fn new() -> Pki {
-        let (dir, ca) = (tempfile::tempdir().expect("a folder"), Authority::new("test").expect("a CA"));
+        let dir = tempfile::tempdir().expect("a folder");
+        let ca = Authority::new("test").expect("a CA");
         let path = |name: &str| dir.path().join(name);
         fs::write(path("ca.crt"), ca.cert()).expect("written");
         for (serial, name) in [(1, "member"), (2, "root")] {
@@ -80,7 +81,8 @@ pub(super) async fn connect(address: &str) -> Result<Channel, Status> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("a URL");
     let address = address.to_owned();
     let connector = tower::service_fn(move |_: http::Uri| {
-        let (pki, address) = (pki.clone(), address.clone());
+        let pki = pki.clone();
+        let address = address.clone();
         async move {
             let socket = TcpStream::connect(&address).await?;
             socket.set_nodelay(true)?;

@@ -122,7 +122,8 @@ fn honest(steps: &[Step]) -> Vec<Call> {
             _ if blind => Answer::Done,
             _ => Answer::Before(state),
         };
-        let (begin, end) = (at * 100 - step.spread.0, at * 100 + 1 + step.spread.1);
+        let begin = at * 100 - step.spread.0;
+        let end = at * 100 + 1 + step.spread.1;
         if !step.lost || step.took_place {
             state = op.apply(state);
         }

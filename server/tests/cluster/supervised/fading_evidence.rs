@@ -21,7 +21,9 @@ async fn a_leader_that_the_survivor_does_not_know_overwrites_nothing() {
     let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
     cluster.put_everywhere("precious", "value").await;
     cluster.member(2).terminate().await;
-    [0, 1].into_iter().for_each(|index| cluster.wipe(index));
+    for index in [0, 1] {
+        cluster.wipe(index);
+    }
     cluster.start_together(&[0, 1]).await;
     churn(&mut cluster, [0, 1]).await;
     let added = cluster.add_learner(&program()).await;
@@ -115,7 +117,9 @@ async fn a_lagging_member_settles_a_dispute_with_a_damaged_one() {
     cluster.member(damaged).logs("initial corruption checking passed", 1).await;
     cluster.member(healthy).launch();
     cluster.member(healthy).logs("refused.disputed", 1).await;
-    [healthy, damaged].into_iter().for_each(|index| cluster.kill(index));
+    for index in [healthy, damaged] {
+        cluster.kill(index);
+    }
     cluster.start_together(&[lagging, healthy]).await;
     cluster.assert_everywhere("key", Some("new")).await;
 }

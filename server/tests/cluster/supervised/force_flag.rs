@@ -92,7 +92,9 @@ async fn a_forgotten_force_flag_lifts_no_refusal() {
     cluster.wipe(0);
     cluster.member(0).flags.push(FLAG.to_owned());
     assert_refused(&mut cluster, 0, WAY_OUT).await;
-    [1, 2].into_iter().for_each(|index| cluster.kill(index));
+    for index in [1, 2] {
+        cluster.kill(index);
+    }
     assert_refused(&mut cluster, 0, WAY_OUT).await;
 }
 
@@ -109,7 +111,9 @@ async fn a_forced_copy_does_not_join_the_original_cluster() {
     let words = "has another name or other URLs than at its last start";
     assert_refused(&mut cluster, copy, words).await;
     // A supervisor repeats that start until the others are silent.
-    [1, 2].into_iter().for_each(|index| cluster.kill(index));
+    for index in [1, 2] {
+        cluster.kill(index);
+    }
     assert_refused(&mut cluster, copy, words).await;
     fs::remove_file(cluster.member(copy).data_dir().join("member/forced-new-cluster")).unwrap();
     cluster.restart(copy).await;

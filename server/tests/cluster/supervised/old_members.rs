@@ -50,7 +50,9 @@ async fn a_restored_member_that_grows_again_ignores_an_old_candidate() {
     let backup = cluster.backup(0).await;
     cluster.move_leader(2).await;
     cluster.put_everywhere("key", "after the backup").await;
-    [2, 1].into_iter().for_each(|index| cluster.kill(index));
+    for index in [2, 1] {
+        cluster.kill(index);
+    }
     // Without a bump or a write, only the member lists tell the two histories apart.
     cluster.restore(&backup, &[0], &[]);
     cluster.restart(0).await;

@@ -42,7 +42,9 @@ async fn a_wiped_founder_founds_anew_as_its_message_says() {
     cluster.put_everywhere("key", "value").await;
     cluster.wipe(0);
     assert_refused(&mut cluster, 0, &format!("stop all old members and delete DATA_DIR/{file}")).await;
-    [1, 2].into_iter().for_each(|index| cluster.kill(index));
+    for index in [1, 2] {
+        cluster.kill(index);
+    }
     fs::remove_file(cluster.member(0).data_dir().join(file)).unwrap();
     cluster.restart(0).await;
     cluster.assert_everywhere("key", None).await;
@@ -91,7 +93,8 @@ async fn a_refusal_ends_when_the_real_data_are_copied_over_the_refused_ones() {
     cluster.put_everywhere("key", "value").await;
     cluster.stop_each(&[0]).await;
     let dir = cluster.member(0).data_dir();
-    let (real, marker) = (dir.with_extension("real"), dir.join("member/snap/refused.unlisted-peer"));
+    let real = dir.with_extension("real");
+    let marker = dir.join("member/snap/refused.unlisted-peer");
     fs::rename(&dir, &real).unwrap();
     assert_refused(&mut cluster, 0, WAY_OUT).await;
     copy_dir(&real, &dir);

@@ -94,7 +94,8 @@ fn v2_advice_names_the_variable_or_the_configuration_file() {
     let site = Site::new();
     let report = site.report(site.command(&stopped(&site, |_| {})).env("ETCD_ENABLE_V2", "true")).to_string();
     assert!(report.contains("ETCD_ENABLE_V2=false") && !report.contains("--enable-v2"), "{report}");
-    let (file, settings) = (site.path("settings"), format!("data-dir: {}\n", site.path("members").display()));
+    let file = site.path("settings");
+    let settings = format!("data-dir: {}\n", site.path("members").display());
     fs::write(&file, &settings).unwrap();
     let advice = format!("add `enable-v2: false` to {}", file.display());
     for command in [site.command(&[]).arg(&file), site.command(&[]).env("ETCD_CONFIG_FILE", &file)] {

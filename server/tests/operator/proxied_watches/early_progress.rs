@@ -70,7 +70,8 @@ impl watch_server::Watch for EarlyServer {
         &self,
         call: Request<Streaming<WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let (server, mut behind) = (*self, BTreeMap::new());
+        let server = *self;
+        let mut behind = BTreeMap::new();
         let responses = call.into_inner().zip(futures::stream::iter(0..)).flat_map(move |(request, id)| {
             let request = request.ok().and_then(|request| request.request_union);
             futures::stream::iter(

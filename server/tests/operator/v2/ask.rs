@@ -64,7 +64,8 @@ impl Answer {
 
     /// Status and body, which is JSON.
     pub(crate) fn json(self) -> (u16, Value) {
-        let (status, text) = (self.status, self.text());
+        let status = self.status;
+        let text = self.text();
         (status, serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text:?}")))
     }
 }

@@ -80,7 +80,8 @@ async fn snapshot_restore_keeps_v2_tree() {
     assert_eq!(json(&server, "PUT", "/v2/keys/d/e", "value=v").0, 201);
     let tree = held(&server).0;
     let mut client = Client::connect([server.url()], None).await.expect("it serves");
-    let (snapshot, mut bytes) = (dir.path().join("snapshot"), Vec::new());
+    let snapshot = dir.path().join("snapshot");
+    let mut bytes = Vec::new();
     let mut pieces = client.snapshot().await.expect("a snapshot");
     while let Some(piece) = pieces.message().await.expect("a piece") {
         bytes.extend_from_slice(piece.blob());
@@ -111,7 +112,8 @@ async fn snapshot_restore_keeps_v2_tree() {
 #[test]
 fn backup_of_missing_data_dir_fails() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+    let from = dir.path().join("from");
+    let to = dir.path().join("to");
     let why = backup(&from, &to, true).expect_err("nothing is there");
     assert!(why.ends_with("member/wal: no such file or directory"), "{why}");
     assert!(!to.exists());

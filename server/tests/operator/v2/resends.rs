@@ -10,7 +10,9 @@ fn creations_and_deletions_are_sent_once() {
         [("mk key value", 3), ("mkdir dir", 3), ("rm key", 3), ("rmdir dir", 3), ("get key", 2)]
     {
         let members = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        members.iter().for_each(|member| member.set_nonblocking(true).unwrap());
+        for member in &members {
+            member.set_nonblocking(true).unwrap();
+        }
         let urls = members.each_ref().map(|member| format!("http://{}", member.local_addr().unwrap()));
         let mut command = Command::new(beside("oxetcd-cli", "etcdctl"));
         command.env("ETCDCTL_API", "2").args(["--no-sync", "--timeout=60s", "--total-timeout=60s"]);

@@ -249,7 +249,8 @@ async fn every_consumer_gets_every_change_or_an_error() {
         let member = Member::new(server_program(), name, dir.path());
         member.with_flags(["--unsafe-no-fsync"]).start_alone().expect("a member")
     };
-    let (mut member, mirror) = (start("source"), start("mirror"));
+    let mut member = start("source");
+    let mirror = start("mirror");
     let proxy = proxy_at(&member.client.to_string(), &[]);
     for scenario in &SCENARIOS {
         let faults = run(scenario, &mut member, proxy.address.parse().expect("an address"), &mirror).await;

@@ -46,7 +46,8 @@ fn update_items(update: WatchUpdate) -> Vec<Item> {
 
 fn create_request(target: &Target) -> String {
     let WatchCreateRequest { key, range_end, .. } = WatchCreateRequest::prefix(target.dir.clone());
-    let (key, range_end) = (BASE64_STANDARD.encode(key), BASE64_STANDARD.encode(range_end));
+    let key = BASE64_STANDARD.encode(key);
+    let range_end = BASE64_STANDARD.encode(range_end);
     json!({"create_request": {"key": key, "range_end": range_end, "start_revision": target.revision + 1}})
         .to_string()
 }
@@ -147,7 +148,8 @@ fn v2_change(line: &str) -> (Item, i64) {
 async fn send(address: SocketAddr, request: &str) -> io::Result<(BufReader<OwnedReadHalf>, OwnedWriteHalf)> {
     let (responses, mut requests) = TcpStream::connect(address).await?.into_split();
     requests.write_all(request.as_bytes()).await?;
-    let (mut responses, mut head) = (BufReader::new(responses), String::new());
+    let mut responses = BufReader::new(responses);
+    let mut head = String::new();
     while responses.read_line(&mut head).await? > "\r\n".len() {}
     if head.starts_with("HTTP/1.1 200") { Ok((responses, requests)) } else { Err(io::Error::other(head)) }
 }

@@ -40,7 +40,8 @@ impl Writer {
         requests_progress: bool,
     ) -> (Self, watch::Receiver<()>) {
         let (sender, receiver) = watch::channel(());
-        let (client, progress) = (connect(member).await, requests_progress.then_some(sender));
+        let client = connect(member).await;
+        let progress = requests_progress.then_some(sender);
         (Writer { member, client, dir: dir.to_owned(), progress, v3: Vec::new(), v2: Vec::new() }, receiver)
     }
 
@@ -88,12 +89,15 @@ impl Writer {
 
     /// Lets the consumers request progress, if the scenario has such requests.
     pub(super) fn request_progress(&self) {
-        self.progress.iter().for_each(|progress| progress.send_replace(()));
+        for progress in &self.progress {
+            progress.send_replace(());
+        }
     }
 
     /// Deletes the first keys of v3 in one revision.
     pub(super) async fn delete(&mut self) {
-        let (key, range_end) = (self.key(0).into(), self.key(DELETED).into());
+        let key = self.key(0).into();
+        let range_end = self.key(DELETED).into();
         let deleted =
             self.client.delete_range(DeleteRangeRequest { key, range_end, ..Default::default() }).await;
         let revision = deleted.expect("a deletion").header.unwrap_or_default().revision;
@@ -104,7 +108,8 @@ impl Writer {
 }
 
 async fn set_v2(member: SocketAddr, change: Change) -> (i64, Change) {
-    let (path, form) = (format!("/v2/keys{}?noValueOnSuccess=true", change.0), "v".repeat(change.1));
+    let path = format!("/v2/keys{}?noValueOnSuccess=true", change.0);
+    let form = "v".repeat(change.1);
     let headers = [("Content-Type", "application/x-www-form-urlencoded")];
     let set = move || http_with(&member.to_string(), "PUT", &path, &headers, &format!("value={form}"));
     let answer = tokio::task::spawn_blocking(set).await.expect("a response");

@@ -142,7 +142,9 @@ impl Image {
         }
         for (path, pieces) in &self.files {
             let file = File::create(root.path().join(path)).unwrap();
-            pieces.iter().for_each(|piece| piece.write(history, &file));
+            for piece in pieces {
+                piece.write(history, &file);
+            }
         }
         root
     }

@@ -49,7 +49,9 @@ impl Peer {
     pub(super) fn ask(&self, messages: &[Message], is_response: impl Fn(&Message) -> bool) -> Vec<u8> {
         let deadline = Instant::now() + PATIENCE;
         while Instant::now() < deadline {
-            messages.iter().for_each(|message| self.send(message.clone(), &[]));
+            for message in messages {
+                self.send(message.clone(), &[]);
+            }
             let resend_at = Instant::now() + RESEND_AFTER;
             while let Ok(sent) =
                 self.received.recv_timeout(resend_at.saturating_duration_since(Instant::now()))

@@ -38,7 +38,8 @@ fn failed(error: impl std::fmt::Display) -> TestCaseError {
 
 impl Both {
     pub(crate) fn new() -> Self {
-        let (tree, model) = (Tree::untouched(MEMBERS), Model::new(MEMBERS));
+        let tree = Tree::untouched(MEMBERS);
+        let model = Model::new(MEMBERS);
         let stored = Default::default();
         let (watchers, records) = Default::default();
         Both { tree, model, now: BEGINNING, watchers, records, stored, is_used: false }
@@ -58,7 +59,9 @@ impl Both {
             }
             Step::Unwatch(which) if !self.watchers.is_empty() => {
                 let which = which.index(self.watchers.len());
-                self.watchers[which].0.into_iter().for_each(|id| self.tree.unwatch(id));
+                if let Some(id) = self.watchers[which].0 {
+                    self.tree.unwatch(id);
+                }
                 self.model.waiting.waiters[which].is_waiting = false;
             }
             Step::Unwatch(_) => {}
@@ -137,7 +140,8 @@ impl Both {
 
     fn apply(&mut self, request: &Request) -> Checked {
         let before = self.model.index;
-        let (tree, model) = (self.tree.apply(request), self.model.apply(request));
+        let tree = self.tree.apply(request);
+        let model = self.model.apply(request);
         if self.model.index != before {
             self.stored = (self.model.clock, self.model.counts.clone());
         }

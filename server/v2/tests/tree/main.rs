@@ -69,7 +69,10 @@ fn in_order_keys_are_named_by_their_index() -> Result<(), V2Error> {
 #[test]
 fn watchers_receive_matching_events() -> Result<(), V2Error> {
     let mut tree = Tree::default();
-    let (once, stream, below, slow) = (Kept::new(9), Kept::new(9), Kept::new(9), Kept::new(1));
+    let once = Kept::new(9);
+    let stream = Kept::new(9);
+    let below = Kept::new(9);
+    let slow = Kept::new(1);
     tree.watch("/1/a", false, false, 0, Box::new(once.clone()))?;
     tree.watch("/1/a", true, true, 0, Box::new(stream.clone()))?;
     tree.watch("/1/a/b", false, false, 0, Box::new(below.clone()))?;
@@ -103,7 +106,8 @@ fn watch_replays_history_until_it_is_cleared() -> Result<(), V2Error> {
 #[test]
 fn adopted_watchers_get_the_changes_of_a_snapshot_or_are_dropped() -> Result<(), V2Error> {
     for (others, is_covered) in [(0, true), (HISTORY_CAPACITY - 4, true), (HISTORY_CAPACITY - 3, false)] {
-        let (mut behind, mut ahead) = (Tree::default(), Tree::default());
+        let mut behind = Tree::default();
+        let mut ahead = Tree::default();
         for tree in [&mut behind, &mut ahead] {
             tree.set("/1/d/a", Some("old"), NEVER, NOW)?;
         }

@@ -152,7 +152,8 @@ impl Model {
         for dir in above(path) {
             self.entries.entry(dir).or_insert(new.clone());
         }
-        let (value, expires) = (value.map(str::to_owned), expires.filter(|at| *at >= YEAR_2000));
+        let value = value.map(str::to_owned);
+        let expires = expires.filter(|at| *at >= YEAR_2000);
         self.entries.insert(path.to_owned(), Entry { value, expires, ..new });
         Ok(self.happened(action, path, prev, quiet))
     }
@@ -194,7 +195,8 @@ impl Model {
         expires: Option<i64>,
         quiet: bool,
     ) -> Told {
-        let (prev, modified) = (self.shown(path, 0), self.index + 1);
+        let prev = self.shown(path, 0);
+        let modified = self.index + 1;
         if let Some(entry) = self.entries.get_mut(path) {
             let old = entry.value.take();
             let value = if quiet { old } else { Some(value.to_owned()) };
@@ -241,7 +243,9 @@ impl Model {
         let prev = self.shown(path, 0);
         let gone: Vec<_> =
             self.entries.keys().filter(|key| *key == path || is_below(key, path)).cloned().collect();
-        gone.iter().for_each(|key| drop(self.entries.remove(key)));
+        for key in &gone {
+            drop(self.entries.remove(key));
+        }
         self.index += 1;
         let node = Shown {
             key: path.to_owned(),

@@ -42,7 +42,8 @@ impl From<&NodeView> for Shown {
     fn from(view: &NodeView) -> Self {
         let NodeView { key, value, dir, expiration, ttl, nodes, modified_index, created_index } =
             view.clone();
-        let (modified, created) = (modified_index, created_index);
+        let modified = modified_index;
+        let created = created_index;
         let nodes = nodes.iter().map(Shown::from).collect();
         Shown { key, value, dir, expires: expiration, ttl, modified, created, nodes }
     }

@@ -61,7 +61,8 @@ impl Waiting {
         });
         // A watch that matches the history gets only that event, even as a stream.
         let heard: Vec<_> = found.cloned().into_iter().collect();
-        let (path, is_waiting) = (path.to_owned(), heard.is_empty());
+        let path = path.to_owned();
+        let is_waiting = heard.is_empty();
         self.waiters.push(Waiter { path, recursive, stream, since, is_waiting, heard });
         Ok(())
     }

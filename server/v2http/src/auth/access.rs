@@ -49,7 +49,9 @@ impl Caller {
 
     /// Records an authenticated user for the audit log.
     fn note(&self, user: &str) {
-        self.v3.seen.iter().for_each(|slot| slot.note(user));
+        for slot in &self.v3.seen {
+            slot.note(user);
+        }
     }
 
     fn writes(&self) -> bool {

@@ -51,7 +51,9 @@ pub(super) async fn answer(member: &Node, request: Request<body::Received>, rest
     }
     let rest = oxetcd_v2::clean(rest);
     let mut pieces = rest.split('/').skip(1);
-    let (kind, name, more) = (pieces.next().unwrap_or_default(), pieces.next(), pieces.next());
+    let kind = pieces.next().unwrap_or_default();
+    let name = pieces.next();
+    let more = pieces.next();
     let caller = Caller::of(&request);
     let allowed: &[Method] = if kind == "enable" || name.is_some() { &ONE } else { &ONE[..1] };
     match (kind, more) {

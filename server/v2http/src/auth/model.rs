@@ -118,7 +118,8 @@ impl User {
             }
         }
         let password = if wanted.password.is_empty() { &self.password } else { &wanted.password };
-        let (user, password) = (self.user.clone(), password.clone());
+        let user = self.user.clone();
+        let password = password.clone();
         Ok(User { user, password, roles: listed(roles), grant: None, revoke: None })
     }
 }

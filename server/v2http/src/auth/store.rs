@@ -133,7 +133,8 @@ impl Store<'_> {
 
     async fn put(&self, path: Path<'_>, value: &impl Serialize, exists: bool) -> Result<(), V2Error> {
         self.prepare().await?;
-        let (method, val) = (Some("PUT".to_owned()), Some(oxetcd_v2::to_json(value)));
+        let method = Some("PUT".to_owned());
+        let val = Some(oxetcd_v2::to_json(value));
         self.write(path, Request { method, val, prev_exist: Some(exists), ..Request::default() }).await
     }
 

@@ -76,7 +76,8 @@ impl Bolt {
 /// and in one commit, because its applied index declares the copy complete.
 fn overwrite(target: &Bolt, source: &Bolt) -> Result<()> {
     for table in Table::ALL.into_iter().filter(|table| *table != Table::Meta).chain([Table::Meta]) {
-        let (mut batch, mut bytes) = (Batch::new(), 0);
+        let mut batch = Batch::new();
+        let mut bytes = 0;
         // Delete the table's old records, and then put the new ones.
         for (engine, is_deletion) in [(target, true), (source, false)] {
             let mut committed = Ok(());

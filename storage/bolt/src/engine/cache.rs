@@ -52,7 +52,9 @@ impl Cache {
     pub(super) fn limit(&self, bytes: u64) {
         let excess = (BRANCH_BYTES + LEAF_BYTES + OUTLINE_BYTES).div_ceil(bytes.max(1));
         self.halvings.store(excess.next_power_of_two().ilog2(), Ordering::Relaxed);
-        self.branches.iter().chain(&self.leaves).chain(&self.outlines).for_each(|slot| *slot.lock() = None);
+        for slot in self.branches.iter().chain(&self.leaves).chain(&self.outlines) {
+            *slot.lock() = None;
+        }
     }
 
     pub(super) fn get(&self, id: u64) -> Option<Arc<Page>> {

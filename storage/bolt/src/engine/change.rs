@@ -126,7 +126,9 @@ impl<'a, S: ReadAt> Change<'a, S> {
 
     /// Aborts the commit, returning its pages to the free list.
     pub(super) fn undo(self) {
-        self.taken.into_iter().for_each(|(first, length)| self.free.add(first, length));
+        for (first, length) in self.taken {
+            self.free.add(first, length);
+        }
     }
 
     /// Applies the sorted `edits` to a bucket. A large commit may end after any of the first `separable` ones.
@@ -426,6 +428,8 @@ fn merged(elements: Vec<Element>, edits: &[Edit]) -> Vec<Element> {
             None => out.push(element),
         }
     }
-    edits.for_each(|edit| push(&mut out, edit));
+    for edit in edits {
+        push(&mut out, edit);
+    }
     out
 }

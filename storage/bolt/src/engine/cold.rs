@@ -74,7 +74,8 @@ impl<'a> ColdReads<'a> {
         if upcoming.len() > self.unannounced && overflow <= self.assumed_overflow {
             return;
         }
-        let (mut keys, mut previous) = (upcoming.iter(), None);
+        let mut keys = upcoming.iter();
+        let mut previous = None;
         // A damaged branch ends the hints. The lookup that follows reports it.
         let leaves = keys.by_ref().map_while(|key| lookup.leaf_of(key));
         self.prefetch.announce(self.source.file, leaves.filter(|id| previous.replace(*id) != Some(*id)));

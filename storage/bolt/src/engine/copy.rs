@@ -107,7 +107,9 @@ impl PageCopy<'_> {
         self.meta.encode_for_copy(&mut metas);
         out.write_at(0, &metas)?;
 
-        let (mut ids, mut others, mut next_id) = (Vec::with_capacity(self.sweep.runs()), Vec::new(), 2);
+        let mut ids = Vec::with_capacity(self.sweep.runs());
+        let mut others = Vec::new();
+        let mut next_id = 2;
         let mut allocate = |page: u64, length: u64| {
             ids.push((page, next_id));
             next_id += length;

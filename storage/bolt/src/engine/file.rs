@@ -67,7 +67,8 @@ impl DbFile {
     pub(super) fn write(&self, page_bytes: u64, pages: &BTreeMap<u64, Vec<u8>>) -> io::Result<()> {
         let all_bytes = pages.values().map(|page| page.len().next_multiple_of(page_bytes as usize));
         let capacity = all_bytes.sum::<usize>().min(WRITE_BYTES);
-        let (mut begin, mut waiting) = (0, Vec::with_capacity(capacity));
+        let mut begin = 0;
+        let mut waiting = Vec::with_capacity(capacity);
         for (&id, page) in pages {
             // The page is being reused, so a cached copy is stale. No reader can cache it again meanwhile,
             // because a page is free only when it is in no reader's tree.

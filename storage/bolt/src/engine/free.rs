@@ -64,7 +64,9 @@ impl FreePages {
     /// Adds runs that are not free yet.
     pub(super) fn merge(&mut self, other: FreePages) {
         self.freed_twice = self.freed_twice.or(other.freed_twice);
-        other.runs.into_iter().for_each(|(first, length)| self.add(first, length));
+        for (first, length) in other.runs {
+            self.add(first, length);
+        }
     }
 
     /// Allocates `length` consecutive pages; `None` if no run is long enough.

@@ -171,7 +171,8 @@ impl Name {
     pub(super) fn keep_orphans(path: &Path) -> io::Result<()> {
         let target = resolve(&std::path::absolute(path)?);
         let Some(entries) = if_exists(fs::read_dir(parent(&target)))? else { return Ok(()) };
-        let (mut inodes, mut copies) = (HashSet::new(), Vec::new());
+        let mut inodes = HashSet::new();
+        let mut copies = Vec::new();
         for entry in entries {
             let entry = entry?;
             let Some(file) = if_exists(entry.metadata())?.filter(Metadata::is_file) else { continue };

@@ -62,7 +62,8 @@ pub(super) fn page_bytes(elements: &[Element]) -> usize {
 
 /// The elements of a page, sharing its memory.
 pub(super) fn elements(page: Page) -> Vec<Element> {
-    let (is_leaf, count) = (page.is_leaf(), page.count());
+    let is_leaf = page.is_leaf();
+    let count = page.count();
     let spans: Vec<_> = (0..count)
         .map(|at| {
             let (key, value) = page.spans(at);
@@ -89,7 +90,9 @@ pub(super) fn elements(page: Page) -> Vec<Element> {
 /// needs no protection, because `split` fills single pages as tightly as the order of the keys allows.
 pub(super) fn keep_together(leaf: &mut [Element], size: usize) {
     if page_bytes(leaf) > size {
-        leaf.iter_mut().skip(1).for_each(|element| element.is_attached = true);
+        for element in leaf.iter_mut().skip(1) {
+            element.is_attached = true;
+        }
     }
 }
 
@@ -111,10 +114,13 @@ pub(super) enum Fill {
 /// pages. A branch gets at least two children, however long their keys are, unless there is only one.
 pub(super) fn split(elements: Vec<Element>, size: usize, is_leaf: bool, fill: Fill) -> Vec<Vec<Element>> {
     let least = if is_leaf { 1 } else { 2 };
-    let (mut pieces, mut piece, mut used_bytes) = (Vec::new(), Vec::new(), HEADER_BYTES);
+    let mut pieces = Vec::new();
+    let mut piece = Vec::new();
+    let mut used_bytes = HEADER_BYTES;
     let mut elements = elements.into_iter();
     while let Some(group) = elements.as_slice().chunk_by(|_, next| next.is_attached).next() {
-        let (count, bytes) = (group.len(), page_bytes(group) - HEADER_BYTES);
+        let count = group.len();
+        let bytes = page_bytes(group) - HEADER_BYTES;
         let pages = (used_bytes + bytes).div_ceil(size);
         // A group of attached elements joins the current node if that takes fewer pages than starting a new
         // one. This may lengthen a run: otherwise records slightly longer than a page would waste half of
@@ -160,7 +166,8 @@ pub(super) fn encode(id: u64, elements: &[Element], is_leaf: bool, overflow: u32
     let mut distance = elements.len() * ELEMENT_BYTES;
     for element in elements {
         // A run is far shorter than 4 GiB: larger values are refused.
-        let (at, key_bytes) = (distance as u32, element.key.len() as u32);
+        let at = distance as u32;
+        let key_bytes = element.key.len() as u32;
         match &element.content {
             Content::Child(page) => {
                 out.extend_from_slice(&at.to_le_bytes());

@@ -251,7 +251,8 @@ impl Store {
         if oxetcd_limits::wants_costly_checks() {
             self.audit_pages()?;
         }
-        let (reader, page_bytes) = (Reader::at(&self.file.locked, self.meta), self.meta.page_bytes);
+        let reader = Reader::at(&self.file.locked, self.meta);
+        let page_bytes = self.meta.page_bytes;
         let mut change = Change::new(&self.file.locked, reader.bounds(), &mut self.free, edits.splits_all);
         // Step 1: build the new pages in memory, and write them. No tree points to them yet.
         let written = change_buckets(&reader, &mut change, edits).and_then(|changed| {
@@ -283,7 +284,9 @@ impl Store {
         self.sync()?;
         let meta = Meta { root, free_list: None, high_water, transaction, ..self.meta };
         // Update the accounting first, because the meta page stores the number of unused pages.
-        unused.into_iter().for_each(|(first, length)| self.free.add(first, length));
+        for (first, length) in unused {
+            self.free.add(first, length);
+        }
         self.replaced.record(transaction, freed, pages.into_keys());
         // Step 3.
         self.write_meta(meta).inspect_err(|_| self.is_failed = true)?;
@@ -358,7 +361,8 @@ fn change_buckets(
     change: &mut Change<'_, LockedFile>,
     edits: &Edits,
 ) -> Result<(u64, Option<usize>)> {
-    let (mut buckets, mut separated) = (Vec::new(), None);
+    let mut buckets = Vec::new();
+    let mut separated = None;
     for (name, edits, separable) in edits.buckets() {
         let root = reader.find_bucket(name.as_bytes())?;
         // A bucket that does not exist yet starts as an empty leaf.
@@ -380,7 +384,8 @@ fn change_buckets(
 /// Finds the pages of all trees, level by level. Each level is read in the order of the file, with
 /// read-ahead. Of a leaf only the header is read, which gives its length.
 pub(super) fn used_pages(reader: &Reader<&LockedFile>) -> Result<PageSet> {
-    let (source, bounds) = (reader.source(), reader.bounds());
+    let source = reader.source();
+    let bounds = reader.bounds();
     let mut level = vec![reader.meta().root];
     reader.each_bucket(|name, root| {
         if Table::ALL.iter().all(|table| table.name().as_bytes() != name) {

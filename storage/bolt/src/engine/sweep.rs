@@ -179,7 +179,8 @@ impl<'a> Sweep<'a> {
         &self,
         mut visit: impl FnMut(&Page) -> ControlFlow<B>,
     ) -> Result<ControlFlow<B>> {
-        let (source, bounds) = (self.reader.source(), self.reader.bounds());
+        let source = self.reader.source();
+        let bounds = self.reader.bounds();
         let mut prefetch = Prefetch::new(bounds.page_bytes);
         let mut unannounced = 0;
         for (at, &id) in self.others.iter().enumerate() {

@@ -120,7 +120,8 @@ impl View {
 
     /// Looks `keys` up in a table.
     pub(super) fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
-        let (reader, name) = (self.reader(), table.name().as_bytes());
+        let reader = self.reader();
+        let name = table.name().as_bytes();
         let source = Timed::new(&self.of.file.locked);
         let mut cold = ColdReads::new(&source, self.meta.page_bytes);
         let lookup = |root, holds| Lookup::new(&self.of.file, &source, reader.bounds(), root, holds);

@@ -22,7 +22,8 @@ impl Page {
     /// Loads page `id` whole, or as an outline if it is a leaf with long values.
     pub(crate) fn load_for_lookup(source: &impl ReadAt, bounds: Bounds, id: u64) -> Result<Page> {
         let run = Beginning::load(source, bounds, id, Vec::new())?;
-        let (header, count) = (run.header, usize::from(run.header.count));
+        let header = run.header;
+        let count = usize::from(run.header.count);
         if header.kind != LEAF || header.overflow == 0 || header.overflow == 1 && header.count > FEW_RECORDS {
             return run.complete(source);
         }
@@ -33,10 +34,12 @@ impl Page {
         }
         let mut data = Vec::with_capacity(element(count) + key_bytes as usize + count * POSITION_BYTES);
         data.extend_from_slice(&run.data[..element(count)]);
-        let (mut window_at, mut window) = (0, Vec::new());
+        let mut window_at = 0;
+        let mut window = Vec::new();
         for at in 0..count {
             let Spans { begin, key_bytes, value_bytes } = spans(&run.data, true, at);
-            let (begin, end) = (begin as usize, (begin + key_bytes) as usize);
+            let end = (begin + key_bytes) as usize;
+            let begin = begin as usize;
             if end > run.data.len() && (begin < window_at || end > window_at + window.len()) {
                 let ahead = if value_bytes < SHORT_VALUE_BYTES { WINDOW_BYTES } else { 0 };
                 window.resize((end + ahead).min(run.used_bytes) - begin, 0);
@@ -71,7 +74,8 @@ impl Page {
         if !self.is_outline {
             return Ok(held);
         }
-        let (position, len) = (u64::from(u32_at(held, 0)), u32_at(held, 4) as usize);
+        let position = u64::from(u32_at(held, 0));
+        let len = u32_at(held, 4) as usize;
         if buffer.len() < len {
             *buffer = vec![0; len];
         }

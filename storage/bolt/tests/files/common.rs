@@ -35,7 +35,9 @@ pub(crate) fn leaf(id: u64, overflow: u32, entries: &[Entry<'_>]) -> Vec<u8> {
         }
         place += key.len() + value.len();
     }
-    entries.iter().for_each(|(_, key, value)| out.extend([*key, *value].concat()));
+    for (_, key, value) in entries {
+        out.extend([*key, *value].concat());
+    }
     out
 }
 
@@ -49,14 +51,18 @@ pub(crate) fn branch(id: u64, children: &[(&[u8], u64)]) -> Vec<u8> {
         out.extend(child.to_le_bytes());
         place += key.len();
     }
-    children.iter().for_each(|(key, _)| out.extend(*key));
+    for (key, _) in children {
+        out.extend(*key);
+    }
     out
 }
 
 /// A list of free pages; `count` may lie.
 pub(crate) fn free_list(id: u64, count: u16, ids: &[u64]) -> Vec<u8> {
     let mut out = header(id, FREE_LIST, usize::from(count), 0);
-    ids.iter().for_each(|id| out.extend(id.to_le_bytes()));
+    for id in ids {
+        out.extend(id.to_le_bytes());
+    }
     out
 }
 
@@ -109,13 +115,17 @@ pub(crate) fn written(buckets: &Buckets) -> Vec<u8> {
     let mut plan = Plan::new();
     for (name, records) in buckets {
         plan.bucket(name).unwrap();
-        records.iter().for_each(|(key, value)| plan.put(key, value).unwrap());
+        for (key, value) in records {
+            plan.put(key, value).unwrap();
+        }
     }
     let layout = plan.finish().unwrap();
     let mut writer = Writer::new(Vec::new(), layout).unwrap();
     for (name, records) in buckets {
         writer.bucket(name).unwrap();
-        records.iter().for_each(|(key, value)| writer.put(key, value).unwrap());
+        for (key, value) in records {
+            writer.put(key, value).unwrap();
+        }
     }
     let file = writer.finish().unwrap();
     assert_eq!(file.len() as u64, layout.bytes());

@@ -91,7 +91,8 @@ fn apply(file: &mut Vec<u8>, spoil: &Spoil) {
             file[place..place + 8].copy_from_slice(&(data_page(child) as u64).to_le_bytes());
         }
         Spoil::Copy(from, to) => {
-            let (from, to) = (data_page(from) * PAGE, data_page(to) * PAGE);
+            let from = data_page(from) * PAGE;
+            let to = data_page(to) * PAGE;
             file.copy_within(from..from + PAGE, to);
             file[to..to + 8].copy_from_slice(&((to / PAGE) as u64).to_le_bytes());
         }
@@ -105,7 +106,9 @@ proptest! {
     #[test]
     fn corrupt_files_never_panic_or_hang(model in buckets(), spoils in prop::collection::vec(spoil(), 1..6)) {
         let mut file = written(&model);
-        spoils.iter().for_each(|spoil| apply(&mut file, spoil));
+        for spoil in &spoils {
+apply(&mut file, spoil);
+}
         if let Err(error) = read_all(file) {
             prop_assert!(error.is_damage(), "{error}");
         }
@@ -117,7 +120,9 @@ proptest! {
     ) {
         // Small numbers, to get beyond the first checks.
         let mut page = leaf(2, 0, &[(true, b"b", &bucket(3, b""))]);
-        page[10..].iter_mut().zip(&head).for_each(|(byte, noise)| *byte = byte.wrapping_add(*noise));
+        for (byte, noise) in page[10..].iter_mut().zip(&head) {
+*byte = byte.wrapping_add(*noise);
+}
         let _ = read_all(file_with([page, noise]));
     }
 

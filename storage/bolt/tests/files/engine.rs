@@ -27,8 +27,10 @@ fn empty_file(size: usize) -> Vec<u8> {
 /// Checks the tree below page `id` and its buckets. Returns its depth and its first key.
 fn check_tree(file: &[u8], size: usize, id: usize) -> (usize, &[u8]) {
     let page = &file[id * size..];
-    let (is_leaf, count) = (page[8] == 2, number(page, 10, 2));
-    let (mut depth, mut first) = (None, None);
+    let is_leaf = page[8] == 2;
+    let count = number(page, 10, 2);
+    let mut depth = None;
+    let mut first = None;
     for element in (1..=count).map(|at| &page[16 * at..]) {
         let skip = if is_leaf { 4 } else { 0 };
         let (key, value) = element[number(element, skip, 4)..].split_at(number(element, skip + 4, 4));
@@ -83,7 +85,8 @@ proptest! {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("db");
         fs::write(&path, empty_file(size)).unwrap();
-        let (engine, mut model) = (Bolt::open(&path).unwrap(), Model::new());
+        let engine = Bolt::open(&path).unwrap();
+let mut model = Model::new();
         let key = |number: u16| [&number.to_be_bytes()[..], &vec![1; key_bytes - 2]].concat();
         let keys: Vec<_> = (0..400).map(|number| key(number * 7 % 400)).collect();
         let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
@@ -151,7 +154,8 @@ fn bbolt_free_list_and_buckets_are_preserved() {
 #[test]
 fn an_adopted_file_is_not_replaced_by_the_old_engines_defragmentation() {
     let dir = tempfile::tempdir().unwrap();
-    let (path, received) = (dir.path().join("db"), dir.path().join("received"));
+    let path = dir.path().join("db");
+    let received = dir.path().join("received");
     let old = Bolt::open(&path).unwrap();
     put(&old, Table::Key, "old", 1);
     put(&Bolt::open(&received).unwrap(), Table::Key, "new", 1);
@@ -194,7 +198,8 @@ fn change(engine: &Bolt, count: u32, step: usize, value: Option<&[u8]>) -> Batch
 fn long_readers_pin_only_the_pages_of_their_own_trees() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Bolt::open(dir.path().join("db")).unwrap();
-    let (mut model, mut readers) = (Model::new(), Vec::new());
+    let mut model = Model::new();
+    let mut readers = Vec::new();
     model.apply(&change(&engine, 500, 1, Some(&[0; 400])));
     let tree_bytes = engine.size().unwrap().in_use_bytes;
     readers.push((engine.checkpoint().unwrap(), model.clone()));

@@ -126,7 +126,9 @@ fn file_locked_by_writer_reports_in_use() {
     let mut writer = SeekWriter::new(std::fs::File::create_new(&path).unwrap()).unwrap();
     for (name, records) in &model {
         writer.bucket(name).unwrap();
-        records.iter().for_each(|(key, value)| writer.put(key, value).unwrap());
+        for (key, value) in records {
+            writer.put(key, value).unwrap();
+        }
     }
     let (mut file, layout) = writer.finish().unwrap();
     // A checksum behind the pages is not part of the content.
@@ -137,7 +139,8 @@ fn file_locked_by_writer_reports_in_use() {
     let locked = Flock::lock(std::fs::File::open(&path).unwrap(), FlockArg::LockExclusiveNonblock).unwrap();
     assert!(matches!(Reader::open(&path), Err(Error::InUse)));
     drop(locked);
-    let (one, other) = (Reader::open(&path).unwrap(), Reader::open(&path).unwrap());
+    let one = Reader::open(&path).unwrap();
+    let other = Reader::open(&path).unwrap();
     assert_eq!(content(&one), model);
     assert_eq!(content(&other), model);
     assert_eq!(one.bytes(), layout.bytes());

@@ -86,7 +86,8 @@ fn a_torn_commit_leaves_the_older_state() {
 #[test]
 fn small_file_matches_golden_bytes() {
     // The second bucket is one byte too long to be inline, the third just fits.
-    let (long, short) = (vec![7; 992], vec![7; 991]);
+    let long = vec![7; 992];
+    let short = vec![7; 991];
     let names: [&[u8]; 4] = [b"zero", b"long", b"short", b"a"];
     let records: [&[(&[u8], &[u8])]; 4] =
         [&[], &[(b"k", &long)], &[(b"k", &short)], &[(b"x", b""), (b"xy", b"1")]];
@@ -123,7 +124,9 @@ fn branch_page_matches_golden_bytes() {
     let keys: Vec<[u8; 17]> = (0..7).map(|n| [n; 17]).collect();
     let mut writer = SeekWriter::new(Cursor::new(Vec::new())).unwrap();
     writer.bucket(b"key").unwrap();
-    keys.iter().for_each(|key| writer.put(key, &value).unwrap());
+    for key in &keys {
+        writer.put(key, &value).unwrap();
+    }
     let (found, layout) = writer.finish().unwrap();
 
     let leaves = keys.iter().zip(2..).map(|(key, id)| leaf(id, 0, &[(false, key, &value)]));

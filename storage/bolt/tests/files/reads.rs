@@ -22,11 +22,12 @@ fn a_lookup_reads_its_own_value_and_not_its_neighbours() {
         return oxetcd_testkit::skip("the kernel counts no I/O");
     }
     let dir = tempfile::tempdir().unwrap();
-    let (engine, mut batch) = (Bolt::open(dir.path().join("db")).unwrap(), Batch::new());
+    let engine = Bolt::open(dir.path().join("db")).unwrap();
+    let mut batch = Batch::new();
     let bytes = |number: u32| [1_000_000, 5, 0, 700, 5, 9000, 5000, 9000, 30][number as usize % 9];
-    (0..90_u32).for_each(|number| {
+    for number in 0..90_u32 {
         _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), value(number, bytes(number)))
-    });
+    }
     engine.commit(&batch, Durability::Buffered).unwrap();
     for _ in 0..2 {
         for number in 0..90_u32 {
@@ -66,7 +67,9 @@ impl ReadAt for Counted {
 fn scan(bad: u64) -> (u32, usize) {
     let mut writer = SeekWriter::new(io::Cursor::new(Vec::new())).unwrap();
     writer.bucket(b"key").unwrap();
-    (0..20_000_u32).for_each(|number| writer.put(&number.to_be_bytes(), &value(number, 388)).unwrap());
+    for number in 0..20_000_u32 {
+        writer.put(&number.to_be_bytes(), &value(number, 388)).unwrap();
+    }
     let source = Counted { file: writer.finish().unwrap().0.into_inner(), reads: Cell::new(0), bad };
     let mut visited = 0;
     let outcome = Reader::new(&source).unwrap().scan(b"key", b"", |_, found| {
@@ -117,13 +120,16 @@ fn scan_prefetches_scattered_leaves_and_lookup_does_not() {
     let engine = Bolt::open(dir.path().join("db")).unwrap();
     let write = |numbers: &mut dyn Iterator<Item = u32>| {
         let mut batch = Batch::new();
-        numbers
-            .for_each(|number| _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), value(number, 388)));
+        for number in numbers {
+            _ = batch.put(Table::Key, number.to_be_bytes().to_vec(), value(number, 388));
+        }
         engine.commit(&batch, Durability::Synced).unwrap();
     };
     write(&mut (0..RECORDS));
     // Each commit moves every twentieth of the 1,000 leaves.
-    (0..20).for_each(|round| write(&mut (round * 7 % 20 * 10..RECORDS).step_by(200)));
+    for round in 0..20 {
+        write(&mut (round * 7 % 20 * 10..RECORDS).step_by(200));
+    }
     let file = std::fs::read(dir.path().join("db")).unwrap();
     let source = Cold { file, cached_pages: Default::default(), waits: Cell::new(0) };
     let reader = Reader::new(&source).unwrap();
@@ -144,16 +150,21 @@ fn a_lookup_of_cold_keys_fetches_the_next_ones_and_no_more_than_a_window() {
     use oxetcd_storage::fs::drop_page_cache;
     const RECORDS: u32 = 2000;
     let dir = tempfile::tempdir().unwrap();
-    let (engine, mut batch) = (Bolt::open(dir.path().join("db")).unwrap(), Batch::new());
+    let engine = Bolt::open(dir.path().join("db")).unwrap();
+    let mut batch = Batch::new();
     let bytes = |number: u32| 10_000 + number as usize * 7919 % 10_000;
-    (0..RECORDS).for_each(|n| _ = batch.put(Table::Key, n.to_be_bytes().to_vec(), value(n, bytes(n))));
+    for n in 0..RECORDS {
+        _ = batch.put(Table::Key, n.to_be_bytes().to_vec(), value(n, bytes(n)));
+    }
     engine.commit(&batch, Durability::Synced).unwrap();
     // Far enough apart that the kernel's own read-ahead cannot help, and backwards.
     let numbers: Vec<u32> = (0..RECORDS).rev().step_by(10).collect();
     let keys: Vec<_> = numbers.iter().map(|number| number.to_be_bytes()).collect();
     let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
     let file = std::fs::File::open(dir.path().join("db")).unwrap();
-    keys.iter().for_each(|key| _ = engine.get(Table::Key, key).unwrap());
+    for key in &keys {
+        _ = engine.get(Table::Key, key).unwrap();
+    }
     drop_page_cache(&file, 0, 0).unwrap();
     let before = disk_bytes_read();
     engine.get(Table::Key, keys[150]).unwrap();

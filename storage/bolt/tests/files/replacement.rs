@@ -55,8 +55,9 @@ fn a_reader_keeps_every_byte_of_the_old_file() {
     for replace in REPLACEMENTS {
         let (_dir, path) = new_path();
         let engine = open_with(&path, "old");
-        let (before, mut reader, mut after) =
-            (fs::read(&path).unwrap(), File::open(&path).unwrap(), Vec::new());
+        let before = fs::read(&path).unwrap();
+        let mut reader = File::open(&path).unwrap();
+        let mut after = Vec::new();
         drop(replace(engine, &path));
         reader.read_to_end(&mut after).unwrap();
         assert!(after == before);
@@ -110,7 +111,8 @@ fn a_removed_or_replaced_file_is_written_again() {
 fn a_file_that_was_moved_aside_is_written_again_and_kept() {
     for is_replaced in [false, true] {
         let (_dir, path) = new_path();
-        let (engine, aside) = (open_with(&path, "first"), path.with_extension("bak"));
+        let engine = open_with(&path, "first");
+        let aside = path.with_extension("bak");
         fs::rename(&path, &aside).unwrap();
         if is_replaced {
             fs::copy(&aside, &path).unwrap();
@@ -145,7 +147,8 @@ fn a_symbolic_link_an_owner_and_a_mode_survive() {
     }
     let places = [tempfile::tempdir(), other_file_system];
     for place in places.into_iter().flatten() {
-        let ((_dir, path), target) = (new_path(), place.path().join("data"));
+        let (_dir, path) = new_path();
+        let target = place.path().join("data");
         symlink(&target, &path).unwrap();
         let mut engine = open_with(&path, "old");
         fs::set_permissions(&target, Permissions::from_mode(0o640)).unwrap();
@@ -169,7 +172,8 @@ fn a_symbolic_link_an_owner_and_a_mode_survive() {
 fn a_new_database_spares_the_copy_of_a_lost_one() {
     let (dir, path) = new_path();
     drop(open_with(&path, "old"));
-    let (bytes, inode) = (fs::read(&path).unwrap(), path.metadata().unwrap().ino());
+    let bytes = fs::read(&path).unwrap();
+    let inode = path.metadata().unwrap().ino();
     let copy = dir.path().join(format!("tmp-db.{inode}"));
     fs::write(&copy, &bytes).unwrap();
     let kept = dir.path().join(format!("db.kept.{}", copy.metadata().unwrap().ino()));

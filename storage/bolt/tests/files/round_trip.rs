@@ -49,7 +49,9 @@ proptest! {
         let mut writer = SeekWriter::new(Cursor::new(vec![9; 100])).unwrap();
         for (name, records) in model.iter().rev() {
             writer.bucket(name).unwrap();
-            records.iter().for_each(|(key, value)| writer.put(key, value).unwrap());
+            for (key, value) in records {
+writer.put(key, value).unwrap();
+}
         }
         let (reversed, layout) = writer.finish().unwrap();
         prop_assert_eq!(reversed.position(), layout.bytes());

@@ -61,7 +61,9 @@ fn a_copy_holds_its_commit_and_nothing_deleted() {
     engine.set_token(Some(7)).unwrap();
     let original = fs::read(&path).unwrap();
     let view = engine.checkpoint().unwrap();
-    (0..3).for_each(|_| write(&engine, 900..950, Some(SECRET)));
+    for _ in 0..3 {
+        write(&engine, 900..950, Some(SECRET));
+    }
     let copied = copy(&*view).unwrap();
     let has_secret = |file: &[u8]| file.windows(SECRET.len()).any(|bytes| bytes == SECRET);
     assert!(has_secret(&original) && !has_secret(&copied));
@@ -133,7 +135,9 @@ fn a_resumed_engine_commits_before_it_knows_its_free_pages() {
     let size = Bolt::open(&path).unwrap().size().unwrap();
     let engine = Bolt::resume(&path).unwrap();
     assert_eq!((engine.token(), engine.size().unwrap()), (Some(7), size));
-    (0..3).for_each(|_| write(&engine, 2950..3050, Some(b"new")));
+    for _ in 0..3 {
+        write(&engine, 2950..3050, Some(b"new"));
+    }
     let grown_bytes = engine.size().unwrap().total_bytes;
     assert!(grown_bytes > size.total_bytes);
 
@@ -245,7 +249,8 @@ fn a_commit_refuses_a_tree_that_leads_to_a_free_page() {
     // The current branch gets the children of the replaced one, whose first leaf is intact but free.
     let mut bytes = fs::read(&path).unwrap();
     let mut branches = bytes.chunks_mut(4096).filter(|page| page[8..10] == [1, 0]);
-    let (one, other) = (branches.next().unwrap(), branches.next().unwrap());
+    let one = branches.next().unwrap();
+    let other = branches.next().unwrap();
     one[8..].swap_with_slice(&mut other[8..]);
     fs::write(&path, &bytes).unwrap();
 

@@ -45,7 +45,8 @@ pub(super) fn only_a_silent_reader_expires(store: &dyn RecordStore) {
 pub(super) fn hold_back_deletions(store: &dyn RecordStore) {
     let records = [record(2, 0, 1), record(3, 0, 2), record(3, 1, 4), record(4, 0, 8), record(4, 1, 16)];
     assert!(store.insert(term(1), &records).expect("inserted"));
-    let (older, newer) = ([Revision::new(2, 0)], [Revision::new(3, 1), Revision::new(4, 0)]);
+    let older = [Revision::new(2, 0)];
+    let newer = [Revision::new(3, 1), Revision::new(4, 0)];
     let delete = |compaction, revisions: &[Revision]| {
         store.delete_records(term(1), compaction, revisions).expect("called")
     };

@@ -119,8 +119,8 @@ pub(super) fn an_old_term_changes_nothing(store: &dyn RecordStore) {
 }
 
 pub(super) fn a_restore_excludes_all_others(store: &dyn RecordStore) {
-    let (first, second) =
-        (Fence { term: 0, restore: u64::MAX, index: 0 }, Fence { term: 0, restore: 2, index: 0 });
+    let first = Fence { term: 0, restore: u64::MAX, index: 0 };
+    let second = Fence { term: 0, restore: 2, index: 0 };
     assert!(store.register(1, 1).expect("registered"));
     assert!(!store.begin_restore(first.restore).expect("called"), "a member is running");
     store.unregister(1, 1).expect("unregistered");

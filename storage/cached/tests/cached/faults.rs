@@ -122,7 +122,8 @@ fn a_clean_stop_flushes_and_unregisters() {
 #[test]
 fn a_second_process_replaces_the_first() {
     let database = MemoryStore::default();
-    let (first, second) = (Member::start(&database, 1), Member::start(&database, 1));
+    let first = Member::start(&database, 1);
+    let second = Member::start(&database, 1);
     eventually("a fatal error", || matches!(first.fatal.lock()[..], [Error::Replaced]));
     drop(first);
     second.await_heartbeats(2);
@@ -157,8 +158,11 @@ fn outage_expires_no_member() {
     let database = MemoryStore::default();
     // The other member reports after every fourth heartbeat of the leader, whatever the scheduler does.
     let store = database.connect();
-    let (is_away, beats) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-    let (tables, away, counted) = (database.connect(), is_away.clone(), beats.clone());
+    let is_away = Arc::new(AtomicBool::new(false));
+    let beats = Arc::new(AtomicUsize::new(0));
+    let tables = database.connect();
+    let away = is_away.clone();
+    let counted = beats.clone();
     database.with_tables(|tables| {
         tables.readers.insert(2, oxetcd_storage_cached::Reader { id: 2, ..Default::default() })
     });
@@ -190,7 +194,8 @@ fn listing_that_races_with_deletion_shows_no_compacted_record() {
     let database = MemoryStore::default();
     let leader = with_pending_deletions(&database);
     let expected = digest(&*leader.checkpoint());
-    let (tables, may_delete) = (database.connect(), AtomicBool::new(false));
+    let tables = database.connect();
+    let may_delete = AtomicBool::new(false);
     // The session is checked after the first page was listed.
     leader.store.set_faults(move |call| {
         if call == "session" && !may_delete.swap(true, SeqCst) {
@@ -253,8 +258,10 @@ fn a_failing_deletion_does_not_stop_flushes() {
 fn record_deletion_waits_for_starting_member() {
     let database = MemoryStore::default();
     let leader = with_pending_deletions(&database);
-    let (store, lists) = (database.connect(), AtomicUsize::new(0));
-    let ((paused, has_paused), (resume, resumed)) = (mpsc::channel(), mpsc::channel::<()>());
+    let store = database.connect();
+    let lists = AtomicUsize::new(0);
+    let (paused, has_paused) = mpsc::channel();
+    let (resume, resumed) = mpsc::channel::<()>();
     let resumed = parking_lot::Mutex::new(resumed);
     store.set_faults(move |call| {
         // The audit lists first.
@@ -351,7 +358,9 @@ fn a_start_waits_for_a_commit_that_a_shard_has_yet_to_recover() {
         tables.recovery_time = Duration::from_secs(600);
         record
     });
-    let (store, shard, loads) = (database.connect(), database.connect(), AtomicUsize::new(0));
+    let store = database.connect();
+    let shard = database.connect();
+    let loads = AtomicUsize::new(0);
     store.set_faults(move |call| {
         // The first load is the start's own, and the second finds the record still missing.
         if call == "load" && loads.fetch_add(1, SeqCst) == 2 {

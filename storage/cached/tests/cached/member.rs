@@ -98,7 +98,8 @@ impl Member {
         reader: u64,
         configure: impl FnOnce(&mut Options),
     ) -> Self {
-        let (mut options, fatal) = (Options::new(reader), Arc::new(Mutex::new(Vec::new())));
+        let mut options = Options::new(reader);
+        let fatal = Arc::new(Mutex::new(Vec::new()));
         let reported = fatal.clone();
         options.on_fatal = Box::new(move |error| reported.lock().push(error));
         (options.cache_bytes, options.interval) = (CACHE_BYTES, Duration::from_millis(1));

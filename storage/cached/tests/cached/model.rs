@@ -39,7 +39,8 @@ fn random_put(rng: &mut Rng) -> PutRequest {
 
 fn random_entry(rng: &mut Rng, revision: i64) -> Bytes {
     let first = rng.usize(..KEYS);
-    let (start, end) = (Bytes::from(key(first)), Bytes::from(key(first + rng.usize(1..6))));
+    let start = Bytes::from(key(first));
+    let end = Bytes::from(key(first + rng.usize(1..6)));
     let delete = DeleteRangeRequest { key: start.clone(), range_end: end.clone(), prev_kv: rng.bool() };
     match rng.u8(..20) {
         0 => compaction(revision - rng.i64(0..15)),
@@ -74,14 +75,16 @@ fn all_keys(replica: &Replica, revision: i64) -> oxetcd_mvcc::RangeResult {
 
 /// A hash of what clients can read, which does not depend on how far compactions have run.
 fn observe(replica: &Replica) -> u64 {
-    let (store, mut hasher) = (replica.machine.store(), DefaultHasher::new());
+    let store = replica.machine.store();
+    let mut hasher = DefaultHasher::new();
     let oldest = store.compacted().max(1);
     for revision in [oldest, store.revision()] {
         all_keys(replica, revision).kvs.into_chunks().concat().hash(&mut hasher);
     }
     retrying(|| {
         store.hash_kv(0).expect("hashed").0.hash.hash(&mut hasher);
-        let (limit, mut from) = (HistoryLimit { revisions: 20, bytes: usize::MAX }, oldest + 1);
+        let limit = HistoryLimit { revisions: 20, bytes: usize::MAX };
+        let mut from = oldest + 1;
         while from <= store.revision() {
             let (batches, next) = store.events(&KeyRange::From("a".into()), from, limit).expect("history");
             for event in batches.iter().flat_map(|batch| &batch.events) {
@@ -91,7 +94,9 @@ fn observe(replica: &Replica) -> u64 {
         }
     });
     let leases = replica.machine.leases().lock();
-    (0..KEYS).for_each(|number| leases.lease_of(key(number).as_bytes()).hash(&mut hasher));
+    for number in 0..KEYS {
+        leases.lease_of(key(number).as_bytes()).hash(&mut hasher);
+    }
     hasher.finish()
 }
 
@@ -107,7 +112,8 @@ struct Reference {
 
 impl Reference {
     fn new(rng: &mut Rng) -> Self {
-        let (mut replica, mut reference) = (Replica::open(Arc::new(Memory::new())), Reference::default());
+        let mut replica = Replica::open(Arc::new(Memory::new()));
+        let mut reference = Reference::default();
         loop {
             reference.observed.push(observe(&replica));
             reference.digests.push(digest(&*replica.checkpoint()));
@@ -150,7 +156,8 @@ impl Subject {
     }
 
     fn apply(&mut self, reference: &Reference, count: usize) {
-        let (from, member) = (self.member.index as usize, &mut self.member);
+        let from = self.member.index as usize;
+        let member = &mut self.member;
         assert!(member.store.with_tables(|tables| tables.log_deleted) <= member.index, "the log is gone");
         let next = from..ENTRIES.min(from + count);
         assert_eq!(member.apply(&reference.log[next.clone()]), reference.outcomes[next]);
@@ -174,7 +181,8 @@ impl Subject {
 
 fn run(seed: u64) {
     let mut rng = Rng::with_seed(seed);
-    let (reference, database) = (Reference::new(&mut rng), MemoryStore::default());
+    let reference = Reference::new(&mut rng);
+    let database = MemoryStore::default();
     let mut faults = Rng::with_seed(!seed);
     let mut subjects: Vec<Subject> =
         (0..3).map(|reader| Subject::start(&database, reader, faults.fork())).collect();

@@ -16,7 +16,9 @@ fn a_member_that_reports_no_progress_holds_up_a_compaction_only_until_the_timeou
     drop(Member::leader(&database, &puts(0..10)));
     // Members that report at each heartbeat of the leader. The second is still loading its state. The third sends a
     // snapshot while it is cut off from the leader, so it lacks the last entry.
-    let (store, tables, beats) = (database.connect(), database.connect(), Arc::new(AtomicUsize::new(0)));
+    let store = database.connect();
+    let tables = database.connect();
+    let beats = Arc::new(AtomicUsize::new(0));
     for (id, beat, applied) in [(2, 1 << 62, 0), (3, 0, 0), (4, 1 << 62, 20)] {
         let reader = oxetcd_storage_cached::Reader { id, beat, applied, ..Default::default() };
         database.with_tables(|tables| tables.readers.insert(id, reader));

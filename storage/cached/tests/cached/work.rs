@@ -81,7 +81,8 @@ fn a_batch_of_entries_fetches_its_previous_values_at_once() {
     let mut member = cold(&MemoryStore::default());
     let op = |request| vec![RequestOp { request: Some(request) }];
     let update = |number: usize, target: CompareTarget, expected| {
-        let (key, target) = (put(number).key, target as i32);
+        let key = put(number).key;
+        let target = target as i32;
         let compare =
             vec![Compare { key: key.clone(), target, target_union: Some(expected), ..Default::default() }];
         let failure = op(Request::RequestRange(RangeRequest { key, ..Default::default() }));
@@ -112,7 +113,8 @@ fn a_batch_of_events_fetches_its_previous_values_at_once() {
     let mut member = cold(&MemoryStore::default());
     let from = member.machine.store().revision() + 1;
     member.apply(&puts(0..20));
-    let (store, limit) = (member.machine.store(), HistoryLimit { revisions: 100, bytes: usize::MAX });
+    let store = member.machine.store();
+    let limit = HistoryLimit { revisions: 100, bytes: usize::MAX };
     let (batches, _) = store.events(&KeyRange::From("a".into()), from, limit).expect("history");
     let events = || batches.iter().flat_map(|batch| &batch.events);
     store.prefetch_previous(&mut events()).expect("prefetched");
@@ -136,7 +138,8 @@ fn the_history_of_a_narrow_range_is_fetched_at_once() {
 #[test]
 fn compaction_bounds_table_size_under_updates() {
     let database = MemoryStore::default();
-    let (mut leader, mut follower) = (Member::leader(&database, &[]), Member::start(&database, 2));
+    let mut leader = Member::leader(&database, &[]);
+    let mut follower = Member::start(&database, 2);
     for round in 1..=10 {
         let entries = [puts(0..500), vec![compaction(1 + 500 * round)]].concat();
         leader.run(&entries);
@@ -155,7 +158,8 @@ fn compaction_bounds_table_size_under_updates() {
 fn in_use_size_excludes_records_pinned_by_snapshot() {
     let database = MemoryStore::default();
     let mut leader = Member::leader(&database, &puts(0..100));
-    let (in_use_bytes, _snapshot) = (leader.engine.size().expect("a size").in_use_bytes, leader.checkpoint());
+    let in_use_bytes = leader.engine.size().expect("a size").in_use_bytes;
+    let _snapshot = leader.checkpoint();
     for round in 2..=5 {
         leader.run(&[puts(0..100), vec![compaction(1 + 100 * round)]].concat());
     }
@@ -177,7 +181,8 @@ fn a_restored_database_shows_its_snapshot() {
     source.run(&[puts(0..5000), puts(0..100)].concat());
     // The snapshot is taken while this compaction is pending.
     source.apply(&[compaction(5050)]);
-    let (database, checkpoint) = (MemoryStore::default(), source.checkpoint());
+    let database = MemoryStore::default();
+    let checkpoint = source.checkpoint();
     let copy = |restore: &mut Restore<'_>| {
         for table in Table::ALL {
             let mut put = |key: &[u8], value: &[u8]| {

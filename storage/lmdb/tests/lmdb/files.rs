@@ -101,7 +101,9 @@ fn the_limit_refuses_writes_and_lets_deletes_through() {
     assert!(small > written);
     for first in (written / 2..small).step_by(100) {
         let mut batch = Batch::new();
-        (first..first + 100).for_each(|n| _ = batch.delete(Table::Key, key(n)));
+        for n in first..first + 100 {
+            _ = batch.delete(Table::Key, key(n));
+        }
         engine.commit(&batch, Durability::Buffered).unwrap();
     }
     engine.commit(&fill(written / 2..written / 2 + 500, 1000), Durability::Buffered).unwrap();
@@ -116,7 +118,9 @@ fn defragmenting_swaps_the_file_under_a_checkpoint() {
     let before = engine.size().unwrap();
     let checkpoint = engine.checkpoint().unwrap();
     let mut batch = Batch::new();
-    (100..5000).for_each(|n| _ = batch.delete(Table::Key, key(n)));
+    for n in 100..5000 {
+        _ = batch.delete(Table::Key, key(n));
+    }
     engine.commit(&batch, Durability::Synced).unwrap();
     let freed = engine.size().unwrap();
     assert!(freed.in_use_bytes < before.in_use_bytes / 5, "{freed:?} of {before:?}");
@@ -182,7 +186,8 @@ fn random(seed: u64) -> impl FnMut(u64) -> u64 {
 fn deep_trees_are_walked_from_anywhere() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Lmdb::open(dir.path(), Options::default()).unwrap();
-    let (mut random, mut model) = (random(1), BTreeMap::new());
+    let mut random = random(1);
+    let mut model = BTreeMap::new();
     for _ in 0..20 {
         let mut batch = Batch::new();
         for _ in 0..2000 {
@@ -204,8 +209,8 @@ fn deep_trees_are_walked_from_anywhere() {
         if round == 200 {
             engine.defragment().unwrap();
         }
-        let (from, limit) =
-            (key(random(61_000)), if round % 50 == 0 { usize::MAX } else { random(300) as usize + 1 });
+        let from = key(random(61_000));
+        let limit = if round % 50 == 0 { usize::MAX } else { random(300) as usize + 1 };
         let mut found = Vec::new();
         let visit = &mut |key: &[u8], value: &[u8]| {
             found.push((key.to_vec(), value.to_vec()));
@@ -234,7 +239,8 @@ fn damaged_pages_are_errors_when_they_are_read() {
     let path = dir.path().join("data.1.mdb");
     let whole = fs::read(&path).unwrap();
     let tables = whole.windows(15).position(|bytes| bytes == b"members_removed").unwrap();
-    let (mut random, mut refused) = (random(2), 0);
+    let mut random = random(2);
+    let mut refused = 0;
     for round in 0..80 {
         let mut bytes = whole.clone();
         // Some rounds damage the page that lists LMDB's tables and their roots.

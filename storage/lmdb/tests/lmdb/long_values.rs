@@ -13,7 +13,9 @@ fn key(n: u64) -> Vec<u8> {
 
 fn fill(range: std::ops::Range<u64>, value_bytes: usize) -> Batch {
     let mut batch = Batch::new();
-    range.for_each(|n| _ = batch.put(Table::Key, key(n), vec![n as u8; value_bytes]));
+    for n in range {
+        _ = batch.put(Table::Key, key(n), vec![n as u8; value_bytes]);
+    }
     batch
 }
 
@@ -76,7 +78,9 @@ fn long_values_of_every_size_round_trip() {
         }
     }
     let mut batch = Batch::new();
-    model.keys().for_each(|(table, key)| _ = batch.delete(*table, key.clone()));
+    for (table, key) in model.keys() {
+        _ = batch.delete(*table, key.clone());
+    }
     engine.commit(&batch, Durability::Synced).unwrap();
     assert!(engine.size().unwrap().in_use_bytes < MIB / 4, "nothing of them is left");
 }
@@ -87,7 +91,9 @@ fn long_values_reuse_fragmented_space() {
     let engine = Lmdb::open(dir.path(), Options::default()).unwrap();
     engine.commit(&fill(0..8000, 3000), Durability::Synced).unwrap();
     let mut batch = Batch::new();
-    (0..8000).step_by(2).for_each(|n| _ = batch.delete(Table::Key, key(n)));
+    for n in (0..8000).step_by(2) {
+        _ = batch.delete(Table::Key, key(n));
+    }
     engine.commit(&batch, Durability::Synced).unwrap();
     engine.commit(&fill(8000..8001, 10), Durability::Synced).unwrap();
     let before = engine.size().unwrap().total_bytes;
@@ -119,12 +125,16 @@ fn old_files_with_unchunked_values_stay_usable() {
         assert!(engine.get(Table::Key, &key(n)).unwrap().as_deref() == Some(&[n as u8; 5 * PIECE][..]));
     };
     let engine = open();
-    (10..20).for_each(|n| check(&engine, n));
+    for n in 10..20 {
+        check(&engine, n);
+    }
     assert_eq!(count(&engine), 20);
     engine.commit(&fill(15..25, 5 * PIECE), Durability::Synced).unwrap();
     engine.defragment().unwrap();
     drop(engine);
     let engine = open();
-    (10..25).for_each(|n| check(&engine, n));
+    for n in 10..25 {
+        check(&engine, n);
+    }
     assert_eq!(count(&engine), 25);
 }

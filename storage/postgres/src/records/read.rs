@@ -49,7 +49,8 @@ impl Records {
     /// order, a standby could miss records, catch up, and then pass the check.
     async fn read(&self, template: &str, parameters: Parameters<'_>) -> Result<Vec<Row>> {
         let mut connection = self.pool.get().await?;
-        let (query, cluster) = (self.schema.sql(template), self.schema.sql(CLUSTER));
+        let query = self.schema.sql(template);
+        let cluster = self.schema.sql(CLUSTER);
         let known = self.flushed.load(Ordering::Acquire);
         let (cluster, rows) = connection.query_pair((&cluster, &[]), (&query, parameters)).await?;
         self.verify(&cluster, known)?;
@@ -72,7 +73,8 @@ impl Records {
     }
 
     pub(super) async fn read_state(&self, limit: usize) -> Result<Stored> {
-        let (schema, known) = (&self.schema, self.flushed.load(Ordering::Acquire));
+        let schema = &self.schema;
+        let known = self.flushed.load(Ordering::Acquire);
         let mut connection = self.pool.get().await?;
         let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; \
                      SET LOCAL idle_in_transaction_session_timeout = '1min'";
@@ -83,7 +85,8 @@ impl Records {
             "DECLARE state NO SCROLL CURSOR FOR SELECT bucket, key, value, {ROW_HASH} FROM {{s}}.state r"
         );
         connection.execute(&schema.sql(&declare), SILENCE_TIMEOUT).await?;
-        let (fetch, mut state) = (format!("FETCH {limit} FROM state"), Vec::new());
+        let fetch = format!("FETCH {limit} FROM state");
+        let mut state = Vec::new();
         loop {
             let page = connection.query(&fetch, &[]).await?;
             let is_last = page.len() < limit;

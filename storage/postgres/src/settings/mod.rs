@@ -159,7 +159,9 @@ fn default_socket_dir() -> &'static str {
 
 fn hosts(parameters: &Parameters) -> Result<Vec<Host>, SettingsError> {
     let list = |name| parameters.get(name).map_or(Vec::new(), |list| list.split(',').collect::<Vec<&str>>());
-    let (names, addresses, ports) = (list("host"), list("hostaddr"), list("port"));
+    let names = list("host");
+    let addresses = list("hostaddr");
+    let ports = list("port");
     let count = names.len().max(addresses.len()).max(1);
     let bad_port = || SettingsError::Invalid {
         name: "port",

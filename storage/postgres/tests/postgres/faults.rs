@@ -35,7 +35,8 @@ async fn calls_resume_after_a_crash_and_name_a_full_disk() {
     let Some(postgres) = Postgres::start() else { return };
     let url = postgres.url();
     let database = open(&url).await;
-    let (log, records) = (database.log(), database.records());
+    let log = database.log();
+    let records = database.records();
     lead(&*log).await;
     records.insert(FIRST_TERM, &[record(1, 10)]).unwrap();
     postgres.kill();
@@ -61,7 +62,8 @@ async fn commits_wait_for_the_standby_and_a_cancelled_wait_is_no_success() {
     postgres
         .sql("ALTER ROLE etcd SET synchronous_commit = off; ALTER ROLE etcd SET client_min_messages = error");
     let database = open(&postgres.url()).await;
-    let (log, records) = (database.log(), database.records());
+    let log = database.log();
+    let records = database.records();
     lead(&*log).await;
     postgres.sql("ALTER SYSTEM SET synchronous_standby_names = 'absent'");
     postgres.restart();
@@ -87,7 +89,8 @@ async fn all_connections_leave_a_former_primary() {
     let standby = primary.synchronous_standby();
     assert_fails(Database::open(&settings(&standby.url())).await, Refused, "read-only standby");
     let database = open(&Postgres::url_at(&[standby.port(), primary.port()])).await;
-    let (log, records) = (database.log(), database.records());
+    let log = database.log();
+    let records = database.records();
     lead(&*log).await;
     log.append(batch(1, 1)).await.unwrap().expect("appended");
     records.insert(FIRST_TERM, &[record(1, 1)]).unwrap();
@@ -140,7 +143,8 @@ async fn a_primary_that_still_commits_stays_in_use_until_its_log_is_behind() {
 #[ignore = "full tier"]
 async fn start_skips_frozen_address_and_finds_newest_primary() {
     let Some(old) = Postgres::start() else { return };
-    let (new, frozen) = (old.synchronous_standby(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let new = old.synchronous_standby();
+    let frozen = TcpListener::bind("127.0.0.1:0").unwrap();
     new.promote();
     // Each attempt to connect would take an hour.
     let url = Postgres::url_at(&[frozen.local_addr().unwrap().port(), old.port(), new.port()]);
@@ -155,10 +159,12 @@ async fn stale_server_behind_pooler_returns_errors() {
     let Some(old) = Postgres::start() else { return };
     let (new, Some(pooler)) = (old.synchronous_standby(), Pooler::start(&old)) else { return };
     let database = open(&Postgres::url_at(&[pooler.port()])).await;
-    let (store, revisions) = (database.records(), [record(1, 1).revision]);
+    let store = database.records();
+    let revisions = [record(1, 1).revision];
     new.promote();
     pooler.repoint(&new);
-    let (limit, interval) = (Duration::from_secs(60), Duration::from_millis(10));
+    let limit = Duration::from_secs(60);
+    let interval = Duration::from_millis(10);
     let insert = || store.insert(FIRST_TERM, &[record(1, 1)]).is_ok_and(|is_stored| is_stored);
     assert!(poll::until(limit, interval, insert), "the new server stores nothing");
     assert!(store.flush(FIRST_TERM, &Flush { index: 1, revision: 1, changes: Vec::new() }).unwrap());

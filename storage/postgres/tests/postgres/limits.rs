@@ -74,7 +74,8 @@ async fn calls_share_the_connections_that_the_server_admits() {
     const SESSIONS: &str = "FROM pg_stat_activity WHERE usename = 'etcd'";
     let Some(postgres) = Postgres::start() else { return };
     let database = open(&postgres.url()).await;
-    let (log, records) = (database.log(), database.records());
+    let log = database.log();
+    let records = database.records();
     let read_at_once = || {
         thread::scope(|scope| {
             for _ in 0..6 {
@@ -132,7 +133,8 @@ async fn a_statement_that_timed_out_is_repeated_smaller() {
     // Plans that still need such a scan then look costly, and compiling them takes seconds.
     postgres.sql("ALTER ROLE etcd SET jit = off");
     let database = open(&url).await;
-    let (log, store) = (database.log(), database.records());
+    let log = database.log();
+    let store = database.records();
 
     let records: Vec<_> = (1..=ROWS as i64).map(|main| record(main, 10)).collect();
     let revisions: Vec<_> = records.iter().map(|record| record.revision).collect();

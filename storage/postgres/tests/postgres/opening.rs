@@ -14,7 +14,8 @@ async fn assert_refused(url: &str, severity: Severity, cause: &str) {
 #[ignore = "full tier"]
 async fn members_that_start_at_once_create_one_cluster() {
     let Some(postgres) = Postgres::any() else { return };
-    let (url, other) = (postgres.url(), postgres.url());
+    let url = postgres.url();
+    let other = postgres.url();
     Database::check(&settings(&url)).await.unwrap();
     let exists = format!("SELECT to_regnamespace('{}') IS NOT NULL", Postgres::schema_of(&url));
     assert_eq!(postgres.sql(&exists), "f", "a check writes nothing");

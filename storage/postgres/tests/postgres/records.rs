@@ -25,7 +25,8 @@ async fn the_contract_holds() {
 async fn large_flushes_are_stored_whole_uncompressed_and_sharded_on_citus() {
     let Some(postgres) = Postgres::any() else { return };
     let url = postgres.url();
-    let (store, schema) = (open(&url).await.records(), Postgres::schema_of(&url));
+    let store = open(&url).await.records();
+    let schema = Postgres::schema_of(&url);
     let records: Vec<_> = (1..=300).map(|main| record(main, 10_000)).collect();
     assert!(store.insert(FIRST_TERM, &records).unwrap());
     // More calls than a task's cooperative budget allows.
@@ -57,7 +58,9 @@ async fn large_flushes_are_stored_whole_uncompressed_and_sharded_on_citus() {
 async fn writes_of_entries_missing_from_log_are_refused() {
     let Some(postgres) = Postgres::any() else { return };
     let database = open(&postgres.url()).await;
-    let (store, log, fence) = (database.records(), database.log(), Fence { index: 1, ..FIRST_TERM });
+    let store = database.records();
+    let log = database.log();
+    let fence = Fence { index: 1, ..FIRST_TERM };
     let flush = Flush { index: 1, revision: 2, changes: Vec::new() };
     assert!(!store.insert(fence, &[record(2, 5)]).unwrap() && !store.flush(fence, &flush).unwrap());
     assert_eq!(store.load().unwrap().progress, Default::default());

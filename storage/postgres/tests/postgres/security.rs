@@ -20,7 +20,8 @@ fn write_private(path: &Path, content: impl AsRef<[u8]>) {
 #[ignore = "full tier"]
 async fn the_password_comes_from_the_url_a_variable_or_a_file() {
     let Some(postgres) = Postgres::start() else { return };
-    let (home, port) = (tempfile::tempdir().unwrap(), postgres.port());
+    let home = tempfile::tempdir().unwrap();
+    let port = postgres.port();
     postgres.sql("ALTER ROLE etcd PASSWORD 'ä:/@ %'");
     let url = format!("postgres://etcd@127.0.0.1:{port}/etcd");
     check(&url.replace('@', ":%C3%A4:%2F%40%20%25@")).await.unwrap();
@@ -77,13 +78,14 @@ fn serve_tls(postgres: &Postgres, authority: &Authority, subject: &Subject, rule
 #[ignore = "full tier"]
 async fn each_sslmode_verifies_what_libpq_verifies() {
     let Some(postgres) = Postgres::start() else { return };
-    let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("ours").unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new("ours").unwrap();
     let file = |name: &str, content: String| {
         write_private(&dir.path().join(name), content);
         dir.path().join(name).display().to_string()
     };
-    let (ours, other) =
-        (file("ours.crt", authority.cert()), file("other.crt", Authority::new("x").unwrap().cert()));
+    let ours = file("ours.crt", authority.cert());
+    let other = file("other.crt", Authority::new("x").unwrap().cert());
     let with = async |parameters: &str| check(&format!("{}&{parameters}", postgres.url())).await;
     let subject = |name: &str, hosts: &[&str]| Subject {
         common_name: name.to_owned(),

@@ -70,7 +70,9 @@ fn the_token_outlasts_commits_defragmentations_idle_starts_and_kills() {
     for count in 0..4 {
         let mut batch = Batch::new();
         // Two changes of one key are written as one.
-        (0..count).for_each(|key| _ = batch.put(Table::Key, vec![key], "").delete(Table::Key, vec![0]));
+        for key in 0..count {
+            _ = batch.put(Table::Key, vec![key], "").delete(Table::Key, vec![0]);
+        }
         engine.commit(&batch, Durability::Buffered).unwrap();
         assert_eq!(resume(copy(dir.path()).path()).token(), Some(TOKEN), "after {count} keys");
     }
@@ -138,7 +140,8 @@ fn changes_that_take_no_sequence_number_void_the_token() {
     assert_void(dir.path());
 
     let dir = with_token();
-    let (options, path) = (rocksdb::Options::default(), dir.path().join("new.sst"));
+    let options = rocksdb::Options::default();
+    let path = dir.path().join("new.sst");
     let mut file = SstFileWriter::create(&options);
     file.open(&path).unwrap();
     file.put([KEY, 0], "older than the cache").unwrap();

@@ -122,7 +122,8 @@ impl History for Store {
             0 => i64::MAX,
             step => step as i64,
         };
-        let (mut revisions, mut size_bytes) = (0, 0);
+        let mut revisions = 0;
+        let mut size_bytes = 0;
         for revision in from_rev..=to_rev {
             if revision - from_rev >= step || revisions >= limit.revisions || size_bytes >= limit.size_bytes {
                 return Ok(revision);
@@ -253,7 +254,8 @@ impl Client {
                 let mut bytes = BytesMut::new();
                 frame.encode(&mut bytes);
                 assert_eq!(bytes.len(), frame.encoded_len());
-                let (mut writer, mut pieces) = (frame.into_writer(), BytesMut::new());
+                let mut writer = frame.into_writer();
+                let mut pieces = BytesMut::new();
                 while !writer.is_done() {
                     let shared = writer.write_next(&mut pieces).unwrap_or_default();
                     pieces.extend_from_slice(&shared);

@@ -16,7 +16,8 @@ pub fn run(input: &[u8]) -> bool {
 
 fn parse(input: &[u8]) -> bool {
     let dir = tempfile::tempdir().expect("there is a temporary directory");
-    let (path, file) = (dir.path().join("db"), repaired(input));
+    let path = dir.path().join("db");
+    let file = repaired(input);
     std::fs::write(&path, &file).expect("the directory is writable");
     let Ok(engine) = Bolt::open(&path) else { return false };
     let _ = engine.size();

@@ -12,7 +12,8 @@ pub fn run(input: &[u8]) -> bool {
 }
 
 fn parse(input: &[u8]) -> bool {
-    let (mut flags, mut env) = (Vec::new(), Vec::new());
+    let mut flags = Vec::new();
+    let mut env = Vec::new();
     for line in String::from_utf8_lossy(input).lines() {
         match line.split_once('=').filter(|(name, _)| name.starts_with("ETCD_")) {
             Some((name, value)) => env.push((name.to_owned(), value.to_owned())),

@@ -19,7 +19,8 @@ pub fn run(input: &[u8]) -> bool {
 
 fn parse(input: &[u8]) -> bool {
     let mut parts = input.splitn(2, |byte| *byte == b'\n');
-    let (path, json) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let path = parts.next().unwrap_or_default();
+    let json = parts.next().unwrap_or_default();
     let Ok(request) = Request::post(path).body(in_pieces(json, 61)) else { return false };
     let gateway = Arc::new(Gateway::with_service(|request, _| boxed(service(request)), 1 << 20));
     let Ok(response) = finish(gateway.handle(request, Remote::Unix));

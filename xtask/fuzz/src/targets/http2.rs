@@ -17,7 +17,8 @@ pub fn run(input: &[u8]) -> bool {
     let Some((&read_bytes, frames)) = input.split_first() else { return false };
     let read_bytes = if read_bytes == 0 { usize::MAX } else { usize::from(read_bytes) };
     let output = MEMORY.check(frames, |frames| {
-        let (mut filter, mut output) = (Filter::default(), Vec::new());
+        let mut filter = Filter::default();
+        let mut output = Vec::new();
         for read in [PREFACE, frames].concat().chunks(read_bytes) {
             let mut buffer = Vec::new();
             let unchanged = filter.push(read, &mut buffer);
@@ -60,7 +61,8 @@ fn frame<'a>(rest: &mut &'a [u8]) -> Option<(u8, u8, u32, &'a [u8])> {
 
 /// Decodes frames into the events of each stream.
 fn decode(mut rest: &[u8]) -> Option<BTreeMap<u32, Vec<Event>>> {
-    let (mut streams, mut decoder) = (BTreeMap::<u32, Vec<Event>>::new(), loona_hpack::Decoder::new());
+    let mut streams = BTreeMap::<u32, Vec<Event>>::new();
+    let mut decoder = loona_hpack::Decoder::new();
     decoder.set_max_allowed_table_size(4096);
     while !rest.is_empty() {
         let (kind, mut flags, stream, mut payload) = frame(&mut rest)?;
@@ -70,7 +72,8 @@ fn decode(mut rest: &[u8]) -> Option<BTreeMap<u32, Vec<Event>>> {
             1 => {
                 let padding = if flags & 0x8 == 0 { 0 } else { usize::from(*payload.split_off_first()?) };
                 let range = if flags & 0x20 == 0 { 0 } else { 5 }..payload.len().checked_sub(padding)?;
-                let (ends_stream, mut block) = (flags & 0x1 != 0, payload.get(range)?.to_vec());
+                let ends_stream = flags & 0x1 != 0;
+                let mut block = payload.get(range)?.to_vec();
                 while flags & 0x4 == 0 {
                     let next = frame(&mut rest).filter(|next| (next.0, next.2) == (9, stream))?;
                     block.extend(next.3);

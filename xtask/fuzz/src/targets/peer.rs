@@ -21,7 +21,9 @@ fn decode<D>(
     next: fn(&mut D) -> Result<Option<Message>, oxetcd_peer::CodecError>,
     mut visit: impl FnMut(Message),
 ) -> bool {
-    let (mut whole, mut split, mut accepted) = (new(), new(), false);
+    let mut whole = new();
+    let mut split = new();
+    let mut accepted = false;
     extend(&mut whole, input);
     for byte in input {
         extend(&mut split, &[*byte]);
@@ -37,7 +39,8 @@ fn decode<D>(
 
 fn messages(input: &[u8]) -> bool {
     decode(input, MessageDecoder::default, MessageDecoder::extend, MessageDecoder::next_message, |message| {
-        let (mut frame, mut decoder) = (BytesMut::new(), MessageDecoder::default());
+        let mut frame = BytesMut::new();
+        let mut decoder = MessageDecoder::default();
         encode_message(&message, &mut frame);
         decoder.extend(&frame);
         assert_eq!(decoder.next_message().ok().flatten(), Some(message));
@@ -46,7 +49,8 @@ fn messages(input: &[u8]) -> bool {
 
 fn appends(input: &[u8]) -> bool {
     let new = || MsgAppDecoder::new(1, 2);
-    let (mut encoder, mut decoder) = (MsgAppEncoder::default(), new());
+    let mut encoder = MsgAppEncoder::default();
+    let mut decoder = new();
     decode(input, new, MsgAppDecoder::extend, MsgAppDecoder::next_message, |message| {
         let mut frame = BytesMut::new();
         encoder.encode(&message, &mut frame);

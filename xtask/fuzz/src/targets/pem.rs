@@ -31,7 +31,8 @@ fn parse(input: &[u8]) -> bool {
         Some(0x30) => file(label, pem::encode(&pem::Pem::new(label, input)).as_bytes()),
         _ => file(label, input),
     };
-    let (own, cert) = (file("own", format!("{}{}", OWN.cert, OWN.key).as_bytes()), wrapped("CERTIFICATE"));
+    let own = file("own", format!("{}{}", OWN.cert, OWN.key).as_bytes());
+    let cert = wrapped("CERTIFICATE");
     let _ = cert.as_deref().map(certificate_name);
     // With an explicit CA, the system's CAs are not read.
     let valid = TlsOptions {

@@ -27,7 +27,8 @@ fn repaired(input: &[u8]) -> Vec<u8> {
 }
 
 fn load(bytes: &[u8]) -> bool {
-    let (disk, dir) = (Arc::new(MemDisk::new()), Path::new("/snap"));
+    let disk = Arc::new(MemDisk::new());
+    let dir = Path::new("/snap");
     disk.create_dir(dir).expect("the disk is healthy");
     let file = disk.open(&dir.join("0000000000000001-0000000000000001.snap"), Open::Create);
     file.and_then(|mut file| file.write_at(bytes, 0)).expect("the disk is healthy");

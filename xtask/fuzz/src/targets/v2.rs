@@ -14,7 +14,8 @@ pub fn run(input: &[u8]) -> bool {
 }
 
 fn parse(input: &[u8]) -> bool {
-    let (mut tree, mut accepted) = (Tree::default(), false);
+    let mut tree = Tree::default();
+    let mut accepted = false;
     for line in String::from_utf8_lossy(input).lines() {
         let mut parts = line.splitn(3, ' ');
         let [method, uri, form] = std::array::from_fn(|_| parts.next().unwrap_or_default());

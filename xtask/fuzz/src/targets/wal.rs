@@ -26,7 +26,8 @@ pub fn run(input: &[u8]) -> bool {
 }
 
 fn replay(segments: &[Segment]) -> bool {
-    let (disk, dir) = (Arc::new(MemDisk::new()), Path::new("/wal"));
+    let disk = Arc::new(MemDisk::new());
+    let dir = Path::new("/wal");
     disk.create_dir(dir).expect("the disk is healthy");
     for (sequence, (index, bytes)) in segments.iter().enumerate() {
         let file = disk.open(&dir.join(format!("{sequence:016x}-{index:016x}.wal")), Open::Create);
@@ -47,7 +48,10 @@ fn replay(segments: &[Segment]) -> bool {
 
 /// Recomputes the checksums up to the first malformed record. Each checksum record starts a segment.
 fn repaired(mut input: &[u8]) -> Vec<Segment> {
-    let (mut segments, mut last, mut crc, mut index) = (Vec::new(), Segment::default(), 0, 0u64);
+    let mut segments = Vec::new();
+    let mut last = Segment::default();
+    let mut crc = 0;
+    let mut index = 0u64;
     while let Some((mut record, rest)) = next_record(input) {
         input = rest;
         if record.r#type() == CRC && !last.1.is_empty() {

@@ -38,8 +38,10 @@ impl Mutator {
     }
 
     fn change(&mut self, input: &mut Vec<u8>, other: &[u8]) {
-        let (at, length) = (self.position(input), 1 + self.below(32));
-        let (rest, number) = (&input[at..], *self.pick(&NUMBERS));
+        let at = self.position(input);
+        let length = 1 + self.below(32);
+        let rest = &input[at..];
+        let number = *self.pick(&NUMBERS);
         let piece: Vec<u8> = other[self.position(other)..].iter().copied().take(length).collect();
         let width = 1 << self.below(4);
         let (at, removed, inserted) = match self.below(14) {

@@ -84,7 +84,8 @@ impl<'a> Chart<'a> {
     fn to_svg(&self, layout: &Layout) -> String {
         let bars_px = self.servers.len() * BAR_PITCH_PX;
         let top_of = |row: usize| BARS_TOP_PX + row * (bars_px + ROW_GAP_PX);
-        let (height, title) = (top_of(self.rows.len()), layout.title);
+        let height = top_of(self.rows.len());
+        let title = layout.title;
         let size = format!(r#"width="{WIDTH_PX}" height="{height}""#);
         let mut lines = vec![
             format!(r#"<svg xmlns="http://www.w3.org/2000/svg" {size} viewBox="0 0 {WIDTH_PX} {height}""#),
@@ -96,7 +97,8 @@ impl<'a> Chart<'a> {
         ];
         let largest_of_all = self.rows.iter().map(Row::largest).fold(0.0, f64::max);
         for (index, row) in self.rows.iter().enumerate() {
-            let (x, y) = (BARS_LEFT_PX - 10, top_of(index) + bars_px / 2 + 4);
+            let x = BARS_LEFT_PX - 10;
+            let y = top_of(index) + bars_px / 2 + 4;
             lines.push(format!(r#"<text x="{x}" y="{y}" text-anchor="end">{}</text>"#, escape(row.name)));
             let largest = if layout.has_common_scale { largest_of_all } else { row.largest() };
             for (column, (text, value)) in row.values.iter().enumerate() {
@@ -111,7 +113,8 @@ impl<'a> Chart<'a> {
 /// A bar with the server's name and its value to the right. etcd's is grey.
 fn bar(server: &str, y: usize, width: usize, value: &str) -> String {
     let class = if server.starts_with("etcd") { "other" } else { "ours" };
-    let (x, height) = (BARS_LEFT_PX, BAR_PITCH_PX - 2);
+    let x = BARS_LEFT_PX;
+    let height = BAR_PITCH_PX - 2;
     let bar = format!(r#"<rect class="{class}" x="{x}" y="{y}" width="{width}" height="{height}"/>"#);
     format!(r#"{bar}<text x="{}" y="{}">{}: {value}</text>"#, x + width + 6, y + height - 2, escape(server))
 }

@@ -48,7 +48,8 @@ impl Cgroup {
     /// A script that enters the group and becomes `program`. A member reads its limit when it starts.
     pub(super) fn launcher(&self, program: &Path) -> Result<PathBuf> {
         let quoted = |path: &Path| shlex::try_quote(&path.to_string_lossy()).map(String::from);
-        let (processes, program) = (quoted(&self.path.join("cgroup.procs"))?, quoted(program)?);
+        let processes = quoted(&self.path.join("cgroup.procs"))?;
+        let program = quoted(program)?;
         let path = self.scripts.path().join("etcd");
         fs::write(&path, format!("#!/bin/sh\necho $$ >{processes} && exec {program} \"$@\"\n"))?;
         fs::set_permissions(&path, fs::Permissions::from_mode(0o700))?;

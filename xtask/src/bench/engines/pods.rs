@@ -54,7 +54,9 @@ impl Pods {
         };
         let mut value = recorded.clone();
         for part in value.chunks_mut(recorded.len() * 20 / UNIQUE_BYTES) {
-            part.iter_mut().take(20).for_each(|byte| *byte = random.alphanumeric() as u8);
+            for byte in part.iter_mut().take(20) {
+                *byte = random.alphanumeric() as u8;
+            }
         }
         value
     }

@@ -160,8 +160,8 @@ impl Table {
         self.cells.iter().filter_map(|cells| {
             let mut values = cells.medians();
             let sign = if matches!(cells.figure, Figure::Rate | Figure::GreedyRate) { -1.0 } else { 1.0 };
-            let (own, best) =
-                (values.pop()?, values.into_iter().min_by(|a, b| (sign * a).total_cmp(&(sign * b)))?);
+            let own = values.pop()?;
+            let best = values.into_iter().min_by(|a, b| (sign * a).total_cmp(&(sign * b)))?;
             let text = || {
                 let [own, best] = [own, best].map(|value| cells.figure.format(value));
                 format!("{}. {}: {own} against {best}.", cells.load, cells.figure.label())

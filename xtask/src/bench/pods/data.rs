@@ -21,7 +21,8 @@ static TEMPLATES: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| (0..1024).map(templa
 
 /// New words, mixed with repeats of the earlier text.
 fn template(seed: u64) -> Vec<u8> {
-    let (mut text, mut random) = (Vec::new(), Rng::with_seed(seed));
+    let mut text = Vec::new();
+    let mut random = Rng::with_seed(seed);
     while text.len() < MAX_BYTES {
         if text.len() < 200 || random.u8(..100) < NEW_WORD_PERCENT {
             let length = random.usize(6..18);
@@ -77,7 +78,8 @@ mod tests {
     use super::*;
 
     fn record(pod: usize, version: i64) -> KeyValue {
-        let (key, value) = (key(pod).into(), value(pod, version).into());
+        let key = key(pod).into();
+        let value = value(pod, version).into();
         KeyValue { key, value, version, mod_revision: 9, ..KeyValue::default() }
     }
 

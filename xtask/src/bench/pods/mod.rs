@@ -98,7 +98,8 @@ fn measure(
     table: &mut Table,
     column: usize,
 ) -> Result<()> {
-    let (members, own) = (options.members.get(), &options.pods);
+    let members = options.members.get();
+    let own = &options.pods;
     let mut source = source.clone();
     // First, so that `--server-arg` overrides it.
     source.extra.insert(0, format!("--quota-backend-bytes={:.0}", (4.0 * gigabytes + 8.0) * 1e9));

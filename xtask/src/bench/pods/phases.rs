@@ -83,7 +83,9 @@ impl Run {
 
     /// Runs `phase` under its load, and waits until the watch has caught up.
     pub(super) async fn measure(&mut self, phase: Phase) -> Result<Vec<(Figure, f64)>> {
-        let (began, stop, mut peak_kib) = (Instant::now(), CancellationToken::new(), 0);
+        let began = Instant::now();
+        let stop = CancellationToken::new();
+        let mut peak_kib = 0;
         let is_paced = !matches!(phase, Phase::Fill | Phase::History | Phase::Verify);
         let churn = is_paced.then(|| tokio::spawn(self.traffic.clone().churn(self.per_s, stop.clone())));
         if is_paced {
@@ -158,8 +160,10 @@ impl Run {
 
     /// Runs the operation of `phase`, and returns the waits of the updates that it has sent itself.
     async fn perform(&self, phase: Phase) -> Result<Waits> {
-        let (traffic, members) = (&self.traffic, self.target.members());
-        let (client, pods) = (&traffic.client, traffic.pods());
+        let traffic = &self.traffic;
+        let members = self.target.members();
+        let client = &traffic.client;
+        let pods = traffic.pods();
         match phase {
             Phase::Fill => {
                 let waits = traffic.unpaced(move |number| (number < pods).then_some(number)).await;
@@ -229,7 +233,8 @@ impl Run {
     async fn list(&self, client: &Client, verifies: bool) -> Result<()> {
         let mut request =
             RangeRequest { limit: PODS_PER_PAGE, serializable: verifies, ..RangeRequest::prefix(PREFIX) };
-        let (pods, mut listed) = (self.traffic.pods(), 0);
+        let pods = self.traffic.pods();
+        let mut listed = 0;
         loop {
             let page = client.range(request.clone()).await?;
             if listed == 0 {

@@ -97,7 +97,8 @@ impl Traffic {
     /// Writes the next version of a pod.
     async fn update(&self, number: usize) -> Result<(), Status> {
         let client = self.client.with_deadline((Instant::now() + CALL_TIMEOUT).into());
-        let (key, mut pod) = (data::key(number), self.pods[number].lock().await);
+        let key = data::key(number);
+        let mut pod = self.pods[number].lock().await;
         loop {
             let request = TxnRequest::when([Compare::mod_revision_eq(key.clone(), pod.revision)])
                 .and_then(PutRequest::new(key.clone(), data::value(number, pod.version + 1)))
@@ -141,9 +142,12 @@ impl Traffic {
         self: &Arc<Self>,
         choose: impl Fn(usize) -> Option<usize> + Clone + Send + 'static,
     ) -> Waits {
-        let (next, mut writers) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
+        let next = Arc::new(AtomicUsize::new(0));
+        let mut writers = JoinSet::new();
         for _ in 0..UNPACED_WRITERS {
-            let (traffic, next, choose) = (self.clone(), next.clone(), choose.clone());
+            let traffic = self.clone();
+            let next = next.clone();
+            let choose = choose.clone();
             writers.spawn(async move {
                 let mut waits = Waits::default();
                 while let Some(number) = choose(next.fetch_add(1, Ordering::Relaxed)) {

@@ -36,7 +36,9 @@ pub(super) fn compare(official: &Path, ours: &Path, only: &str) -> Result<()> {
 }
 
 fn report(cases: &[Case], pairs: Vec<Result<(Outcome, Outcome)>>, version: Version) -> Result<()> {
-    let (mut served, mut equal, mut explained) = (0, 0, 0);
+    let mut served = 0;
+    let mut equal = 0;
+    let mut explained = 0;
     let mut failures = Vec::new();
     for (case, pair) in cases.iter().zip(pairs) {
         let (differences, reason) = match &pair {

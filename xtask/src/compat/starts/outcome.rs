@@ -99,7 +99,8 @@ impl Outcome {
     pub(super) fn differences(&self, ours: &Outcome) -> Vec<String> {
         let mut found = Vec::new();
         let mut compare = |what: &str, official: &dyn std::fmt::Debug, ours: &dyn std::fmt::Debug| {
-            let (official, ours) = (format!("{official:?}"), format!("{ours:?}"));
+            let official = format!("{official:?}");
+            let ours = format!("{ours:?}");
             if official != ours {
                 found.push(format!("{what}: official {official}, ours {ours}"));
             }
@@ -180,7 +181,9 @@ mod tests {
     #[test]
     fn wording_waiver_excuses_only_message_text() {
         let refused = |code, log: &str| Outcome::refused(Some(code), log);
-        let (one, two, three) = (refused(2, "a"), refused(2, "b"), refused(1, "a"));
+        let one = refused(2, "a");
+        let two = refused(2, "b");
+        let three = refused(1, "a");
         assert!(one.differs_only_in_message(&two) && !one.differs_only_in_message(&three));
         assert_eq!((one.differences(&two).len(), one.differences(&three).len()), (1, 1));
         let serves = Outcome::serving("", BTreeSet::new(), Vec::new());

@@ -56,7 +56,8 @@ impl Hosts {
 
 /// Starts `program` as `case` says, and stops it when it serves.
 pub(super) fn run(program: &Path, case: &Case, number: usize) -> Result<Outcome> {
-    let (dir, hosts) = (tempfile::tempdir()?, Hosts::of(number));
+    let dir = tempfile::tempdir()?;
+    let hosts = Hosts::of(number);
     // Killed on drop: other tests compare how a server stops.
     let process = Process::spawn(command(program, case, dir.path(), &hosts)?);
     let log = || hosts.hide(&process.log()).replace(&*dir.path().to_string_lossy(), "DIR");

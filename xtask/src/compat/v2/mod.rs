@@ -38,7 +38,8 @@ fn scripts(only: &str) -> Result<Vec<Script>> {
 /// # Errors
 /// When a response differs, or the client's checks fail.
 pub(super) fn run(official: &Path, ours: &Path, only: &str) -> Result<()> {
-    let (mut requests, mut differences) = (0, 0);
+    let mut requests = 0;
+    let mut differences = 0;
     let scripts = scripts(only)?;
     let with_python = "v2/python-etcd".contains(only);
     ensure!(with_python || !scripts.is_empty(), "no script's name contains {only:?}");

@@ -106,7 +106,11 @@ fn normalise_json(value: &mut Value, sorted: bool) {
                 nodes.sort_by_key(|node| node["key"].as_str().unwrap_or_default().to_owned());
             }
         }
-        Value::Array(list) => list.iter_mut().for_each(|value| normalise_json(value, sorted)),
+        Value::Array(list) => {
+            for value in list.iter_mut() {
+                normalise_json(value, sorted);
+            }
+        }
         _ => {}
     }
 }

@@ -23,7 +23,8 @@ fn python() -> Result<PathBuf> {
 /// Runs the flows against members of the program in the directory `programs`.
 pub(super) fn run(programs: &Path) -> Result<()> {
     let python = python()?;
-    let (dir, program) = (tempfile::TempDir::with_prefix("python-etcd-")?, programs.join("etcd"));
+    let dir = tempfile::TempDir::with_prefix("python-etcd-")?;
+    let program = programs.join("etcd");
     let mut members = ["m0", "m1", "m2"].map(|name| Member::new(&program, name, dir.path()).quiet());
     start_cluster(&mut members)?;
     let urls: Vec<String> = members.iter().map(Member::url).collect();

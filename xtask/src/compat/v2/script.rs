@@ -76,7 +76,8 @@ impl Request {
         if !path.starts_with('/') {
             bail!("{path:?} is not an absolute path");
         }
-        let (method, kind) = (method.to_owned(), kind.map(str::to_owned));
+        let method = method.to_owned();
+        let kind = kind.map(str::to_owned);
         Ok(Request { method, path: path.to_owned(), kind, body: body.to_owned(), user })
     }
 }

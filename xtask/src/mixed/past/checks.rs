@@ -46,7 +46,8 @@ fn equal_lists(cluster: &Cluster<'_>) -> Result<Vec<Listed>> {
 }
 
 fn holds_model(cluster: &Cluster<'_>, member: &Member) -> Result<()> {
-    let (model, name) = (&cluster.model, &member.name);
+    let model = &cluster.model;
+    let name = &member.name;
     let text = |value: &Value| value.as_str().unwrap_or("0").to_owned();
     let range =
         until(|| member.call("kv/range", &json!({ "key": base64("key/"), "range_end": base64("key0") })))?;
@@ -92,10 +93,14 @@ fn equal_hashes(cluster: &Cluster<'_>) -> Result<()> {
 /// Runs `check` while the members at `paused` are stopped by a signal.
 fn without<T>(cluster: &Cluster<'_>, paused: &[usize], check: impl FnOnce() -> Result<T>) -> Result<T> {
     let processes = || paused.iter().map(|at| cluster.members[*at].process());
-    processes().for_each(|process| process.signal(Signal::STOP));
+    for process in processes() {
+        process.signal(Signal::STOP);
+    }
     let result =
         processes().try_for_each(|process| until(|| has_stopped(process.pid()))).and_then(|()| check());
-    processes().for_each(|process| process.signal(Signal::CONT));
+    for process in processes() {
+        process.signal(Signal::CONT);
+    }
     result
 }
 
@@ -112,7 +117,8 @@ fn has_stopped(pid: u32) -> Result<()> {
 
 /// Checks that the member at `at` refuses writes when alone, and accepts them with a bare majority.
 pub(super) fn quorum(cluster: &Cluster<'_>, at: usize) -> Result<()> {
-    let (member, voters) = (&cluster.members[at], cluster.voters());
+    let member = &cluster.members[at];
+    let voters = cluster.voters();
     if member.is_learner {
         return Ok(());
     }

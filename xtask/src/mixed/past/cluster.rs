@@ -65,8 +65,11 @@ pub(super) fn base64(text: &str) -> String {
 impl<'a> Cluster<'a> {
     /// A cluster without members yet.
     pub(super) fn new(releases: &'a Releases, seed: u64) -> Result<Self> {
-        let (rng, dir) = (Rng::with_seed(seed), TempDir::with_prefix(format!("past-{seed}-"))?);
-        let (members, model, history) = (Vec::new(), Model::default(), Vec::new());
+        let rng = Rng::with_seed(seed);
+        let dir = TempDir::with_prefix(format!("past-{seed}-"))?;
+        let members = Vec::new();
+        let model = Model::default();
+        let history = Vec::new();
         let certificates = (seed % 2 == 1).then(|| dir.path().join("certificates"));
         if let Some(dir) = &certificates {
             certs::write(dir)?;
@@ -173,7 +176,8 @@ impl<'a> Cluster<'a> {
     /// Waits until a voter takes a write, or a learner serves a read.
     pub(super) fn wait_for(&self, at: usize) -> Result<()> {
         let member = &self.members[at];
-        let (path, key) = (if member.is_learner { "kv/range" } else { "kv/put" }, base64("probe"));
+        let path = if member.is_learner { "kv/range" } else { "kv/put" };
+        let key = base64("probe");
         let request = if member.is_learner {
             json!({ "key": key, "serializable": true })
         } else {
@@ -229,7 +233,9 @@ impl<'a> Cluster<'a> {
         self.wait_for(self.voters()[0])?;
         until(|| self.first().call("maintenance/hash", &json!({})))?;
         until(|| self.etcdctl(self.release, self.first(), &["snapshot", "save", &file.to_string_lossy()]))?;
-        self.members.iter().for_each(|member| member.stop());
+        for member in &self.members {
+            member.stop();
+        }
         let mut old = std::mem::take(&mut self.members).into_iter().filter(|_| keeps_addresses);
         let new = |_| {
             let new = self.new_member();
@@ -263,7 +269,8 @@ impl<'a> Cluster<'a> {
 
     /// Adds a member that runs `release`.
     pub(super) fn add(&mut self, release: Release, is_learner: bool) -> Result<()> {
-        let (mut member, at) = (self.new_member(), self.members.len());
+        let mut member = self.new_member();
+        let at = self.members.len();
         member.is_learner = is_learner;
         let request = json!({ "peerURLs": [member.peer_url()], "isLearner": is_learner });
         self.members.push(member);
@@ -271,7 +278,8 @@ impl<'a> Cluster<'a> {
             self.listed(at)
                 .or_else(|_| self.first().call("cluster/member/add", &request).and_then(|_| self.listed(at)))
         })?;
-        let (id, mut list) = (self.listed(at)?.id, Vec::new());
+        let id = self.listed(at)?.id;
+        let mut list = Vec::new();
         // The new member may ask any peer for the member list, so wait until all list it.
         for member in &self.members[..at] {
             list = until(|| {

@@ -66,7 +66,8 @@ impl Prediction {
     /// Checks that it predicted what the migrated member serves.
     pub(super) fn expect_migration(&self, cluster: &Cluster<'_>, list: &[Listed]) -> Result<()> {
         let Prediction(report) = self;
-        let (served, model) = (&report["takeover"], &cluster.model);
+        let served = &report["takeover"];
+        let model = &cluster.model;
         ensure!(report["verdict"] != "refused", "the dry run has refused a member that migrated: {report}");
         ensure!(served.is_object(), "the dry run has not tried the takeover: {report}");
         let members: Vec<Listed> = serde_json::from_value(served["members"].clone())?;

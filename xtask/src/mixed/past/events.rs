@@ -129,7 +129,8 @@ fn restore(cluster: &mut Cluster<'_>) -> Result<()> {
     let is_old_tool =
         cluster.release.has_v2() && cluster.releases.has(Release::V34) && cluster.rng.u8(..3) == 0;
     let tool = if is_old_tool { Release::V34 } else { cluster.release };
-    let (size, keeps_addresses) = ([1, 2, 3, 3][cluster.rng.usize(..4)], cluster.rng.u8(..3) > 0);
+    let size = [1, 2, 3, 3][cluster.rng.usize(..4)];
+    let keeps_addresses = cluster.rng.u8(..3) > 0;
     let token = if cluster.rng.bool() { "first".to_owned() } else { format!("token{}", cluster.serial()) };
     let addresses = if keeps_addresses { "the same" } else { "new" };
     cluster.record(format!("restore by {tool:?} to {size} at {addresses} addresses with {token}"));
@@ -140,7 +141,9 @@ fn force_new_cluster(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.record("--force-new-cluster");
     let at = cluster.any_voter();
     cluster.wait_for(at)?;
-    cluster.members.iter().for_each(|member| member.stop());
+    for member in &cluster.members {
+        member.stop();
+    }
     cluster.members = vec![cluster.members.swap_remove(at)];
     let count = cluster.any_snapshot_count();
     cluster.launch(0, cluster.release, count, &["--force-new-cluster"])?;
@@ -210,7 +213,8 @@ fn new_url(cluster: &mut Cluster<'_>) -> Result<()> {
 }
 
 fn relocate(cluster: &mut Cluster<'_>, at: usize) -> Result<()> {
-    let (peer, id) = (free_address(), cluster.members[at].id()?);
+    let peer = free_address();
+    let id = cluster.members[at].id()?;
     let request = json!({ "ID": id.to_string(), "peerURLs": [format!("http://{peer}")] });
     until(|| cluster.first().call("cluster/member/update", &request))?;
     let member = &mut cluster.members[at];

@@ -15,7 +15,8 @@ pub(super) fn migrate_and_roll_back(cluster: &mut Cluster<'_>) -> Result<()> {
     let mut list = migrate_first(cluster)?;
     check_switched(cluster, 0, &list)?;
     // A new member gets the history from the log, or in a snapshot from a leader of either kind.
-    let (size, added_after) = (cluster.members.len(), cluster.rng.usize(..=cluster.members.len()));
+    let size = cluster.members.len();
+    let added_after = cluster.rng.usize(..=cluster.members.len());
     for at in 0..size {
         if at > 0 {
             switch_member(cluster, at, Release::Ours, &list)?;

@@ -38,7 +38,8 @@ impl Load {
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let mut check = Check::begin(invocation, &PREFIX, "").await?;
-    let (load, out) = (check.load, check.session.out.clone());
+    let load = check.load;
+    let out = check.session.out.clone();
     let before = memory(&check.session, "before").await?;
     out.line(format_args!(
         "Start data scale check for work load [{} key-value pairs, {} bytes per key-value, {} concurrent clients].",

@@ -46,12 +46,15 @@ impl Writers {
     pub(super) fn start(clients: Vec<Client>, shape: Shape, written: impl Fn() + 'static) -> Self {
         let (sender, receiver) = mpsc::channel(clients.len().max(1));
         let receiver = Rc::new(Mutex::new(receiver));
-        let (shape, written) = (Rc::new(shape), Rc::new(written));
+        let shape = Rc::new(shape);
+        let written = Rc::new(written);
         let stats = Rc::new(RefCell::new(Stats::default()));
         let mut tasks = JoinSet::new();
         for client in clients {
             let client = client.with_timeout(WRITE_TIMEOUT);
-            let (receiver, shape, written) = (receiver.clone(), shape.clone(), written.clone());
+            let receiver = receiver.clone();
+            let shape = shape.clone();
+            let written = written.clone();
             let stats = stats.clone();
             tasks.spawn_local(async move {
                 let next = async || receiver.lock().await.recv().await;

@@ -229,7 +229,8 @@ impl Evidence {
             let is_both = |probe: &Probe| [id_of(&probe.first), id_of(&probe.last)] == [Some(id); 2];
             probes.iter().copied().find(|probe| !self.is_foreign(probe) && is_both(probe))
         };
-        let (serving, scraped) = (find(Sample::status_id), find(Sample::metrics_id));
+        let serving = find(Sample::status_id);
+        let scraped = find(Sample::metrics_id);
         let status =
             serving.and_then(|at| Some([at.first.status.as_ref().ok()?, at.last.status.as_ref().ok()?]));
         let metrics =

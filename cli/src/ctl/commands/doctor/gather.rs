@@ -186,7 +186,8 @@ impl Sampler<'_> {
     }
 
     async fn sample_once(&self, url: &str) -> Sample {
-        let (deadline, mut config) = (self.session.deadline(), self.config(url));
+        let deadline = self.session.deadline();
+        let mut config = self.config(url);
         let tls = self.tls.clone().filter(|_| Endpoint::parse(url).is_encrypted(config.tls.is_some()));
         let recorder = tls.map(|tls| Arc::new(Recorder { tls, chain: OnceLock::new(), hangs_up: false }));
         config.tls = recorder.clone().map(|recorder| recorder as Arc<dyn TlsConnector>);

@@ -85,7 +85,9 @@ impl Histogram {
 
     /// Interpolates as Prometheus's `histogram_quantile` does; 0 without observations.
     pub(super) fn quantile(&self, quantile: f64) -> f64 {
-        let (rank, mut lower, mut below) = (quantile * self.count(), 0.0, 0.0);
+        let rank = quantile * self.count();
+        let mut lower = 0.0;
+        let mut below = 0.0;
         for &(bound, count) in self.0.iter().filter(|(bound, _)| rank > 0.0 && bound.is_finite()) {
             if count >= rank {
                 return lower + (bound - lower) * (rank - below) / (count - below);

@@ -31,7 +31,8 @@ pub(super) struct View {
 /// The views of `clients`, each with the position of its probe, in the order of time. One that fails or takes longer
 /// than `limit` is not asked again.
 pub(super) async fn read(mut clients: Vec<(usize, Client)>, limit: Duration) -> Vec<View> {
-    let (began, mut views) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut views = Vec::new();
     for pass in 0..PASSES_MAX {
         if clients.len() < 2 || pass >= PASSES_MIN && began.elapsed() > PASSES_TIME {
             break;

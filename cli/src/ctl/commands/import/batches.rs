@@ -62,12 +62,15 @@ impl<'a> Batches<'a> {
             if source.kind() == Some(ErrorKind::TooManyOperations) {
                 self.max_keys = self.keys;
             }
-            batch.into_iter().rev().for_each(|record| self.pending.push_front(record));
+            for record in batch.into_iter().rev() {
+                self.pending.push_front(record);
+            }
         }
     }
 
     fn take(&mut self) -> Result<Vec<Record>, InputError> {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while batch.len() < self.keys {
             let Some(record) =
                 self.pending.pop_front().map(Ok).or_else(|| self.records.next()).transpose()?

@@ -33,7 +33,9 @@ pub(super) async fn check(
     let checks_permissions = !is_dry_run && may_have_auth(client).await?;
     let mut batches = Batches::new(spool)?;
     let bar = progress::phase("Checking", batches.total);
-    let (mut summary, mut conflicts, mut largest) = (Summary::new(is_dry_run), Vec::new(), None::<Record>);
+    let mut summary = Summary::new(is_dry_run);
+    let mut conflicts = Vec::new();
+    let mut largest = None::<Record>;
     let plan = async |batch: &[Record]| {
         let steps = planner.plan(batch, false).await?;
         if checks_permissions {
@@ -54,7 +56,9 @@ pub(super) async fn check(
     while let Some((batch, steps)) = batches.next(&plan).await? {
         if let Some(out) = diff {
             bar.suspend(|| {
-                batch.iter().zip(&steps).for_each(|(record, step)| diff::show(out, record, step));
+                for (record, step) in batch.iter().zip(&steps) {
+                    diff::show(out, record, step);
+                }
                 out.flush();
             });
         }

@@ -42,7 +42,8 @@ impl Prefixes {
 
 /// Whether `path` is standard input, under any name.
 pub(super) fn is_stdin(path: &[u8]) -> bool {
-    let (named, stdin) = (rustix::fs::stat(OsStr::from_bytes(path)), rustix::fs::fstat(io::stdin()));
+    let named = rustix::fs::stat(OsStr::from_bytes(path));
+    let stdin = rustix::fs::fstat(io::stdin());
     path == b"-" || matches!((named, stdin), (Ok(a), Ok(b)) if (a.st_dev, a.st_ino) == (b.st_dev, b.st_ino))
 }
 

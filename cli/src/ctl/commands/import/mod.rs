@@ -72,7 +72,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
             "import supports only the output formats simple and json",
         ));
     }
-    let (policy, is_dry_run) = (policy(matches)?, matches.bool(&DRY_RUN));
+    let policy = policy(matches)?;
+    let is_dry_run = matches.bool(&DRY_RUN);
     let given = |flag| matches.is_set(flag).then(|| matches.bytes(flag).into());
     let prefixes = input::Prefixes { source: given(&PREFIX), destination: given(&DEST_PREFIX) };
     let (mut spool, contents) = input::load(&path, options(matches, &session)?, &prefixes, policy)?;

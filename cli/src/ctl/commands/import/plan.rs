@@ -97,7 +97,8 @@ impl<'a> Planner<'a> {
             Some(Response::ResponseRange(mut range)) => range.kvs.pop(),
             _ => None,
         });
-        let (mut steps, mut alive) = (Vec::new(), HashMap::new());
+        let mut steps = Vec::new();
+        let mut alive = HashMap::new();
         for record in batch {
             let mut step = self.decide(record, found.next().flatten());
             if step.lease != 0 && step.ttl_s.is_none() && (step.writes() || step.action == Action::Conflict) {

@@ -31,13 +31,16 @@ pub(super) async fn write(
     checked: &Summary,
 ) -> Result<Summary, Failure> {
     let mut writer = Writer { planner, all_new: checked.created == batches.total, granted: HashSet::new() };
-    let (mut summary, bar) = (Summary::new(false), progress::phase("Writing", batches.total));
+    let mut summary = Summary::new(false);
+    let bar = progress::phase("Writing", batches.total);
     loop {
         let written = batches.next(async |batch| writer.write(batch).await).await;
         let Some((batch, steps)) = written.map_err(|error| error.after(Some(summary.writes())))? else {
             return Ok(summary);
         };
-        batch.iter().zip(&steps).for_each(|(record, step)| summary.add(record, step));
+        for (record, step) in batch.iter().zip(&steps) {
+            summary.add(record, step);
+        }
         bar.inc(batch.len() as u64);
     }
 }
@@ -73,8 +76,10 @@ impl Writer<'_> {
         batch: &[Record],
         assume_absent: bool,
     ) -> Result<Option<Vec<Step>>, ImportError> {
-        let (client, steps) = (self.planner.client, self.planner.plan(batch, assume_absent).await?);
-        let (mut txn, mut leases) = (TxnRequest::default(), HashMap::new());
+        let client = self.planner.client;
+        let steps = self.planner.plan(batch, assume_absent).await?;
+        let mut txn = TxnRequest::default();
+        let mut leases = HashMap::new();
         for (record, step) in batch.iter().zip(&steps) {
             if step.action == Action::Conflict {
                 return Err(ImportError::Conflicts { count: 1, first: vec![record.clone()] });

@@ -107,7 +107,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 }
 
 fn credentials(matches: &Matches, out: &Output) -> Result<Option<Credentials>, Failure> {
-    let (user, given) = (matches.text(&DEST_USER), matches.text(&DEST_PASSWORD));
+    let user = matches.text(&DEST_USER);
+    let given = matches.text(&DEST_PASSWORD);
     if user.is_empty() {
         return Ok(None);
     }

@@ -55,7 +55,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         .ok_or_else(|| bad_args("--sort must be bytes, keys or writes"))?;
     let number = |flag| usize::try_from(matches.uint(flag)).unwrap_or(usize::MAX);
     let interval = matches.duration(&INTERVAL).wait().max(INTERVAL_MIN);
-    let (depth, limit) = (number(&DEPTH), number(&LIMIT));
+    let depth = number(&DEPTH);
+    let limit = number(&LIMIT);
     let redraws = !matches.bool(&ONCE) && std::io::stdout().is_terminal();
     if matches.bool(&ONCE) {
         fail_on_interrupt()?;
@@ -112,7 +113,9 @@ impl Top {
             if self.revision == 0 {
                 self.revision = page.header.map_or(0, |header| header.revision);
             }
-            page.kvs.iter().for_each(|kv| self.sums.found(kv));
+            for kv in &page.kvs {
+                self.sums.found(kv);
+            }
             match page.kvs.last() {
                 Some(last) if page.more => key = [&last.key[..], &[0]].concat().into(),
                 _ => return Ok(()),
@@ -146,7 +149,9 @@ impl Top {
                     }
                     let revision = update.response.header.map_or(0, |header| header.revision);
                     self.revision = self.revision.max(revision);
-                    update.response.events.iter().for_each(|event| self.sums.changed(event));
+                    for event in &update.response.events {
+                        self.sums.changed(event);
+                    }
                     // A busy stream must not delay the next refresh.
                     if since.elapsed() < interval {
                         continue;

@@ -106,7 +106,9 @@ impl Sums {
     /// Resets the counters of the interval.
     pub(super) fn begin_interval(&mut self) {
         let begin = |sum: &mut Sum| *sum = Sum { keys: sum.keys, bytes: sum.bytes, ..Sum::default() };
-        self.of.values_mut().for_each(begin);
+        for sum in self.of.values_mut() {
+            begin(sum);
+        }
         begin(&mut self.rest);
         self.of.retain(|_, sum| sum.keys != 0);
     }
@@ -144,55 +146,60 @@ mod tests {
     #[test]
     fn excess_prefixes_share_one_row() {
         let mut sums = Sums::new(b"", 1);
-        (0..PREFIXES_MAX + 3).for_each(|number| sums.found(&kv(&format!("k{number:05}"), 4)));
+        for number in 0..PREFIXES_MAX + 3 {
+            sums.found(&kv(&format!("k{number:05}"), 4));
+        }
         assert_eq!((sums.iter().count(), sums.rest().keys), (PREFIXES_MAX, 3));
     }
 
     proptest! {
-        /// After any changes, the totals match the existing keys.
-        #[test]
-        fn totals_track_puts_and_deletes(
-            steps in prop::collection::vec((0usize..12, prop::option::of(0usize..50)), 0..100),
-            early in 0usize..100,
-        ) {
-            let key = |number: usize| format!("p{}/{}", number % 3, number);
-            let mut there: BTreeMap<String, KeyValue> = BTreeMap::new();
-            let mut sums = Sums::new(b"", 1);
-            let mut first = true;
-            for (revision, (number, length)) in steps.into_iter().enumerate() {
-                if revision >= early && std::mem::take(&mut first) {
-                    there.values().for_each(|kv| sums.found(kv));
-                }
-                let (key, revision) = (key(number), revision as i64 + 1);
-                let before = there.get(&key).cloned();
-                let event = if let Some(length) = length {
-                    let create_revision = before.as_ref().map_or(revision, |kv| kv.create_revision);
-                    let kv = KeyValue { create_revision, mod_revision: revision, ..kv(&key, length) };
-                    there.insert(key, kv.clone());
-                    Event { r#type: EventType::Put as i32, kv: Some(kv), prev_kv: before }
-                } else {
-                    if there.remove(&key).is_none() {
-                        continue;
-                    }
-                    Event { r#type: EventType::Delete as i32, kv: Some(kv(&key, 0)), prev_kv: before }
-                };
-                if !first {
-                    sums.changed(&event);
-                }
-            }
-            prop_assume!(!first);
-            sums.begin_interval();
-            let mut expected = BTreeMap::<String, (i64, i64)>::new();
-            for kv in there.values() {
-                let prefix = String::from_utf8_lossy(&kv.key[..3]).into_owned();
-                let sum = expected.entry(prefix).or_default();
-                *sum = (sum.0 + 1, sum.1 + size(kv));
-            }
-            let found: BTreeMap<_, _> = sums
-                .iter()
-                .map(|(prefix, sum)| (String::from_utf8_lossy(prefix).into_owned(), (sum.keys, sum.bytes)))
-                .collect();
-            prop_assert_eq!(found, expected);
-        }
+            /// After any changes, the totals match the existing keys.
+            #[test]
+            fn totals_track_puts_and_deletes(
+                steps in prop::collection::vec((0usize..12, prop::option::of(0usize..50)), 0..100),
+                early in 0usize..100,
+            ) {
+                let key = |number: usize| format!("p{}/{}", number % 3, number);
+                let mut there: BTreeMap<String, KeyValue> = BTreeMap::new();
+                let mut sums = Sums::new(b"", 1);
+                let mut first = true;
+                for (revision, (number, length)) in steps.into_iter().enumerate() {
+                    if revision >= early && std::mem::take(&mut first) {
+                        for kv in there.values() {
+    sums.found(kv);
     }
+                    }
+                    let key = key(number);
+    let revision = revision as i64 + 1;
+                    let before = there.get(&key).cloned();
+                    let event = if let Some(length) = length {
+                        let create_revision = before.as_ref().map_or(revision, |kv| kv.create_revision);
+                        let kv = KeyValue { create_revision, mod_revision: revision, ..kv(&key, length) };
+                        there.insert(key, kv.clone());
+                        Event { r#type: EventType::Put as i32, kv: Some(kv), prev_kv: before }
+                    } else {
+                        if there.remove(&key).is_none() {
+                            continue;
+                        }
+                        Event { r#type: EventType::Delete as i32, kv: Some(kv(&key, 0)), prev_kv: before }
+                    };
+                    if !first {
+                        sums.changed(&event);
+                    }
+                }
+                prop_assume!(!first);
+                sums.begin_interval();
+                let mut expected = BTreeMap::<String, (i64, i64)>::new();
+                for kv in there.values() {
+                    let prefix = String::from_utf8_lossy(&kv.key[..3]).into_owned();
+                    let sum = expected.entry(prefix).or_default();
+                    *sum = (sum.0 + 1, sum.1 + size(kv));
+                }
+                let found: BTreeMap<_, _> = sums
+                    .iter()
+                    .map(|(prefix, sum)| (String::from_utf8_lossy(prefix).into_owned(), (sum.keys, sum.bytes)))
+                    .collect();
+                prop_assert_eq!(found, expected);
+            }
+        }
 }

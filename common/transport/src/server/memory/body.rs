@@ -33,7 +33,9 @@ pub(in crate::server) struct SharesBytes;
 impl Outgoing {
     pub(in crate::server) fn wrap(response: Response<Body>, account: Option<Account>) -> Response<Self> {
         let shares_bytes = response.extensions().get::<SharesBytes>().is_some();
-        account.iter().for_each(|account| account.inner.note_response());
+        if let Some(account) = &account {
+            account.inner.note_response();
+        }
         response.map(|body| Outgoing { body, account, shares_bytes })
     }
 }
@@ -68,12 +70,16 @@ impl HttpBody for Outgoing {
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled<Unsent> {
         let mut frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        frame.iter_mut().flatten().filter_map(Frame::trailers_mut).for_each(complete_status);
+        for trailers in frame.iter_mut().flatten().filter_map(Frame::trailers_mut) {
+            complete_status(trailers);
+        }
         let unsent = |data: Bytes| {
             let account = self.account.as_ref().filter(|_| data.len() >= CHARGED_BYTES);
             let bytes = if self.shares_bytes && !data.is_unique() { 0 } else { data.len() };
             let mut charge = account.map(|account| Box::new(account.inner.charge(bytes)));
-            charge.iter_mut().for_each(|charge| charge.set_awaits_client(true));
+            if let Some(charge) = &mut charge {
+                charge.set_awaits_client(true);
+            }
             Unsent { data, charge }
         };
         Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(unsent))))

@@ -108,7 +108,8 @@ impl Account {
         if let Some(charge) = self.try_reserve(bytes) {
             return charge;
         }
-        let (account, (mut sender, granted)) = (self.inner().clone(), oneshot::channel());
+        let account = self.inner().clone();
+        let (mut sender, granted) = oneshot::channel();
         tokio::spawn(async move {
             tokio::select! {
                 () = sender.closed() => {}

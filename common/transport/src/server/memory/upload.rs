@@ -39,7 +39,9 @@ impl<'a> Upload<'a> {
             self.all.extend_from_slice(&std::mem::take(&mut self.first));
             self.all.extend_from_slice(&data);
         }
-        self.charge.iter().for_each(|charge| charge.lock().progress());
+        if let Some(charge) = &self.charge {
+            charge.lock().progress();
+        }
     }
 
     /// Whether there is a buffer for `length` bytes, or they have arrived.

@@ -78,7 +78,9 @@ impl Member {
             checked_us: 0.into(),
             uploaded_us: 0.into(),
         });
-        self.saved.take().into_iter().for_each(|saved| process.tail.lock().load(saved, process.now()));
+        if let Some(saved) = self.saved.take() {
+            process.tail.lock().load(saved, process.now());
+        }
         world.commit(0, true, false);
         process.apply();
         let own = process.clone();
@@ -258,7 +260,9 @@ impl Host for Rc<Process> {
         let alive = Rc::downgrade(&result);
         let work = async move {
             let done = own.run(job).await;
-            slot.upgrade().into_iter().zip([done]).for_each(|(slot, done)| *slot.borrow_mut() = Some(done));
+            for (slot, done) in slot.upgrade().into_iter().zip([done]) {
+                *slot.borrow_mut() = Some(done);
+            }
         };
         spawn(self.world(), work, move || alive.strong_count() == 0);
         Ok((self.world().now_us.get(), result))

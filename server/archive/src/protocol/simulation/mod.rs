@@ -103,7 +103,9 @@ impl Cluster {
     fn stop(&self, number: usize) {
         let running =
             self.members[number].process.iter().filter(|process| process.stopping_us.get().is_none());
-        running.for_each(|process| process.stopping_us.set(Some(self.world.now_us.get())));
+        for process in running {
+            process.stopping_us.set(Some(self.world.now_us.get()));
+        }
     }
 
     fn step(&mut self, writes: bool) {
@@ -116,20 +118,23 @@ impl Cluster {
             let is_change = !world.one_in(8);
             world.commit(i64::from(is_change), is_change, self.allowed.has_gaps && world.one_in(12));
         }
-        self.members.iter_mut().for_each(|member| member.step(world));
+        for member in &mut self.members {
+            member.step(world);
+        }
         self.running.append(&mut world.spawned.borrow_mut());
         self.running
             .retain_mut(|work| work.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         if world.one_in(6) {
-            self.members[world.below(self.members.len())]
-                .process
-                .iter()
-                .for_each(|process| oracle::check_age(world, process));
+            if let Some(process) = &self.members[world.below(self.members.len())].process {
+                oracle::check_age(world, process);
+            }
         }
     }
 
     fn run(&mut self, seconds: i64, writes: bool) {
-        (0..seconds * SECOND / STEP_US).for_each(|_| self.step(writes));
+        for _ in 0..seconds * SECOND / STEP_US {
+            self.step(writes);
+        }
     }
 
     /// Injects or ends one random fault, or starts a concurrent restore or verification.
@@ -145,7 +150,11 @@ impl Cluster {
             (1, _) => world.faults.borrow_mut().is_full = world.one_in(3),
             (2, _) => world.faults.borrow_mut().is_slow = world.one_in(2),
             (3, _) => self.stop(number),
-            (4, _) => (0..self.members.len()).for_each(|number| self.stop(number)),
+            (4, _) => {
+                for number in 0..self.members.len() {
+                    self.stop(number);
+                }
+            }
             (5..=7, _) => self.start_all(),
             (8, _) => {
                 // The number after the last member stands for an official etcd, which uploads nothing.
@@ -156,7 +165,11 @@ impl Cluster {
                 process.stalled_until_us.set(world.now_us.get() + world.pick(&[2, 12]) * SECOND)
             }
             (10, _) if allowed.has_gaps => self.members[number].crash(&world),
-            (11, _) if allowed.has_gaps => self.members.iter_mut().for_each(|member| member.crash(&world)),
+            (11, _) if allowed.has_gaps => {
+                for member in &mut self.members {
+                    member.crash(&world);
+                }
+            }
             (12, Some(process)) if allowed.has_gaps => process.install_snapshot(),
             (13, _) if allowed.has_losses => self.lose_objects(world.one_in(3)),
             (14, _) if allowed.jumps_members => self.members[number].skew_us.set(jump_us),
@@ -232,7 +245,9 @@ impl Cluster {
     fn recover(&mut self) {
         let world = self.world.clone();
         let listed_nothing = world.faults.take().lists_nothing;
-        self.members.iter().for_each(|member| member.skew_us.set(0));
+        for member in &self.members {
+            member.skew_us.set(0);
+        }
         let keys = self.members[0].settings.keys;
         if self.members.iter().any(|member| member.settings.keys != keys) || world.one_in(4) {
             self.rotate_recipients(3);
@@ -253,7 +268,9 @@ impl Cluster {
                 format!("revision {gap:?} is in a gap without a cause")
             });
         }
-        (0..8).for_each(|_| drop(oracle::restore_now(&world, self.target())));
+        for _ in 0..8 {
+            drop(oracle::restore_now(&world, self.target()));
+        }
 
         self.run(15, true);
         self.settle("writes");
@@ -281,14 +298,15 @@ impl Cluster {
         let world = self.world.clone();
         let first = self.world.last_index();
         world.faults.borrow_mut().is_down = true;
-        (0..12).for_each(|_| world.commit(1, true, false));
+        for _ in 0..12 {
+            world.commit(1, true, false);
+        }
         self.run(3, false);
         self.members[0].crash(&world);
         let until_us = world.now_us.get() + world.pick(&[5, 70]) * SECOND;
-        self.members
-            .iter()
-            .flat_map(|member| &member.process)
-            .for_each(|other| other.paused_until_us.set(until_us));
+        for other in self.members.iter().flat_map(|member| &member.process) {
+            other.paused_until_us.set(until_us);
+        }
         self.start_all();
         self.run(3, false);
         world.faults.borrow_mut().is_down = false;

@@ -82,20 +82,19 @@ impl World {
     /// Records a violation unless `holds`. Only a run's first violation is kept.
     pub(super) fn require(&self, holds: bool, what: impl FnOnce() -> String) {
         if !holds && self.violation.borrow().is_none() {
-            self.objects.borrow().values().filter(|_| std::env::var_os("SIM_TRACE").is_some()).for_each(
-                |content| {
-                    let times = content
-                        .records
-                        .iter()
-                        .map(|record| (record.index, record.time_us, record.early_us, record.late_us));
-                    eprintln!(
-                        "{} {} {:?}",
-                        content.stored.object.name(),
-                        content.stored.modified_us,
-                        times.collect::<Vec<_>>()
-                    );
-                },
-            );
+            for content in self.objects.borrow().values().filter(|_| std::env::var_os("SIM_TRACE").is_some())
+            {
+                let times = content
+                    .records
+                    .iter()
+                    .map(|record| (record.index, record.time_us, record.early_us, record.late_us));
+                eprintln!(
+                    "{} {} {:?}",
+                    content.stored.object.name(),
+                    content.stored.modified_us,
+                    times.collect::<Vec<_>>()
+                );
+            }
             let at_s = (self.now_us.get() - self.log.borrow()[0].committed_us) as f64 / 1e6;
             self.violation.replace(Some(format!("at {at_s} s: {}", what())));
         }
@@ -268,8 +267,12 @@ impl Objects for Client {
         for batch in objects.chunks(self.world.page) {
             self.travel().await?;
             let before = (!matches!(batch[0], Object::Head(_))).then(|| oracle::restorable(&self.world));
-            batch.iter().for_each(|object| drop(self.world.objects.borrow_mut().remove(&self.key(object))));
-            before.into_iter().for_each(|before| oracle::check_retention(&self.world, &before));
+            for object in batch {
+                drop(self.world.objects.borrow_mut().remove(&self.key(object)));
+            }
+            if let Some(before) = before {
+                oracle::check_retention(&self.world, &before);
+            }
         }
         Ok(())
     }

@@ -214,7 +214,9 @@ proptest! {
 /// A member with a cache, one of whose keys has been deleted since.
 fn after_a_deletion(dir: &Path) -> Member {
     let mut member = Member::start(dir, true);
-    (0..10).for_each(|key| member.write(&[Change::Put { key, bytes: 3000, lease: 7 }]));
+    for key in 0..10 {
+        member.write(&[Change::Put { key, bytes: 3000, lease: 7 }]);
+    }
     assert!(member.update_cache());
     member.write(&[Change::Delete { key: 3, count: 1 }]);
     member.write(&[Change::Put { key: 4, bytes: 1, lease: 8 }]);

@@ -63,7 +63,8 @@ impl SimHost {
     }
 
     async fn read_at(&self, id: u64) -> bool {
-        let (read, mut life) = (self.world.lock().next_id(), None);
+        let read = self.world.lock().next_id();
+        let mut life = None;
         let attempt = |world: &mut World| {
             let applied = world.store(id).applied.0;
             let process = world.process(id)?;

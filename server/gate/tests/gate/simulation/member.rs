@@ -134,14 +134,16 @@ impl World {
     fn boot(&mut self, id: u64) -> Option<Node> {
         let has_log = self.disk(id).log.is_some();
         let mut log = self.disk(id).log.clone().or_else(|| self.first_log(id))?;
-        let (election_seed, memory) = (Some(self.random.number()), self.memory(id, &self.ids()));
+        let election_seed = Some(self.random.number());
+        let memory = self.memory(id, &self.ids());
         let is_forced = std::mem::take(&mut self.machine(id).is_forced);
         let flag = is_forced.then_some(ForceFlag { address: "here", is_as_listed: true });
         let Disk { log: on_disk, store, stored, .. } = self.disk(id);
         *on_disk = Some(log.clone());
         boot::forget_missing(stored, store.applied.0 > 0, has_log);
         let term_at = |index| log.entries.iter().find(|entry| entry.index() == index).map(Entry::term);
-        let (snapshot_index, last_index) = (log.snapshot_index, last_index(&log));
+        let snapshot_index = log.snapshot_index;
+        let last_index = last_index(&log);
         let facts =
             boot::Log { id, snapshot_index, last_index, term_at: &term_at, members: &store.members() };
         boot::forget_replaced(stored, &facts);
@@ -246,7 +248,9 @@ impl World {
     fn carry_out(&mut self, id: u64, process: &mut Process, work: Work<u64>) {
         match work {
             Work::Send(messages) if process.gate.refusal().is_none() => {
-                messages.into_iter().for_each(|message| self.send(id, message));
+                for message in messages {
+                    self.send(id, message);
+                }
             }
             Work::Append { entries, hard_state, .. } => {
                 let log = self.disk(id).log.as_mut().unwrap();
@@ -264,7 +268,11 @@ impl World {
                 disk.release_log();
                 process.cached.clear();
             }
-            Work::Apply(entries) => entries.iter().for_each(|entry| self.apply(id, process, entry)),
+            Work::Apply(entries) => {
+                for entry in &entries {
+                    self.apply(id, process, entry);
+                }
+            }
             Work::ChangeMembers(entry) => {
                 let change = ConfChange::decode(entry.data()).unwrap();
                 process.replica.change_members(&change).unwrap();
@@ -273,8 +281,10 @@ impl World {
                 store.applied = (entry.index(), entry.term());
             }
             Work::OfferSnapshot => {
-                let (key, store) = (self.next_id(), self.store(id).clone());
-                let (index, term) = (Some(store.applied.0), Some(store.applied.1));
+                let key = self.next_id();
+                let store = self.store(id).clone();
+                let index = Some(store.applied.0);
+                let term = Some(store.applied.1);
                 let metadata = Some(SnapshotMetadata { conf_state: Some(store.conf_state()), index, term });
                 self.snapshots.insert(key, store);
                 let snapshot = Snapshot { data: Some(key.encode_to_vec().into()), metadata };

@@ -50,10 +50,8 @@ impl World {
     pub(super) fn trace(&self, event: Arguments<'_>) {
         if *IS_TRACED {
             let state = |(id, machine): (&u64, &super::world::Machine)| {
-                let (store, leader) = (
-                    &machine.disk.store,
-                    machine.process.as_ref().map(|it| it.replica.node().status().leader),
-                );
+                let store = &machine.disk.store;
+                let leader = machine.process.as_ref().map(|it| it.replica.node().status().leader);
                 format!("{id}: r{} c{} {:?} {leader:?}", store.revision(), store.compacted, store.applied)
             };
             eprintln!(
@@ -154,7 +152,8 @@ impl World {
     pub(super) fn ends_admission(&mut self, id: u64, sender: Sender) {
         self.trace(format_args!("{id} has compared {sender:?}"));
         let term = self.process(sender.id).map_or(0, |process| process.replica.node().term());
-        let (own, other) = (self.store(id), self.store(sender.id));
+        let own = self.store(id);
+        let other = self.store(sender.id);
         let has_gap = other.revision() < own.revision() || other.members.get(&id) < own.members.get(&id);
         let hash_differs = !self.is_large && other.compacted == own.compacted && !own.shares_history(other);
         let is_silent = self.oracle.unanswered.contains(&(id, sender.id)) || !self.answers(id, sender.id);
@@ -228,7 +227,8 @@ impl World {
     /// What must still happen after the faults have ended.
     pub(super) fn unsettled(&self) -> Option<String> {
         let Oracle { victims, returned, is_excused, has_forked, .. } = &self.oracle;
-        let (ids, majority) = (self.ids(), self.machines.len() / 2 + 1);
+        let ids = self.ids();
+        let majority = self.machines.len() / 2 + 1;
         let stores = || ids.iter().map(|id| self.store(*id));
         let is_ready = |id: &u64| {
             let process = self.machines[id].process.as_ref();
@@ -253,7 +253,8 @@ impl World {
         let lacks_witnesses = |id: &&u64| {
             let own = self.store(**id);
             let is_witness = |peer: &&&u64| {
-                let (store, process) = (self.store(***peer), self.machines[peer].process.as_ref());
+                let store = self.store(***peer);
+                let process = self.machines[peer].process.as_ref();
                 let is_cached = process.is_some_and(|process| process.cached.contains_key(&own.revision()));
                 store.compacted == own.compacted && (!is_cached || store.revision() == own.revision())
             };

@@ -191,7 +191,9 @@ impl Story {
             world.disk(leader).store.damage = leader;
             world.kill(follower, 100);
         }
-        (0..1000).for_each(|_| self.step(CALM));
+        for _ in 0..1000 {
+            self.step(CALM);
+        }
         let world = &mut *self.cluster.world();
         if world.store(follower).damage != 0 {
             world.fail(format!("{follower} installs a damaged snapshot"));
@@ -212,7 +214,9 @@ impl Story {
         if self.random.chance(700) {
             backup = bumped(backup);
         }
-        world.ids().into_iter().for_each(|id| world.stop(id));
+        for id in world.ids() {
+            world.stop(id);
+        }
         let old_disk = world.disk(3).clone();
         for id in members {
             *world.disk(*id) = Disk::restored(&backup, members);
@@ -225,7 +229,9 @@ impl Story {
     /// Lets up to `most_s` pass.
     fn pass(&mut self, most_s: u64, rates: Rates) {
         let steps = self.random.between(most_s * 500, most_s * 1000) / STEP.as_millis() as u64;
-        (0..steps).for_each(|_| self.step(rates));
+        for _ in 0..steps {
+            self.step(rates);
+        }
     }
 
     fn end_faults(&mut self, members: &[u64]) {

@@ -112,7 +112,8 @@ impl Disk {
 
     /// Drops the entries that are applied.
     pub(super) fn release_log(&mut self) {
-        let (log, (index, term)) = (self.log.as_mut().unwrap(), self.store.applied);
+        let log = self.log.as_mut().unwrap();
+        let (index, term) = self.store.applied;
         log.entries.retain(|entry| entry.index() > index);
         (log.snapshot_index, log.snapshot_term) = (index, term);
     }

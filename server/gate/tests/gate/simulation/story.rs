@@ -67,7 +67,9 @@ impl Story {
     pub(super) fn bootstrap(&mut self) {
         let ids = self.cluster.world().ids();
         let founders = self.cluster.world().founders.clone();
-        founders.iter().for_each(|id| self.cluster.world().kill(*id, 1000));
+        for id in &founders {
+            self.cluster.world().kill(*id, 1000);
+        }
         for id in ids {
             if !founders.contains(&id) {
                 let change = change(ConfChangeType::ConfChangeAddNode, id);
@@ -96,12 +98,15 @@ impl Story {
             faults: self.random.pick(&[0, 2, 8]).unwrap(),
         };
         let steps = self.random.between(most_s * 250, most_s * 1000) / STEP.as_millis() as u64;
-        (0..steps).for_each(|_| self.step(rates));
+        for _ in 0..steps {
+            self.step(rates);
+        }
     }
 
     pub(super) fn step(&mut self, rates: Rates) {
         self.cluster.step();
-        let (world, random) = (&mut *self.cluster.world(), &mut self.random);
+        let world = &mut *self.cluster.world();
+        let random = &mut self.random;
         world.check_recovered();
         let id = random.pick(&world.ids()).unwrap();
         if world.serves(id) && random.chance(rates.writes) {
@@ -127,7 +132,9 @@ impl Story {
                 _ => {
                     let running: Vec<_> =
                         world.ids().into_iter().filter(|id| world.process(*id).is_some()).collect();
-                    running.into_iter().for_each(|id| world.kill(id, 3000));
+                    for id in running {
+                        world.kill(id, 3000);
+                    }
                 }
             }
         }
@@ -135,9 +142,12 @@ impl Story {
 
     /// Takes snapshots of all disks, at once or one after another.
     fn copy_disks(&mut self) -> BTreeMap<u64, Disk> {
-        let (ids, steps) = (self.cluster.world().ids(), self.random.pick(&[0, 30]).unwrap());
+        let ids = self.cluster.world().ids();
+        let steps = self.random.pick(&[0, 30]).unwrap();
         let copy = |id| {
-            (0..steps).for_each(|_| self.step(Rates { writes: 200, ..CALM }));
+            for _ in 0..steps {
+                self.step(Rates { writes: 200, ..CALM });
+            }
             (id, self.cluster.world().disk(id).clone())
         };
         ids.into_iter().map(copy).collect()
@@ -145,7 +155,8 @@ impl Story {
 
     /// Lets some disks have `accident`, and returns them as they were. The survivors may be down or cut off for a while.
     fn strike(&mut self, accident: Accident, old_disks: &BTreeMap<u64, Disk>) -> BTreeMap<u64, Disk> {
-        let (world, random) = (&mut *self.cluster.world(), &mut self.random);
+        let world = &mut *self.cluster.world();
+        let random = &mut self.random;
         let mut ids = world.ids();
         ids.sort_by_cached_key(|_| random.number());
         let most = if accident == Accident::Damaged { ids.len() / 2 } else { ids.len() - 1 };

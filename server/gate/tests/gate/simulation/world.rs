@@ -187,7 +187,9 @@ impl Cluster {
             let world = &mut *shared.lock();
             world.now += STEP;
             self.deliver(world);
-            world.ids().into_iter().for_each(|id| self.run_member(world, id));
+            for id in world.ids() {
+                self.run_member(world, id);
+            }
         }
         self.tasks.retain_mut(|Task { id, life, future }| {
             {
@@ -218,7 +220,9 @@ impl Cluster {
 
     fn deliver(&mut self, world: &mut World) {
         for message in std::mem::take(&mut world.in_flight) {
-            let (from, to, now) = (message.from(), message.to(), world.now);
+            let from = message.from();
+            let to = message.to();
+            let now = world.now;
             let arrives = world.answers(from, to) && !world.store(to).removed.contains(&from);
             if message.r#type() == MessageType::MsgSnap
                 && let Some(sender) = world.process(from)
@@ -248,7 +252,8 @@ impl Cluster {
             (machine.process, machine.started_at) = (Some(process), now);
         }
         let machine = world.machine(id);
-        let (uptime, runs) = (now - machine.started_at, machine.runs(now));
+        let uptime = now - machine.started_at;
+        let runs = machine.runs(now);
         let Some(mut process) = machine.process.take_if(|_| runs) else { return };
         if world.work(id, &mut process, uptime) {
             return world.exits(id, "halted");

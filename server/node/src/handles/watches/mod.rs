@@ -113,7 +113,8 @@ impl Watches<'_> {
     ) -> Result<WatchStream, Error> {
         let hub = self.hub.upgrade().ok_or(Error::Stopped)?;
         let queue = Arc::new(ReplyQueue::new(QueueLimit::default()));
-        let (stream, permissions) = (hub.open(queue.clone()), Permissions::new(self.authorizer.clone()));
+        let stream = hub.open(queue.clone());
+        let permissions = Permissions::new(self.authorizer.clone());
         let session = Arc::new(Session {
             queue,
             stream,
@@ -222,7 +223,8 @@ impl WatchStream {
             }
             if !self.replies.is_empty() {
                 let ResponseHeader { cluster_id, member_id, raft_term, .. } = self.reads.header();
-                let (header, limit_bytes) = (Header { cluster_id, member_id, raft_term }, self.limit_bytes);
+                let header = Header { cluster_id, member_id, raft_term };
+                let limit_bytes = self.limit_bytes;
                 let frames = |reply: WatchReply| reply.into_frames(header, limit_bytes);
                 self.lookup = self.lookups.begin(&self.replies, frames);
                 if self.lookup.is_none() {

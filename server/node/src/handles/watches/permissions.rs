@@ -107,7 +107,8 @@ impl Permissions {
             caller.revision = u64::MAX;
         }
         let machine = self.authorizer.machine();
-        let (before, mut authorized) = (auth_state(&machine), None);
+        let before = auth_state(&machine);
+        let mut authorized = None;
         // Held until the watcher is registered here, or the sending half could miss it.
         let mut watchers = self.watchers.lock();
         // The hub refuses a request that is malformed, or whose id is in use.
@@ -132,7 +133,9 @@ impl Permissions {
         watchers.allowed.insert(id, (user, range));
         // The permission may have been revoked between the check and the creation.
         if auth_state(&self.authorizer.machine()) != before || !is_auth_enabled(before) {
-            watchers.users.values_mut().for_each(|checked| *checked = None);
+            for checked in watchers.users.values_mut() {
+                *checked = None;
+            }
             self.recheck_all(stream, &mut watchers);
         }
         Ok(id)
@@ -156,7 +159,8 @@ impl Permissions {
     /// Whether the client could create its watchers again on a new stream. It opened this stream with `token`.
     pub(super) fn can_recreate_watchers(&self, token: Option<&str>) -> bool {
         let machine = self.authorizer.machine();
-        let (auth, watchers) = (machine.auth(), self.watchers.lock());
+        let auth = machine.auth();
+        let watchers = self.watchers.lock();
         if !auth.is_enabled() {
             return true;
         }

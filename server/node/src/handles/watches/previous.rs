@@ -103,7 +103,8 @@ impl Lookups {
         if !reply.lacks_previous() {
             return None;
         }
-        let (reply, events) = (reply.clone(), reply.events()?.clone());
+        let events = reply.events()?.clone();
+        let reply = reply.clone();
         let later =
             replies.iter().skip(1).filter(|reply| reply.wants_previous()).filter_map(WatchReply::events);
         // A reply with more events reads all of its values itself.
@@ -121,7 +122,9 @@ impl Lookups {
         let must_yield = self.events_since_yield >= EVENTS_PER_YIELD;
         self.events_since_yield %= EVENTS_PER_YIELD;
         let frames = frames(reply.clone());
-        let (client, account, is_in_parts) = (self.client.clone(), self.account.clone(), self.is_in_parts);
+        let client = self.client.clone();
+        let account = self.account.clone();
+        let is_in_parts = self.is_in_parts;
         let lookup = move || {
             let previous = Arc::new(machine.store().open_previous(revision));
             let all_previous = if oldest == revision {

@@ -57,7 +57,8 @@ impl Redirector {
     /// its watcher must open here, as with etcd.
     pub(super) async fn admit(&self, create: &WatchCreateRequest) {
         let redirection = self.health.redirection();
-        let (start, current) = (create.start_revision, self.session.stream.history().current_revision());
+        let start = create.start_revision;
+        let current = self.session.stream.history().current_revision();
         // A later start revision shows that the other members work, and have what the client wants.
         if (1..=current + 1).contains(&start) {
             *self.history_requested.lock() = Some(Instant::now());

@@ -104,7 +104,9 @@ impl RequestLoop {
                 let span = spans::watch(self.context.span.as_ref(), &create);
                 let created = permissions.create(stream, &self.context, &create).await;
                 self.spans.extend(created.ok().zip(span));
-                self.on_create.iter().for_each(|on_create| on_create(&create, created.map(drop)));
+                for on_create in &self.on_create {
+                    on_create(&create, created.map(drop));
+                }
             }
             Some(RequestUnion::CancelRequest(cancel)) => {
                 self.spans.remove(&cancel.watch_id);

@@ -143,6 +143,8 @@ impl Calls {
 
     /// Clears the lanes' failures. Called while there is a leader, when they no longer matter.
     pub(super) fn forget_failures(&mut self) {
-        self.lanes.iter_mut().for_each(|lane| lane.has_failed = false);
+        for lane in &mut self.lanes {
+            lane.has_failed = false;
+        }
     }
 }

@@ -28,7 +28,8 @@ pub(super) async fn if_rolled_back(
     limit: Duration,
     stopped: impl Future<Output = ()>,
 ) -> Option<FatalError> {
-    let (mut evidence, mut reason) = (replica.evidence(), replica.rollback().to_string());
+    let mut evidence = replica.evidence();
+    let mut reason = replica.rollback().to_string();
     let mut has_gone_back = false;
     match &failure {
         // The database already records the halt.

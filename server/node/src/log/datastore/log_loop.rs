@@ -139,7 +139,9 @@ impl Worker {
         replica.applied(sink.applied());
         let mut messages = Vec::new();
         let outputs = replica.poll(now - self.started, &|id| sink.is_awaited(id));
-        replica.take_recovery().into_iter().for_each(|recovery| calls.recover(recovery));
+        for recovery in replica.take_recovery() {
+            calls.recover(recovery);
+        }
         for output in outputs {
             match output {
                 Output::Call(call) => self.parts.calls.start(call),

@@ -63,7 +63,8 @@ pub(crate) struct Inbox {
 
 impl Mailbox {
     pub(crate) fn new() -> (Mailbox, Inbox) {
-        let ((sender, receiver), len) = (mpsc::unbounded_channel(), Arc::<AtomicUsize>::default());
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let len = Arc::<AtomicUsize>::default();
         (Mailbox { sender, len: len.clone() }, Inbox { receiver, len })
     }
 

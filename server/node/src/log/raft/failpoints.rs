@@ -12,7 +12,9 @@ pub(super) struct After(Option<&'static str>);
 
 impl Drop for After {
     fn drop(&mut self) {
-        self.0.into_iter().for_each(hit);
+        if let Some(name) = self.0 {
+            hit(name);
+        }
     }
 }
 
@@ -44,7 +46,9 @@ pub(super) fn around<R>(work: &Work<R>, node: &Node) -> After {
         Work::Apply(_) => (None, Some("raftBeforeAdvance")),
         _ => (None, None),
     };
-    before.into_iter().for_each(hit);
+    if let Some(name) = before {
+        hit(name);
+    }
     After(after)
 }
 

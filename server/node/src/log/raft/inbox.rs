@@ -77,7 +77,8 @@ pub(crate) struct Inbox {
 impl Inbox {
     /// Creates the channel.
     pub(crate) fn new() -> (Inbox, Rounds) {
-        let ((sender, receiver), append_bytes) = (unbounded(), Arc::<AtomicUsize>::default());
+        let (sender, receiver) = unbounded();
+        let append_bytes = Arc::<AtomicUsize>::default();
         let reads = Arc::<PendingReads>::default();
         let inbox = Inbox { sender, reads: reads.clone(), append_bytes: append_bytes.clone() };
         (inbox, Rounds { receiver, reads, backlog: VecDeque::new(), append_bytes })
@@ -129,7 +130,9 @@ impl Rounds {
     /// Waits for events until `deadline`, and appends those of the next round: events with entries up to the
     /// round's limits, and all other events.
     pub(crate) fn next(&mut self, deadline: Instant, round: &mut Vec<Mail>) {
-        let (mut entries, mut bytes, before) = (0, 0, round.len());
+        let mut entries = 0;
+        let mut bytes = 0;
+        let before = round.len();
         let mut fits = |load: Option<(usize, usize)>| {
             let fits = entries < ROUND_ENTRIES && bytes < ROUND_BYTES;
             let (more_entries, more_bytes) = load.unwrap_or_default();
@@ -163,7 +166,8 @@ mod tests {
     #[test]
     fn a_heartbeat_overtakes_proposals_which_keep_their_order() {
         const HEARTBEAT: u64 = 1000;
-        let ((inbox, mut rounds), data) = (Inbox::new(), bytes::Bytes::from(vec![0; ROUND_BYTES / 2]));
+        let (inbox, mut rounds) = Inbox::new();
+        let data = bytes::Bytes::from(vec![0; ROUND_BYTES / 2]);
         for id in 0..5 {
             inbox.send(Input::Propose { id, data: data.clone(), term: None });
         }

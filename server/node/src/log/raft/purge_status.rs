@@ -24,7 +24,8 @@ impl PurgeStatus {
 
     /// Records the outcome of a purge.
     pub(super) fn record<T>(&self, outcome: Result<T, impl Display>) -> Option<T> {
-        let (kind, was_failing) = (self.kind, self.is_failing.swap(outcome.is_err(), Ordering::Relaxed));
+        let kind = self.kind;
+        let was_failing = self.is_failing.swap(outcome.is_err(), Ordering::Relaxed);
         match &outcome {
             Err(error) if !was_failing => {
                 tracing::warn!(kind, %error, "failed to purge old files; will keep trying")

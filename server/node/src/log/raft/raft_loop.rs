@@ -79,7 +79,9 @@ impl RaftLoop {
         super::failpoints::sabotage(&mut self.replica);
         let peers = self.peers.clone();
         let host = ReplicaHost { sink, peers: &peers };
-        let (started, mut stop, mut round) = (Instant::now(), false, Vec::new());
+        let started = Instant::now();
+        let mut stop = false;
+        let mut round = Vec::new();
         let mut space_check_at = Duration::ZERO;
         loop {
             while let Some(work) = self.replica.work(started.elapsed(), &host)? {

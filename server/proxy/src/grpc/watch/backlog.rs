@@ -139,13 +139,18 @@ mod tests {
 
     #[test]
     fn slow_watchers_share_one_copy_until_the_last_has_read_it() {
-        let (total, value) = (Arc::new(AtomicUsize::new(0)), Bytes::from(vec![0; 100_000]));
+        let total = Arc::new(AtomicUsize::new(0));
+        let value = Bytes::from(vec![0; 100_000]);
         let mut backlog = Backlog::new(total.clone());
         let mut cursors: Vec<Cursor> = (0..50).map(|_| backlog.open()).collect();
-        (0..100).for_each(|id| backlog.push(update(id, &value)));
+        for id in 0..100 {
+            backlog.push(update(id, &value));
+        }
         for cursor in &mut cursors {
             assert!((10_000_000..10_100_000).contains(&total.load(Ordering::Relaxed)));
-            (0..100).for_each(|id| assert_eq!(read(&mut backlog, cursor), Ok(Some(id))));
+            for id in 0..100 {
+                assert_eq!(read(&mut backlog, cursor), Ok(Some(id)));
+            }
             assert_eq!(read(&mut backlog, cursor), Ok(None));
         }
         assert_eq!(total.load(Ordering::Relaxed), 0);
@@ -153,9 +158,11 @@ mod tests {
 
     #[test]
     fn overflow_drops_only_the_stuck_cursor() {
-        let (total, value) = (Arc::new(AtomicUsize::new(0)), Bytes::from(vec![0; 1 << 20]));
+        let total = Arc::new(AtomicUsize::new(0));
+        let value = Bytes::from(vec![0; 1 << 20]);
         let mut backlog = Backlog::new(total.clone());
-        let (mut stuck, mut quick) = (backlog.open(), backlog.open());
+        let mut stuck = backlog.open();
+        let mut quick = backlog.open();
         for id in 0..100 {
             backlog.push(update(id, &value));
             assert!(total.load(Ordering::Relaxed) <= LIMIT_BYTES);

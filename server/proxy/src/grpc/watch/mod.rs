@@ -51,7 +51,8 @@ impl WatchProxy {
     pub(crate) fn open(&self, request: Request<Body>, limit_bytes: usize) -> Result<Response<Body>, Status> {
         let (head, body) = request.into_parts();
         let requests = streaming::requests(&head.headers, body, limit_bytes)?;
-        let (metadata, (responses, queue)) = (MetadataMap::from_headers(head.headers), Responses::new());
+        let metadata = MetadataMap::from_headers(head.headers);
+        let (responses, queue) = Responses::new();
         let stream = stream::ClientStream::new(&self.upstream, self.groups.clone(), metadata, responses);
         tokio::spawn(stream.run(requests));
         Ok(streaming::respond(queue))

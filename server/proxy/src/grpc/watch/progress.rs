@@ -78,7 +78,9 @@ pub(super) enum Round {
 impl State {
     fn begin_round(&mut self) {
         self.missing = self.watchers.len();
-        self.watchers.values_mut().for_each(|watcher| watcher.reported = None);
+        for watcher in self.watchers.values_mut() {
+            watcher.reported = None;
+        }
     }
 }
 
@@ -151,7 +153,9 @@ mod tests {
     #[test]
     fn progress_is_minimum_over_watchers() {
         let progress = Progress::default();
-        (1..4).for_each(|watcher| progress.add(watcher));
+        for watcher in 1..4 {
+            progress.add(watcher);
+        }
         assert_eq!(report(&progress, 1, 5), None, "no request is pending");
         progress.request();
         assert_eq!(report(&progress, 1, 9), None);
@@ -166,7 +170,9 @@ mod tests {
     #[test]
     fn progress_is_never_below_a_sent_event() {
         let progress = Progress::default();
-        (1..3).for_each(|watcher| progress.add(watcher));
+        for watcher in 1..3 {
+            progress.add(watcher);
+        }
         progress.request();
         progress.sent(1, 8);
         for expected in [Round::Repeat, Round::Open] {

@@ -149,7 +149,8 @@ mod tests {
         assert!(responses.send(response.clone()).await);
         assert_eq!(responses.send(WatchResponse::default()).now_or_never(), None);
         let mut queued = queue.next().await.expect("open").expect("a response");
-        let (mut out, mut shared_bytes) = (BytesMut::new(), 0);
+        let mut out = BytesMut::new();
+        let mut shared_bytes = 0;
         while !queued.is_done() {
             let shared = queued.write_next(&mut out).unwrap_or_default();
             shared_bytes += shared.len();

@@ -43,7 +43,8 @@ impl ClientStream {
         responses: Responses,
     ) -> Self {
         let keys = Arc::new(upstream.keys_for(&metadata));
-        let (dedicated, progress) = (Arc::new(DedicatedStream::new(&keys)), Arc::default());
+        let dedicated = Arc::new(DedicatedStream::new(&keys));
+        let progress = Arc::default();
         let watchers = HashMap::new();
         ClientStream {
             keys,
@@ -136,7 +137,10 @@ impl ClientStream {
             (create.watch_id < 0, "grpcproxy: the watch ID is negative"),
         ];
         if let Some((_, reason)) = refusals.into_iter().find(|(applies, _)| *applies) {
-            let (watch_id, created, canceled, cancel_reason) = (NO_WATCH_ID, true, true, reason.to_owned());
+            let watch_id = NO_WATCH_ID;
+            let created = true;
+            let canceled = true;
+            let cancel_reason = reason.to_owned();
             return self
                 .send(WatchResponse { watch_id, created, canceled, cancel_reason, ..Default::default() })
                 .await;
@@ -186,7 +190,9 @@ impl ClientStream {
 
 impl Drop for ClientStream {
     fn drop(&mut self) {
-        self.watchers.values().for_each(JoinHandle::abort);
+        for task in self.watchers.values() {
+            task.abort();
+        }
     }
 }
 

@@ -154,7 +154,8 @@ impl Watcher {
                 _ => header.revision = joined.as_ref().map_or(header.revision, |joined| joined.from - 1),
             }
         }
-        let (now, next) = (header.revision, header.revision + 1);
+        let now = header.revision;
+        let next = header.revision + 1;
         let mut subscription = joined.unwrap_or_else(|| self.groups.join(key, &self.keys, now));
         // From `now`, as a group's watch is.
         let dedicated = (!subscription.covers(next)).then(|| self.open_dedicated(now));
@@ -164,7 +165,8 @@ impl Watcher {
     /// Opens a dedicated upstream watch. It has no filters and asks for progress notifications, because every event and
     /// notification shows how far the watcher has caught up.
     fn open_dedicated(&self, start_revision: i64) -> Box<Watch> {
-        let (filters, progress_notify) = (Vec::new(), true);
+        let filters = Vec::new();
+        let progress_notify = true;
         let create = WatchCreateRequest { start_revision, filters, progress_notify, ..self.create.clone() };
         Box::new(self.dedicated.open().watch(create))
     }
@@ -223,7 +225,8 @@ impl Watcher {
             true => (Bytes::from_static(b"\0"), Bytes::from_static(b"\0")),
             false => (self.create.key.clone(), self.create.range_end.clone()),
         };
-        let (limit, count_only) = (1, true);
+        let limit = 1;
+        let count_only = true;
         let range = RangeRequest { key, range_end, limit, count_only, serializable, ..Default::default() };
         Ok(self.keys.range(range).await?.header.unwrap_or_default())
     }
@@ -233,7 +236,9 @@ impl Watcher {
         if matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded) {
             return self.sink.responses.fail(Status::unavailable(error.message()));
         }
-        let (watch_id, created, canceled) = (NO_WATCH_ID, true, true);
+        let watch_id = NO_WATCH_ID;
+        let created = true;
+        let canceled = true;
         let refusal =
             WatchResponse { watch_id, created, canceled, cancel_reason: reason(error), ..Default::default() };
         self.sink.responses.send(refusal).await;
@@ -245,7 +250,8 @@ impl Watcher {
             Box::pin(self.end(update.response.clone(), error)).await;
             return false;
         }
-        let (from, last) = (*next, last_revision(&update.response));
+        let from = *next;
+        let last = last_revision(&update.response);
         *next = from.max(last + 1);
         if update.response.watch_id == NO_WATCH_ID && update.is_progress() {
             let header = update.response.header.unwrap_or_default();
@@ -281,7 +287,9 @@ impl Watcher {
             event.kv.as_ref().is_some_and(|kv| kv.mod_revision >= from) && !unwanted(event.r#type())
         });
         if !self.create.prev_kv {
-            filtered.events.iter_mut().for_each(|event| event.prev_kv = None);
+            for event in &mut filtered.events {
+                event.prev_kv = None;
+            }
         }
         (!filtered.events.is_empty()).then_some(filtered)
     }

@@ -72,9 +72,11 @@ impl Library {
 
     /// Every way to name `listener`.
     pub(super) fn endpoints(&self, listener: &Listener) -> Vec<String> {
-        let (port, s) = (listener.port, if listener.ca.is_some() { "s" } else { "" });
-        let (ip, name, ipv6) =
-            (format!("127.0.0.1:{port}"), format!("localhost:{port}"), format!("[::1]:{port}"));
+        let port = listener.port;
+        let s = if listener.ca.is_some() { "s" } else { "" };
+        let ip = format!("127.0.0.1:{port}");
+        let name = format!("localhost:{port}");
+        let ipv6 = format!("[::1]:{port}");
         let mut forms = vec![ip.clone(), name.clone()];
         forms.extend(listener.has_ipv6.then(|| ipv6.clone()));
         let socket = listener.socket.as_ref().map(|path| path.display());

@@ -29,7 +29,9 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         (&probe.url, if probe.last.chain.is_empty() { &probe.first.chain } else { &probe.last.chain })
     });
     for (place, chain) in servers.chain(evidence.client_file.iter().map(|(path, chain)| (path, chain))) {
-        chain.iter().for_each(|certificate| judge(cluster, place, certificate, report));
+        for certificate in chain {
+            judge(cluster, place, certificate, report);
+        }
         // A bundle may hold unrelated CAs, and the old one beside its renewal.
         let (Some((path, bundle)), Some(top)) = (&evidence.ca_file, chain.last()) else { continue };
         let issuers = bundle.iter().filter(|authority| authority.subject == top.issuer);

@@ -32,7 +32,9 @@ const USUAL_COUNT_MIN: f64 = 6.0;
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     for (at, node) in cluster.nodes.iter().enumerate() {
         disk(cluster, node, report);
-        cluster.nodes[at + 1..].iter().for_each(|peer| link(cluster, [node, peer], report));
+        for peer in &cluster.nodes[at + 1..] {
+            link(cluster, [node, peer], report);
+        }
         elections(cluster, node, report);
         if let Some([_, slow]) = node.values(SLOW_WATCHERS).filter(|both| both.iter().all(|slow| *slow > 0.0))
         {
@@ -122,7 +124,8 @@ fn link(cluster: &Cluster, [one, other]: [&MemberState; 2], report: &mut Report)
 
 fn elections(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let Some([first, last]) = node.values(ELECTIONS) else { return };
-    let (recent, window_s) = (last - first, cluster.evidence.window_s);
+    let recent = last - first;
+    let window_s = cluster.evidence.window_s;
     // Every member counts its first leader.
     let total = last - 1.0;
     let is_frequent = |uptime_s: &f64| {

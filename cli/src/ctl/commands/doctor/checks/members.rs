@@ -28,7 +28,9 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     // Only the metrics show that members vote at all.
     if cluster.nodes.iter().any(|node| node.metrics.is_some()) && !cluster.has_datastore() {
         voters(cluster, report);
-        cluster.voters().for_each(|node| links(cluster, node, report));
+        for node in cluster.voters() {
+            links(cluster, node, report);
+        }
     }
     versions(cluster, report);
 }
@@ -90,7 +92,8 @@ fn leader(cluster: &Cluster, node: &MemberState, report: &mut Report) {
 
 fn down(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let Some(member) = node.listed.filter(|_| cluster.is_down(node)) else { return };
-    let (name, peer_urls) = (node.name(), member.peer_ur_ls.join(","));
+    let name = node.name();
+    let peer_urls = member.peer_ur_ls.join(",");
     let finding = report.finding(Warning, "member-down", "Members are down.");
     removal::caution(cluster, finding);
     let start = match removal::may_be_former(cluster, node) {
@@ -176,7 +179,8 @@ fn stuck(cluster: &Cluster, node: &MemberState) -> Option<&'static str> {
 /// any write rate.
 fn progress(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let Some([before, applied]) = node.applied().filter(|_| !node.is_leaderless()) else { return };
-    let (committed, name) = (committed(cluster), node.name());
+    let committed = committed(cluster);
+    let name = node.name();
     if let Some(evidence) = stuck(cluster, node) {
         report
             .finding(Critical, "member-stuck", "Members report a leader, but their requests do not complete.")
@@ -187,7 +191,8 @@ fn progress(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     } else if applied >= committed {
         learner(cluster, node, report);
     } else if !(node.is_learner() && (applied > before || is_receiving_snapshot(node))) {
-        let (missing, window_s) = (committed - applied, cluster.evidence.window_s);
+        let missing = committed - applied;
+        let window_s = cluster.evidence.window_s;
         report
             .finding(Warning, "member-behind", "Members are behind, and serve stale serializable reads and watches.")
             .evidence(format!(

@@ -208,7 +208,8 @@ fn history(cluster: &Cluster, omits_compaction: bool, report: &mut Report) {
         return;
     }
     let excessive = cluster.nodes.iter().filter(|node| node.value(COMPACTED).is_some()).find_map(|node| {
-        let (revision, keys) = (node.value(REVISION)?, node.value(KEYS)?);
+        let revision = node.value(REVISION)?;
+        let keys = node.value(KEYS)?;
         let is_large =
             usage(node).is_some_and(|(used, quota)| used > quota / 2.0) && revision > 2.0 * keys + 1.0;
         (is_large || revision - keys > HISTORY_REVISIONS).then_some((node, revision, keys))

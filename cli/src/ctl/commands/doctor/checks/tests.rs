@@ -242,7 +242,8 @@ fn a_missing_metric_is_unknown() {
 fn views_report(change: impl Fn(usize, &mut View)) -> Report {
     let view = |at: usize| {
         let members = [1, 2].map(|id| Member { id, ..Member::default() }).into();
-        let (probe, member_id) = (at % 2, at as u64 % 2 + 1);
+        let probe = at % 2;
+        let member_id = at as u64 % 2 + 1;
         let mut view = View { probe, member_id, leader: 1, term: 2, applied: 100, revision: 9, members };
         change(at, &mut view);
         view

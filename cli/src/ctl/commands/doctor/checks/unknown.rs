@@ -25,7 +25,9 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         cluster.nodes.iter().flat_map(|node| &node.probes).any(|known| known.url == probe.url)
     };
     let given = || evidence.probes.iter().filter(|probe| probe.is_given && !evidence.is_foreign(probe));
-    given().filter(|probe| !is_of_member(probe)).for_each(|probe| endpoint(cluster, probe, report));
+    for probe in given().filter(|probe| !is_of_member(probe)) {
+        endpoint(cluster, probe, report);
+    }
     if evidence.lists().is_none() && !cluster.nodes.is_empty() {
         let finding = report.finding(
             Unknown,
@@ -39,12 +41,15 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         }
         finding.note("Give the client URLs of all members as --endpoints.").note(CREDENTIALS);
     }
-    cluster.nodes.iter().for_each(|node| member(cluster, node, report));
+    for node in &cluster.nodes {
+        member(cluster, node, report);
+    }
 }
 
 /// Reports a given endpoint that leads to no listed member.
 fn endpoint(cluster: &Cluster, probe: &Probe, report: &mut Report) {
-    let (problem, is_silent) = (probe.problem(), matches!(probe.last.status, Err(ReadError::Silent)));
+    let problem = probe.problem();
+    let is_silent = matches!(probe.last.status, Err(ReadError::Silent));
     if is_silent && cluster.nodes.iter().all(|node| node.status.is_none()) {
         report
             .finding(Critical, "not-serving", "Members accept connections, but serve no requests. After startup they wait for a quorum.")
