@@ -1,6 +1,7 @@
 //! Sets `OXETCD_GIT_SHA` to the commit of the sources, or to `unknown`.
 //!
-//! `cli/build.rs` links to this file. Only the crates of the programs use it, so a new commit rebuilds no other.
+//! `cli/build.rs` links to this file. Only the crates of the programs use it, so a new commit rebuilds no
+//! other.
 
 use std::{env, fs, path::Path, process::Command};
 

@@ -1,4 +1,5 @@
-//! Generates what the `generated` directories should hold, for `cargo xtask protos` to copy and for a test to compare.
+//! Generates what the `generated` directories should hold, for `cargo xtask protos` to copy and for a test to
+//! compare.
 //!
 //! As dependencies of a build script, the generators compile without optimisation.
 
@@ -22,8 +23,8 @@ fn main() -> Result {
     raft_messages(&create("consensus/generated")?)
 }
 
-/// The descriptors are kept beside the messages, without comments: programs that handle messages whose types they
-/// learn at run time (the JSON gateway, reflection) read them.
+/// The descriptors are kept beside the messages, without comments: programs that handle messages whose types
+/// they learn at run time (the JSON gateway, reflection) read them.
 fn messages(out: &Path) -> Result {
     let files = [
         "rpc.proto",

@@ -1,10 +1,11 @@
 //! Size limits shared by all components.
 //!
-//! An accepted request must be read, applied, stored, replicated and restored by every later stage. So each limit is
-//! defined once, here, at or above etcd's, and every component uses it. `docs/limits.md` is the same table for
-//! operators.
+//! An accepted request must be read, applied, stored, replicated and restored by every later stage. So each
+//! limit is defined once, here, at or above etcd's, and every component uses it. `docs/limits.md` is the same
+//! table for operators.
 
-/// Maximum nesting depth of transactions, including the outermost. etcd accepts up to `--max-txn-ops`, 128 by default.
+/// Maximum nesting depth of transactions, including the outermost. etcd accepts up to `--max-txn-ops`, 128 by
+/// default.
 pub const TXN_LEVELS: usize = 512;
 
 /// Maximum length of a user or role name: the key size limit of a snapshot file.
@@ -19,8 +20,8 @@ pub const MEMBER_LIST_BYTES: usize = 64 << 20;
 /// Maximum length of a v2 key's path. Without TLS etcd accepts no longer request line.
 pub const V2_PATH_BYTES: usize = 4096;
 
-/// Maximum nesting depth of directories in a v2 response: that of the longest path, plus the levels hidden from
-/// clients.
+/// Maximum nesting depth of directories in a v2 response: that of the longest path, plus the levels hidden
+/// from clients.
 pub const V2_LEVELS: usize = V2_PATH_BYTES / 2 + 2;
 
 /// Maximum size of the v2 event history kept for watchers. etcd keeps 1,000 events of any size.

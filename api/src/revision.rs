@@ -1,7 +1,8 @@
 //! Revisions: the store's logical clock.
 //!
-//! Every transaction that changes something gets the next `main` number; the changes inside it are numbered by `sub`
-//! from 0. A record's key in the store is its revision, encoded as 17 bytes that sort in the same order.
+//! Every transaction that changes something gets the next `main` number; the changes inside it are numbered
+//! by `sub` from 0. A record's key in the store is its revision, encoded as 17 bytes that sort in the same
+//! order.
 
 /// Length of an encoded revision: 8 bytes main, `_`, 8 bytes sub.
 const ENCODED_LEN: usize = 17;
@@ -38,7 +39,8 @@ impl Revision {
         out
     }
 
-    /// Parses a key of the `key` table into its revision and whether it is a tombstone. `None` if it is invalid.
+    /// Parses a key of the `key` table into its revision and whether it is a tombstone. `None` if it is
+    /// invalid.
     #[inline]
     pub fn from_bytes(bytes: &[u8]) -> Option<(Revision, bool)> {
         let tombstone = match bytes.len() {

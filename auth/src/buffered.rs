@@ -47,7 +47,8 @@ impl UserRecord {
     }
 }
 
-/// Converts the name in a user or role message to the bytes to store. A name that came from a request is unescaped.
+/// Converts the name in a user or role message to the bytes to store. A name that came from a request is
+/// unescaped.
 fn stored_name(name: &[u8]) -> Vec<u8> {
     name::to_bytes(&name::from_bytes(name))
 }

@@ -174,7 +174,8 @@ impl AuthEditor<'_> {
     /// Revokes a role from a user.
     ///
     /// # Errors
-    /// When there is no such user, or it does not have the role, or root would lose its own while authentication is enabled.
+    /// When there is no such user, or it does not have the role, or root would lose its own while
+    /// authentication is enabled.
     pub fn revoke_role(&mut self, name: &str, role: &str) -> Result {
         if self.auth.is_enabled() && name == ROOT && role == ROOT {
             return Err(AuthError::InvalidManagement);
@@ -233,8 +234,9 @@ impl AuthEditor<'_> {
         })
     }
 
-    /// Grants a permission to a role. Granting the same range again only changes its type, unless the role has an
-    /// earlier permission with the same key: then both types stay in force, as in etcd, until the range is revoked.
+    /// Grants a permission to a role. Granting the same range again only changes its type, unless the role
+    /// has an earlier permission with the same key: then both types stay in force, as in etcd, until the
+    /// range is revoked.
     ///
     /// # Errors
     /// When the permission is missing, its range is invalid, or there is no such role.

@@ -1,8 +1,8 @@
 //! The interval index: which keys a set of permissions covers.
 //!
-//! Permissions may overlap or be adjacent, and only their union matters. So when users or roles change they are merged
-//! into sorted, disjoint intervals, and a check is one binary search. A range is covered if one merged interval
-//! contains all of it.
+//! Permissions may overlap or be adjacent, and only their union matters. So when users or roles change they
+//! are merged into sorted, disjoint intervals, and a check is one binary search. A range is covered if one
+//! merged interval contains all of it.
 
 /// Where an interval ends: before a key, or never.
 #[derive(Clone, Debug, PartialEq, Eq)]

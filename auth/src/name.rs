@@ -1,8 +1,9 @@
 //! Names of users and roles that are not UTF-8.
 //!
-//! etcd 3.6 and older accept any bytes as a name, and log them. A member that skipped such an entry, or merged two such names,
-//! would judge later requests differently from its peers. So in memory each invalid byte is escaped, as U+FFFF and two hex
-//! digits, and the database keeps the original bytes. Unicode reserves U+FFFF for such internal use.
+//! etcd 3.6 and older accept any bytes as a name, and log them. A member that skipped such an entry, or
+//! merged two such names, would judge later requests differently from its peers. So in memory each invalid
+//! byte is escaped, as U+FFFF and two hex digits, and the database keeps the original bytes. Unicode reserves
+//! U+FFFF for such internal use.
 
 use std::{borrow::Cow, fmt::Write};
 

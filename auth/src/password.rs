@@ -32,8 +32,9 @@ pub fn hash(password: &str, cost: u32) -> Result<String, PasswordError> {
     Ok(hashed.format_for_version(bcrypt::Version::TwoA))
 }
 
-/// The hash, in Base64, of a password that etcd 3.4 or older logged in plain text at `index`. Applying is deterministic, so the
-/// salt is derived from the entry, and the cost is etcd's default. As in those releases, bytes beyond [`MAX_BYTES`] are ignored.
+/// The hash, in Base64, of a password that etcd 3.4 or older logged in plain text at `index`. Applying is
+/// deterministic, so the salt is derived from the entry, and the cost is etcd's default. As in those
+/// releases, bytes beyond [`MAX_BYTES`] are ignored.
 #[doc(hidden)]
 pub fn hash_logged(user: &str, password: &[u8], index: u64) -> String {
     const COST: u32 = 10;

@@ -1,6 +1,7 @@
 //! Each user's permissions, merged over its roles.
 //!
-//! A change only invalidates the users that it concerns. Their permissions are merged again at their next request.
+//! A change only invalidates the users that it concerns. Their permissions are merged again at their next
+//! request.
 
 use crate::Intervals;
 use oxetcd_api::authpb::{Permission, Role, User, permission::Type};
@@ -34,7 +35,8 @@ struct Entry {
     merged: OnceLock<Rights>,
 }
 
-/// The rights of all users. Every change of a user's roles, or of a role's permissions, must be reported to it.
+/// The rights of all users. Every change of a user's roles, or of a role's permissions, must be reported to
+/// it.
 #[derive(Default)]
 pub(crate) struct RightsIndex {
     by_user: HashMap<String, Entry>,

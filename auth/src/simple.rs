@@ -1,11 +1,12 @@
 //! Simple tokens: random strings that every member knows, because logins go through the log.
 //!
-//! As in etcd, a token is `<16 letters>.<index of the entry before the login's>`, so official members accept it too.
-//! The receiving member generates the letters, and the index is added when the entry is applied, which tells a lagging
-//! member how long to wait. Each use resets a token's TTL, on the member where it is used.
+//! As in etcd, a token is `<16 letters>.<index of the entry before the login's>`, so official members accept
+//! it too. The receiving member generates the letters, and the index is added when the entry is applied,
+//! which tells a lagging member how long to wait. Each use resets a token's TTL, on the member where it is
+//! used.
 //!
-//! Expired tokens are swept, and the number of live ones is limited: the least recently used are evicted, and their
-//! users log in again. So no rate of logins can exhaust memory.
+//! Expired tokens are swept, and the number of live ones is limited: the least recently used are evicted, and
+//! their users log in again. So no rate of logins can exhaust memory.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -63,8 +64,8 @@ impl SimpleTokens {
         format!("{letters}.{index}")
     }
 
-    /// The log index at the end of `token`, which is valid once the following entry is applied. `None` if it is not a
-    /// simple token.
+    /// The log index at the end of `token`, which is valid once the following entry is applied. `None` if it
+    /// is not a simple token.
     pub fn index_of(token: &str) -> Option<u64> {
         let (_, index) = token.split_once('.')?;
         // `parse` alone would accept a sign.

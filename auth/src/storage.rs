@@ -43,12 +43,13 @@ pub enum AuthChange<'a> {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub trait AuthStorage {
-    /// Records a change. It is called with the store's lock held, and cannot fail: collect the changes of one call in a
-    /// batch or transaction, and discard the store if its commit fails.
+    /// Records a change. It is called with the store's lock held, and cannot fail: collect the changes of one
+    /// call in a batch or transaction, and discard the store if its commit fails.
     fn save(&mut self, change: AuthChange<'_>);
 }
 
-/// The sum of all changes, for [`AuthStore::restore`](crate::AuthStore::restore). It is also the storage in memory.
+/// The sum of all changes, for [`AuthStore::restore`](crate::AuthStore::restore). It is also the storage in
+/// memory.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StoredAuth {
     /// Whether auth is enabled.

@@ -100,7 +100,8 @@ impl AuthStore {
         self.revision.load(Ordering::Acquire)
     }
 
-    /// Increments the revision. Called with the state lock held, so that permissions and revision stay consistent.
+    /// Increments the revision. Called with the state lock held, so that permissions and revision stay
+    /// consistent.
     pub(crate) fn advance(&self, storage: &mut dyn AuthStorage) {
         let next = self.revision() + 1;
         storage.save(AuthChange::Revision(next));
@@ -132,8 +133,9 @@ impl AuthStore {
         Ok(self.state.read().users.get(name).ok_or(AuthError::UserNotFound)?.roles.clone())
     }
 
-    /// A revision since which the user's roles and their permissions have not changed; `None` if there is no such user.
-    /// While it stays the same, so do the results of [`AuthStore::may_read`] and [`AuthStore::may_write`] with auth enabled.
+    /// A revision since which the user's roles and their permissions have not changed; `None` if there is no
+    /// such user. While it stays the same, so do the results of [`AuthStore::may_read`] and
+    /// [`AuthStore::may_write`] with auth enabled.
     pub fn rights_revision(&self, name: &str) -> Option<u64> {
         self.state.read().rights.revision(name)
     }

@@ -1,7 +1,8 @@
 //! `completion`: shell completion scripts.
 //!
-//! The scripts contain no command names: they call the program with `__complete` and the words typed so far. It prints
-//! one candidate per line, then a directive that starts with a colon, which etcd's own scripts need.
+//! The scripts contain no command names: they call the program with `__complete` and the words typed so far.
+//! It prints one candidate per line, then a directive that starts with a colon, which etcd's own scripts
+//! need.
 
 use crate::args::{Failure, Invocation};
 
@@ -57,7 +58,8 @@ macro_rules! completion_of {
 }
 pub(crate) use completion_of;
 
-// Bash splits arguments at `=`, `:` and `@`, and replaces only the last part. Parts without a blank between them are joined.
+// Bash splits arguments at `=`, `:` and `@`, and replaces only the last part. Parts without a blank between
+// them are joined.
 const BASH: &str = "# bash completion for PROGRAM
 _PROGRAM_words() {
     local IFS=$'\\n' typed=() line=${COMP_LINE:0:COMP_POINT} blanks word at

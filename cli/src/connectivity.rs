@@ -1,7 +1,7 @@
 //! Which members a command cannot reach, and why.
 //!
-//! Calls wait for a connection, so they report only a timeout. The clients know why they cannot connect. That cause is
-//! added to the command's last message, and shown on a terminal while the command waits.
+//! Calls wait for a connection, so they report only a timeout. The clients know why they cannot connect. That
+//! cause is added to the command's last message, and shown on a terminal while the command waits.
 
 use crate::print::Window;
 use oxetcd_client::{Client, Config, Error};
@@ -28,7 +28,8 @@ pub(crate) async fn connect(mut config: Config) -> Result<Client, Error> {
     let client = match tokio::time::timeout(INTERVAL, &mut connecting).await {
         Ok(client) => client?,
         Err(_) => {
-            // A hanging login yields no client to inspect; one without credentials hits the same connection error.
+            // A hanging login yields no client to inspect; one without credentials hits the same connection
+            // error.
             config.credentials = None;
             let probe = Client::connect(config).await?;
             observe(&probe);
@@ -79,7 +80,8 @@ pub(crate) fn failures() -> Option<String> {
     (!causes.is_empty()).then(|| causes.join("; "))
 }
 
-/// Whether `message` reports a timeout while some endpoints cannot be reached, and others have no connection error.
+/// Whether `message` reports a timeout while some endpoints cannot be reached, and others have no connection
+/// error.
 pub(crate) fn timed_out_with_some_unreachable(message: &str) -> bool {
     let has_other_endpoints = |client: &Client| {
         client.unreachable().is_some_and(|failures| failures.split("; ").count() < client.endpoints().len())

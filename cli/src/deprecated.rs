@@ -8,7 +8,8 @@ use crate::{
     print::Output,
 };
 
-// Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails cargo-semver-checks.
+// Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails
+// cargo-semver-checks.
 #[deprecated(note = "use `UsageError`")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParseError(pub String);

@@ -30,7 +30,8 @@ fn escape(help: &str) -> String {
     help.replace('\n', " ").replace('|', "\\|").replace('<', "\\<").replace('*', "\\*")
 }
 
-/// The table of a command, with the differences of its `old` one. That column is left out if it would be empty.
+/// The table of a command, with the differences of its `old` one. That column is left out if it would be
+/// empty.
 fn table(command: &Command, old: &str) -> String {
     let has_differences = old.lines().next().is_some_and(|head| head.ends_with("| difference |"));
     let cells = old.lines().skip(2).filter(|_| has_differences).filter_map(|row| {

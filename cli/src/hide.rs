@@ -1,11 +1,11 @@
 //! Hides command-line passwords from `ps`, and from messages.
 //!
-//! Any local user can read `/proc/PID/cmdline`, so password arguments are overwritten once they have been copied, as
-//! psql and mysql do. They are visible for a few milliseconds before that; a prompt, `ETCDCTL_PASSWORD` or a
-//! certificate avoids even this.
+//! Any local user can read `/proc/PID/cmdline`, so password arguments are overwritten once they have been
+//! copied, as psql and mysql do. They are visible for a few milliseconds before that; a prompt,
+//! `ETCDCTL_PASSWORD` or a certificate avoids even this.
 //!
-//! The arguments are overwritten through `/proc/self/mem`. Where that is forbidden, or on other systems, they stay
-//! visible: this is best effort, not a security boundary.
+//! The arguments are overwritten through `/proc/self/mem`. Where that is forbidden, or on other systems, they
+//! stay visible: this is best effort, not a security boundary.
 
 use std::{
     fs::{self, OpenOptions},

@@ -1,7 +1,8 @@
 //! Reads what a script gives to a command, and warns of any part that is left unused.
 //!
-//! etcd's tools silently ignore such input. Refusing it would break scripts that work today, so the commands use the
-//! same part as etcd's, and only add a warning on standard error. No warning repeats the ignored text, which may be secret.
+//! etcd's tools silently ignore such input. Refusing it would break scripts that work today, so the commands
+//! use the same part as etcd's, and only add a warning on standard error. No warning repeats the ignored
+//! text, which may be secret.
 
 use crate::{
     go::{
@@ -14,7 +15,8 @@ use crate::{
 };
 use std::io::{self, IsTerminal as _, Read as _};
 
-/// Reads the value of a key from standard input, to its end. Returns `None` if the input is empty or unreadable.
+/// Reads the value of a key from standard input, to its end. Returns `None` if the input is empty or
+/// unreadable.
 pub(crate) fn read_value() -> Option<Vec<u8>> {
     waiting::for_input("no value was given, so it is read from the terminal; end it with Ctrl+D");
     let mut value = Vec::new();
@@ -25,8 +27,8 @@ pub(crate) fn read_value() -> Option<Vec<u8>> {
     (!value.is_empty()).then_some(value)
 }
 
-/// How many bytes a pipe, socket or file on standard input can deliver without waiting. What is typed ahead on a terminal
-/// does not count, because it is meant for the shell.
+/// How many bytes a pipe, socket or file on standard input can deliver without waiting. What is typed ahead
+/// on a terminal does not count, because it is meant for the shell.
 pub(crate) fn pending_bytes() -> u64 {
     if io::stdin().is_terminal() { 0 } else { rustix::io::ioctl_fionread(io::stdin()).unwrap_or(0) }
 }

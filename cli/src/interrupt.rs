@@ -1,4 +1,5 @@
-//! Termination signals: for commands that run until interrupted, for those that must clean up, and for a container's first process.
+//! Termination signals: for commands that run until interrupted, for those that must clean up, and for a
+//! container's first process.
 
 use crate::{args::Failure, exit};
 use futures::FutureExt as _;
@@ -33,8 +34,8 @@ pub(crate) fn ended_by(signal: Signal) -> Failure {
     Failure::silent(exit_code(signal))
 }
 
-/// Makes termination signals end the program if it is process 1, for which the kernel drops signals that have no handler.
-/// The exit code is 128 plus the signal's number, as a shell would report it.
+/// Makes termination signals end the program if it is process 1, for which the kernel drops signals that have
+/// no handler. The exit code is 128 plus the signal's number, as a shell would report it.
 pub fn exit_on_signals_as_init() {
     if process::id() == 1
         && let Err(error) = spawn_signal_thread()
@@ -60,8 +61,8 @@ fn spawn_signal_thread() -> io::Result<()> {
     thread::Builder::new().name("signals".to_owned()).spawn(wait).map(drop)
 }
 
-/// Makes SIGINT and SIGTERM end the program with code 0, even while it waits for the reader of its output. For commands
-/// that run until interrupted and have nothing to clean up.
+/// Makes SIGINT and SIGTERM end the program with code 0, even while it waits for the reader of its output.
+/// For commands that run until interrupted and have nothing to clean up.
 ///
 /// # Errors
 /// When a handler cannot be installed.
@@ -69,8 +70,8 @@ pub(crate) fn exit_on_interrupt() -> Result<(), Failure> {
     exit_on_interrupt_with(|_| 0)
 }
 
-/// As [`exit_on_interrupt`], but the code is 128 plus the signal's number. For commands that wait for one result, so
-/// that a script does not take an interruption for that result.
+/// As [`exit_on_interrupt`], but the code is 128 plus the signal's number. For commands that wait for one
+/// result, so that a script does not take an interruption for that result.
 pub(crate) fn fail_on_interrupt() -> Result<(), Failure> {
     exit_on_interrupt_with(exit_code)
 }
@@ -84,13 +85,14 @@ fn exit_on_interrupt_with(code: fn(Signal) -> u8) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The result of a command that holds a lock or a leadership until `signal` arrives. SIGINT and SIGTERM are the regular
-/// ways to end it.
+/// The result of a command that holds a lock or a leadership until `signal` arrives. SIGINT and SIGTERM are
+/// the regular ways to end it.
 pub(crate) fn released_by(signal: Signal) -> Result<(), Failure> {
     if signal == Signal::INT || signal == Signal::TERM { Ok(()) } else { Err(ended_by(signal)) }
 }
 
-/// Whether the process ignores `signal`, as it does SIGHUP under `nohup`. If that cannot be read, it is assumed.
+/// Whether the process ignores `signal`, as it does SIGHUP under `nohup`. If that cannot be read, it is
+/// assumed.
 #[cfg(target_os = "linux")]
 fn is_ignored(signal: Signal) -> bool {
     let status = procfs::process::Process::myself().and_then(|process| process.status());
@@ -124,7 +126,8 @@ impl Interrupt {
         Ok(interrupt)
     }
 
-    /// Listens for `signal` too. A signal that the caller has set to be ignored stays so, also for child processes.
+    /// Listens for `signal` too. A signal that the caller has set to be ignored stays so, also for child
+    /// processes.
     pub(crate) fn add_unless_ignored(&mut self, signal: Signal) -> Result<(), Failure> {
         if is_ignored(signal) { Ok(()) } else { self.add(signal) }
     }

@@ -1,8 +1,8 @@
 //! Logging to stderr, one line per event, in the format of etcd's tools.
 //!
-//! The client warns of every failed call, also of one that is retried or that the command expects. Those warnings are held
-//! back, and shown only if the command fails and is one of etcd's. A person at a terminal gets them only with `--debug`, and
-//! gets the other events as plain text.
+//! The client warns of every failed call, also of one that is retried or that the command expects. Those
+//! warnings are held back, and shown only if the command fails and is one of etcd's. A person at a terminal
+//! gets them only with `--debug`, and gets the other events as plain text.
 
 use crate::stdio::write_stderr;
 use oxetcd_gotext::hint;

@@ -1,7 +1,7 @@
 //! Progress bars for long operations.
 //!
-//! Bars go to stderr, so that stdout can be piped, and are drawn only on a terminal. indicatif omits colours if the
-//! terminal lacks them or `NO_COLOR` is set.
+//! Bars go to stderr, so that stdout can be piped, and are drawn only on a terminal. indicatif omits colours
+//! if the terminal lacks them or `NO_COLOR` is set.
 
 #[doc(hidden)]
 #[allow(deprecated)]

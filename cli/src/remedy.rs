@@ -79,7 +79,8 @@ pub(crate) fn readable(error: impl ToString) -> String {
     format!("{context}the server does not answer in gRPC: HTTP {status}")
 }
 
-/// The message of an error whose text does not tell which hint applies, followed by `advice` if a person reads it.
+/// The message of an error whose text does not tell which hint applies, followed by `advice` if a person
+/// reads it.
 pub(crate) fn attach(error: impl ToString, advice: &str) -> String {
     let message = error.to_string();
     if hint::is_enabled() { format!("{message}\nHint: {advice}") } else { message }

@@ -1,4 +1,5 @@
-//! Tells a person at a terminal what a silent command waits for. Scripts are told nothing, as by etcd's tools.
+//! Tells a person at a terminal what a silent command waits for. Scripts are told nothing, as by etcd's
+//! tools.
 
 use crate::remedy;
 use oxetcd_gotext::hint;

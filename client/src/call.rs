@@ -1,9 +1,9 @@
 //! Unary calls and stream opening: member selection, deadlines, credentials and retries.
 //!
-//! A call is retried only if no member has processed it (no connection, one that closed before anything was written, or
-//! a member that refused the stream while shutting down, or is [isolated](crate::refusals)), a learner does not serve it,
-//! its token has expired, or it is idempotent and the server is unavailable. Other failures go to the caller: a write that
-//! may have been applied is never resent automatically.
+//! A call is retried only if no member has processed it (no connection, one that closed before anything was
+//! written, or a member that refused the stream while shutting down, or is [isolated](crate::refusals)), a
+//! learner does not serve it, its token has expired, or it is idempotent and the server is unavailable. Other
+//! failures go to the caller: a write that may have been applied is never resent automatically.
 //!
 //! The backoff doubles after each round over the members, so that retries do not overload a failing cluster.
 
@@ -183,7 +183,8 @@ impl Client {
         }
     }
 
-    /// A connection to a member that is not excluded, and if possible has not refused; waits while one is being dialled.
+    /// A connection to a member that is not excluded, and if possible has not refused; waits while one is
+    /// being dialled.
     async fn pick_except(&self, excluded: &Excluded, refusals: &Refusals) -> Result<Option<Picked>, Error> {
         if let Some(picked) = refusals.alternative(&self.inner.balancer, excluded) {
             return Ok(Some(picked));
@@ -211,7 +212,8 @@ impl Client {
     /// Connects now instead of at the first call. Cancel-safe.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] as soon as the last attempt at each endpoint has failed; a time limit, as for any call.
+    /// [`Error::Unreachable`] as soon as the last attempt at each endpoint has failed; a time limit, as for
+    /// any call.
     pub async fn ready(&self) -> Result<(), Error> {
         let probe = self.connecting(self.inner.balancer.probe());
         match self.options.deadline() {
@@ -220,7 +222,8 @@ impl Client {
         }
     }
 
-    /// Opens a stream that the caller reopens after a refusal. The server enforces the deadline on the whole stream.
+    /// Opens a stream that the caller reopens after a refusal. The server enforces the deadline on the whole
+    /// stream.
     pub(crate) async fn open<Q, A, F, Fut>(
         &self,
         request: Q,
@@ -297,8 +300,8 @@ fn timed_out(status: &Status) -> bool {
     matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled) && !error::is_dropped(status)
 }
 
-/// Whether the call was certainly not processed: nothing was written, or the member refused the stream. If so, reports
-/// the connection as lost.
+/// Whether the call was certainly not processed: nothing was written, or the member refused the stream. If
+/// so, reports the connection as lost.
 pub(crate) fn never_sent(status: &Status, picked: &Picked) -> bool {
     let mut cause = status.source();
     while let Some(error) = cause {

@@ -100,7 +100,8 @@ impl Client {
         Client { options, ..self.clone() }
     }
 
-    /// A clone whose calls wait at most `timeout` for a connection. This does not limit the wait for the response.
+    /// A clone whose calls wait at most `timeout` for a connection. This does not limit the wait for the
+    /// response.
     #[must_use]
     pub fn with_connect_timeout(&self, timeout: Duration) -> Self {
         let options = CallOptions { connect_timeout: Some(timeout), ..self.options };

@@ -13,8 +13,8 @@ pub(crate) const DEFAULT_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A client's credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
-    /// A user and its password, which are exchanged for a token; the token is renewed when it expires. If either is
-    /// empty there is no login, as with Go's client.
+    /// A user and its password, which are exchanged for a token; the token is renewed when it expires. If
+    /// either is empty there is no login, as with Go's client.
     Password {
         /// Name of the user.
         user: String,
@@ -38,19 +38,22 @@ impl fmt::Debug for Credentials {
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Config {
-    /// Addresses of members: `host:port`, `http://host:port`, `https://host:port`, `unix:path` or `unixs:path`.
+    /// Addresses of members: `host:port`, `http://host:port`, `https://host:port`, `unix:path` or
+    /// `unixs:path`.
     pub endpoints: Vec<String>,
     /// The timeout of the initial login; `None` waits forever.
     pub dial_timeout: Option<Duration>,
-    /// How long a call or watch without a limit of its own waits while this client has never reached a member; then it
-    /// fails with [`Error::Unreachable`](crate::Error::Unreachable). Ten seconds by default; `None` waits forever.
+    /// How long a call or watch without a limit of its own waits while this client has never reached a
+    /// member; then it fails with [`Error::Unreachable`](crate::Error::Unreachable). Ten seconds by default;
+    /// `None` waits forever.
     pub first_connection_timeout: Option<Duration>,
-    /// The interval of keepalive pings on a silent connection with calls in flight; `None` disables them. At least 10
-    /// seconds, because servers close connections that ping more often; 30 by default.
+    /// The interval of keepalive pings on a silent connection with calls in flight; `None` disables them. At
+    /// least 10 seconds, because servers close connections that ping more often; 30 by default.
     pub keep_alive_time: Option<Duration>,
-    /// The timeout of a keepalive ping, after which the connection is closed; 20 seconds by default, and for zero.
-    /// A slow link gets longer: while bytes arrive, and one second for every 8 kB of unanswered requests, up to five minutes.
-    /// On Linux that ends when the host has accepted no bytes for both keepalive times together, at least 16 seconds.
+    /// The timeout of a keepalive ping, after which the connection is closed; 20 seconds by default, and for
+    /// zero. A slow link gets longer: while bytes arrive, and one second for every 8 kB of unanswered
+    /// requests, up to five minutes. On Linux that ends when the host has accepted no bytes for both
+    /// keepalive times together, at least 16 seconds.
     pub keep_alive_timeout: Duration,
     /// The interval at which the members' client URLs replace `endpoints`; `None` disables this.
     pub auto_sync_interval: Option<Duration>,
@@ -60,8 +63,9 @@ pub struct Config {
     pub max_receive_bytes: usize,
     /// The credentials; `None` for a cluster without authentication.
     pub credentials: Option<Credentials>,
-    /// Encrypts connections to `https` and `unixs` endpoints, and to endpoints without a scheme. If it is `None`, the
-    /// former are verified by the system's authorities (with the feature `tls`), and the latter are not encrypted.
+    /// Encrypts connections to `https` and `unixs` endpoints, and to endpoints without a scheme. If it is
+    /// `None`, the former are verified by the system's authorities (with the feature `tls`), and the latter
+    /// are not encrypted.
     pub tls: Option<Arc<dyn TlsConnector>>,
 }
 

@@ -11,12 +11,12 @@ use crate::{
 use std::sync::Arc;
 
 impl Client {
-    /// Creates a client, and logs in if there are credentials. Otherwise it does not connect before the first call or
-    /// [`ready`](Client::ready).
+    /// Creates a client, and logs in if there are credentials. Otherwise it does not connect before the first
+    /// call or [`ready`](Client::ready).
     ///
     /// # Errors
-    /// [`Error::NoEndpoints`] for an empty list; the server's error if the login fails; [`Error::DeadlineExceeded`]
-    /// when that takes longer than [`Config::dial_timeout`].
+    /// [`Error::NoEndpoints`] for an empty list; the server's error if the login fails;
+    /// [`Error::DeadlineExceeded`] when that takes longer than [`Config::dial_timeout`].
     ///
     /// # Panics
     /// Outside a tokio runtime.

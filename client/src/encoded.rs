@@ -1,4 +1,5 @@
-//! Unary calls with their message types erased, so that the retries and tonic's call path compile once, not per method.
+//! Unary calls with their message types erased, so that the retries and tonic's call path compile once, not
+//! per method.
 //!
 //! Proxies keep the response encoded: decoding a large one takes several times its size.
 
@@ -15,8 +16,9 @@ use tonic::{
 };
 
 impl Client {
-    /// Calls the unary method at `path`, and returns its response in wire format. Limits, credentials and failover are those of
-    /// any call; [`Client::ordered`] has no effect. Only a call that `is_idempotent` is repeated when a member fails during it.
+    /// Calls the unary method at `path`, and returns its response in wire format. Limits, credentials and
+    /// failover are those of any call; [`Client::ordered`] has no effect. Only a call that `is_idempotent` is
+    /// repeated when a member fails during it.
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].

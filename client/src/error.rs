@@ -13,7 +13,8 @@ pub(crate) const RESPONSE_TOO_LARGE: &str = "grpc: received message larger than 
 /// Why a call failed.
 ///
 /// Its text is what etcd's own tools print: the bare message of an error that etcd defines,
-/// `rpc error: code = … desc = …` for any other status, and `context deadline exceeded` for a client-side timeout.
+/// `rpc error: code = … desc = …` for any other status, and `context deadline exceeded` for a client-side
+/// timeout.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -42,7 +43,8 @@ pub enum Error {
     /// The configuration has no endpoints.
     #[error("etcdclient: no available endpoints")]
     NoEndpoints,
-    /// Every member is behind a revision that was read before: see [`Client::ordered`](crate::Client::ordered).
+    /// Every member is behind a revision that was read before: see
+    /// [`Client::ordered`](crate::Client::ordered).
     #[error("etcdclient: no cluster members have a revision higher than the previously received revision")]
     NoGreaterRevision,
     /// The client was dropped, or the stream was closed by the client.
@@ -87,7 +89,8 @@ impl Error {
         matches!(self, Error::Etcd { message, .. } if message == etcd_message)
     }
 
-    /// Whether the cluster is down, overloaded or changing its leader, so that the same call may succeed later.
+    /// Whether the cluster is down, overloaded or changing its leader, so that the same call may succeed
+    /// later.
     #[doc(hidden)]
     pub fn is_transient(&self) -> bool {
         // A member that is stopping may cancel its calls.
@@ -117,8 +120,8 @@ impl Error {
     }
 }
 
-/// A connection that broke during a call. Only client-side errors have a source; tonic gives those it cannot classify
-/// the codes of a server failure, which callers would not retry.
+/// A connection that broke during a call. Only client-side errors have a source; tonic gives those it cannot
+/// classify the codes of a server failure, which callers would not retry.
 fn broken(status: &Status) -> Option<String> {
     let mut cause = status.source()?;
     while let Some(inner) = cause.source() {
@@ -128,8 +131,8 @@ fn broken(status: &Status) -> Option<String> {
     unclear.then(|| format!("error reading from server: {cause}"))
 }
 
-/// A call that went down with its connection, before or after it was written. It was not cancelled, although hyper
-/// reports it so.
+/// A call that went down with its connection, before or after it was written. It was not cancelled, although
+/// hyper reports it so.
 pub(crate) fn is_dropped(status: &Status) -> bool {
     let mut cause = status.source();
     while let Some(error) = cause {

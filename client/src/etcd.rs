@@ -15,12 +15,13 @@ use std::time::Duration;
 
 /// A cluster's keys, leases and watches, with the method names of `oxetcd_db::Db`. Cheap to clone.
 ///
-/// For TLS, a user or time limits, configure a [`Client`] and convert it: `Etcd::from(client.with_timeout(limit))`.
-/// Without a limit, a call waits while no member is reachable, except [at first](Config::first_connection_timeout).
+/// For TLS, a user or time limits, configure a [`Client`] and convert it:
+/// `Etcd::from(client.with_timeout(limit))`. Without a limit, a call waits while no member is reachable,
+/// except [at first](Config::first_connection_timeout).
 ///
 /// # Errors
-/// Every call can fail with an [`Error`]; [`Error::kind`] tells etcd's errors apart. A write that has timed out, lost
-/// its connection or been dropped may still be applied.
+/// Every call can fail with an [`Error`]; [`Error::kind`] tells etcd's errors apart. A write that has timed
+/// out, lost its connection or been dropped may still be applied.
 ///
 /// # Examples
 /// ```no_run
@@ -113,14 +114,17 @@ impl Etcd {
 
     /// Starts a watch, and returns once a member has confirmed it, so that it sees every later change.
     ///
-    /// A [timeout](Client::with_timeout) limits only that wait. A [deadline](Client::with_deadline) ends the watch too.
-    /// With either, each watch has a stream of its own, which counts against a member's `--max-concurrent-streams`.
+    /// A [timeout](Client::with_timeout) limits only that wait. A [deadline](Client::with_deadline) ends the
+    /// watch too. With either, each watch has a stream of its own, which counts against a member's
+    /// `--max-concurrent-streams`.
     ///
     /// # Errors
-    /// When the watch is refused. A start revision that was compacted is the first item of the [`Events`] instead.
+    /// When the watch is refused. A start revision that was compacted is the first item of the [`Events`]
+    /// instead.
     pub async fn watch(&self, request: WatchCreateRequest) -> Result<Events, Error> {
         let is_from_now = request.start_revision == 0;
-        // With progress notifications, a watch on quiet keys resumes at a recent revision, and not at a compacted one.
+        // With progress notifications, a watch on quiet keys resumes at a recent revision, and not at a
+        // compacted one.
         let request = WatchCreateRequest { progress_notify: true, ..request };
         let (watch, timeout) = match self.0.options.limit {
             Limit::Timeout(timeout) => {

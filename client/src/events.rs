@@ -11,12 +11,13 @@ use std::{
 
 /// The events of a watch, in order: see [`Etcd::watch`](crate::Etcd::watch). Dropping it cancels the watch.
 ///
-/// It resumes after a broken connection, as the [`Watch`] from which it is made. It is also a [`Stream`], whose last
-/// item is always an error. Progress notifications are skipped.
+/// It resumes after a broken connection, as the [`Watch`] from which it is made. It is also a [`Stream`],
+/// whose last item is always an error. Progress notifications are skipped.
 #[derive(Debug)]
 pub struct Events {
     watch: Watch,
-    /// Events up to this revision are skipped. A watch that resumes before its first event repeats the revision at which it was created.
+    /// Events up to this revision are skipped. A watch that resumes before its first event repeats the
+    /// revision at which it was created.
     skipped_revision: i64,
     /// The rest of the latest response.
     received: vec::IntoIter<Event>,
@@ -44,9 +45,8 @@ impl Events {
     /// Waits for the next event. Cancel-safe.
     ///
     /// # Errors
-    /// Each call returns the error that ended the watch. After [`Compacted`](crate::ErrorKind::Compacted), changes
-    /// were
-    /// missed: read the keys again, and watch from the revision after that read's.
+    /// Each call returns the error that ended the watch. After [`Compacted`](crate::ErrorKind::Compacted),
+    /// changes were missed: read the keys again, and watch from the revision after that read's.
     pub async fn recv(&mut self) -> Result<Event, Error> {
         std::future::poll_fn(|context| self.poll(context)).await
     }

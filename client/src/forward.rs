@@ -1,7 +1,7 @@
 //! Forwards raw gRPC calls, for proxies.
 //!
-//! Requests and responses pass through unchanged, with the sender's token and deadline. The client only selects a
-//! member, and another one if the connection has closed.
+//! Requests and responses pass through unchanged, with the sender's token and deadline. The client only
+//! selects a member, and another one if the connection has closed.
 
 use crate::{Client, Error, call::never_sent};
 use http::{Request, Response};

@@ -1,7 +1,7 @@
 //! Plain HTTP requests to members: metrics, health, version.
 //!
-//! They use the gRPC port. Without TLS, the port treats HTTP/2 as gRPC, so they use HTTP/1.1; with TLS, ALPN selects
-//! HTTP/2, which carries both. A learner that autopilot is about to promote speaks only HTTP/1.1.
+//! They use the gRPC port. Without TLS, the port treats HTTP/2 as gRPC, so they use HTTP/1.1; with TLS, ALPN
+//! selects HTTP/2, which carries both. A learner that autopilot is about to promote speaks only HTTP/1.1.
 
 use crate::{
     Client, Endpoint, TlsConnector,
@@ -24,8 +24,8 @@ use std::{error::Error, fmt, io, sync::Arc};
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024 * 1024;
 
 impl Client {
-    /// Sends a GET for `path`, such as `/metrics`, to the member at `endpoint`, and returns the body regardless of the
-    /// status.
+    /// Sends a GET for `path`, such as `/metrics`, to the member at `endpoint`, and returns the body
+    /// regardless of the status.
     ///
     /// # Errors
     /// When the member cannot be reached, or does not speak HTTP there.
@@ -43,8 +43,8 @@ impl Client {
     }
 }
 
-/// Sends a request to the member at `endpoint`, on a connection of its own, and waits for the whole response. The
-/// request's URI is path and query; the rest of it, and the header `Host`, come from the endpoint.
+/// Sends a request to the member at `endpoint`, on a connection of its own, and waits for the whole response.
+/// The request's URI is path and query; the rest of it, and the header `Host`, come from the endpoint.
 ///
 /// # Errors
 /// When the member cannot be reached, or does not speak HTTP there.
@@ -120,8 +120,8 @@ impl HttpConnection {
         Box::pin(open.map_err(with_proxy(endpoint, traffic)))
     }
 
-    /// Sends a request as [`http_exchange`] does, but waits only for the response's headers. The future fails when the
-    /// connection has closed or breaks.
+    /// Sends a request as [`http_exchange`] does, but waits only for the response's headers. The future fails
+    /// when the connection has closed or breaks.
     pub fn send(&mut self, mut request: Request<Bytes>) -> BoxFuture<'_, io::Result<Response<PendingBody>>> {
         let with_proxy = with_proxy(&self.endpoint, self.endpoint.http_traffic(self.is_encrypted));
         let body_with_proxy = with_proxy.clone();

@@ -1,6 +1,7 @@
 //! Keeps leases alive in the background.
 //!
-//! A [`keeper`] task renews all leases of a client over one stream. A [`KeepAlive`] is a holder's handle to it.
+//! A [`keeper`] task renews all leases of a client over one stream. A [`KeepAlive`] is a holder's handle to
+//! it.
 
 mod keeper;
 mod overdue;
@@ -43,14 +44,15 @@ pub struct KeepAlive {
 }
 
 impl KeepAlive {
-    /// The next confirmed renewal; `None` when the lease has ended, or when its TTL has passed without a confirmation,
-    /// whatever the reason. [`is_lease_gone`](KeepAlive::is_lease_gone) tells which. Cancel-safe.
+    /// The next confirmed renewal; `None` when the lease has ended, or when its TTL has passed without a
+    /// confirmation, whatever the reason. [`is_lease_gone`](KeepAlive::is_lease_gone) tells which.
+    /// Cancel-safe.
     pub async fn next(&mut self) -> Option<LeaseKeepAliveResponse> {
         self.next_confirmed().await.map(|confirmed| confirmed.response)
     }
 
-    /// Whether a member has reported that the lease has expired or was revoked. If renewals end without that, none was
-    /// confirmed in time, and the lease may still exist.
+    /// Whether a member has reported that the lease has expired or was revoked. If renewals end without that,
+    /// none was confirmed in time, and the lease may still exist.
     pub fn is_lease_gone(&self) -> bool {
         self.is_lease_gone.load(Ordering::Acquire)
     }

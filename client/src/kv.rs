@@ -78,8 +78,9 @@ impl Client {
         Ok(response)
     }
 
-    /// Atomically evaluates the comparisons and runs the success or failure operations. If the future is dropped, the
-    /// request may still be applied. Comparisons without any operation are linearizable, also against etcd.
+    /// Atomically evaluates the comparisons and runs the success or failure operations. If the future is
+    /// dropped, the request may still be applied. Comparisons without any operation are linearizable, also
+    /// against etcd.
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].
@@ -88,8 +89,8 @@ impl Client {
         let Some(first) = request.compare.first().filter(|_| only_compares) else {
             return self.txn_in_order(request).await;
         };
-        // etcd serves a read-only transaction from local state unless it has a linearizable range, so add one. Reading
-        // a compared key needs no further permission.
+        // etcd serves a read-only transaction from local state unless it has a linearizable range, so add
+        // one. Reading a compared key needs no further permission.
         request
             .failure
             .push(RangeRequest { count_only: true, ..RangeRequest::key(first.key.clone()) }.into());
@@ -138,7 +139,8 @@ impl Client {
     }
 }
 
-/// The chunks of [`Client::range_stream`], also as a [`Stream`]. Header, `more` and `count` come with the last one.
+/// The chunks of [`Client::range_stream`], also as a [`Stream`]. Header, `more` and `count` come with the
+/// last one.
 #[derive(Debug)]
 pub struct RangeStream {
     responses: Responses<RangeStreamResponse>,

@@ -23,9 +23,11 @@ use oxetcd_api::{
 use prost::Message as _;
 
 const PAGE_KEYS: i64 = 1000;
-/// A range can only be limited in keys. A longer response is refused before it is received, and fewer keys are requested.
+/// A range can only be limited in keys. A longer response is refused before it is received, and fewer keys
+/// are requested.
 const PAGE_BYTES: usize = 16 << 20;
-/// The factor by which the number of keys then shrinks. It doubles again after each page that is shorter by this factor.
+/// The factor by which the number of keys then shrinks. It doubles again after each page that is shorter by
+/// this factor.
 const SHRINK: u8 = 8;
 
 /// Reads a prefix in pages, then watches it without a gap or an overlap.
@@ -38,8 +40,8 @@ pub struct Syncer {
 }
 
 impl Syncer {
-    /// The keys of a [`Client`](crate::Client) or a [`Namespace`] that start with `prefix`, as of `revision`; 0 is the current
-    /// one. Cancel-safe.
+    /// The keys of a [`Client`](crate::Client) or a [`Namespace`] that start with `prefix`, as of `revision`;
+    /// 0 is the current one. Cancel-safe.
     ///
     /// # Errors
     /// When the current revision cannot be read.
@@ -69,11 +71,12 @@ impl Syncer {
         self.revision
     }
 
-    /// The next keys in order: up to a thousand, and up to 16 MiB unless it is one. `None` after the last. Cancel-safe.
+    /// The next keys in order: up to a thousand, and up to 16 MiB unless it is one. `None` after the last.
+    /// Cancel-safe.
     ///
     /// # Errors
-    /// Any error of the call; the next call retries the same page. After [`Compacted`](crate::ErrorKind::Compacted),
-    /// start over with a new `Syncer`.
+    /// Any error of the call; the next call retries the same page. After
+    /// [`Compacted`](crate::ErrorKind::Compacted), start over with a new `Syncer`.
     pub async fn next_page(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
         let Some(request) = &mut self.next_page else { return Ok(None) };
         let page = loop {
@@ -96,7 +99,8 @@ impl Syncer {
         Ok(Some(page.kvs).filter(|kvs| !kvs.is_empty()))
     }
 
-    /// Every change after [`revision`](Syncer::revision). Like a [`Client::watch`](crate::Client::watch), it ends at the client's time limit.
+    /// Every change after [`revision`](Syncer::revision). Like a [`Client::watch`](crate::Client::watch), it
+    /// ends at the client's time limit.
     pub fn updates(&self) -> Watch {
         let start_revision = self.revision.saturating_add(1);
         self.keys

@@ -1,7 +1,7 @@
 //! Service discovery: the instances of a service register their addresses, and its clients follow them.
 //!
-//! Instance `name` of `service` is the key `service/name`, in the JSON of Go's `clientv3/naming/endpoints`, so programs
-//! of both languages find each other. A value of another form is logged, and is ignored.
+//! Instance `name` of `service` is the key `service/name`, in the JSON of Go's `clientv3/naming/endpoints`,
+//! so programs of both languages find each other. A value of another form is logged, and is ignored.
 //!
 //! ```no_run
 //! # async fn example(client: oxetcd_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -87,7 +87,8 @@ impl Registry {
         Ok(self.read().await?.0)
     }
 
-    /// Watches the set of instances. A [timeout](crate::Client::with_timeout) limits its reads, and not the wait for a change.
+    /// Watches the set of instances. A [timeout](crate::Client::with_timeout) limits its reads, and not the
+    /// wait for a change.
     pub fn follow(&self) -> Follower {
         Follower { registry: self.clone(), instances: Instances::new(), watch: None }
     }

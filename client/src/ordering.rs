@@ -1,8 +1,8 @@
 //! Monotonic reads.
 //!
-//! A serializable read is served from one member's local state, so the next read may reach a lagging member and return
-//! older data. A client from [`Client::ordered`] tracks the highest revision in its responses, and retries on another
-//! member when a response is older.
+//! A serializable read is served from one member's local state, so the next read may reach a lagging member
+//! and return older data. A client from [`Client::ordered`] tracks the highest revision in its responses, and
+//! retries on another member when a response is older.
 
 use crate::{Client, Error, order::Order};
 use bytes::Bytes;
@@ -15,8 +15,8 @@ const ROUNDS: usize = 5;
 const PAUSE: Duration = Duration::from_millis(25);
 
 impl Client {
-    /// A clone whose reads never return an older revision than its earlier responses. Its clones share that revision;
-    /// each call of `ordered` starts from zero.
+    /// A clone whose reads never return an older revision than its earlier responses. Its clones share that
+    /// revision; each call of `ordered` starts from zero.
     ///
     /// Reads are [`range`](Client::range) and transactions that write nothing; they fail with
     /// [`Error::NoGreaterRevision`] when every member has been asked five times. A
@@ -40,9 +40,9 @@ impl Client {
         Client { order: Some(Default::default()), ..self.clone() }
     }
 
-    /// As [`ordered`](Client::ordered), but reads are also no older than any response before this call, such as those of a
-    /// proxy before its restart. Reads are therefore linearizable until the first one, or a write, has succeeded,
-    /// unless only learners can be reached.
+    /// As [`ordered`](Client::ordered), but reads are also no older than any response before this call, such
+    /// as those of a proxy before its restart. Reads are therefore linearizable until the first one, or a
+    /// write, has succeeded, unless only learners can be reached.
     #[doc(hidden)]
     #[must_use]
     pub fn ordered_from_now(&self) -> Self {
@@ -97,7 +97,8 @@ pub(crate) fn only_reads(txn: &TxnRequest) -> bool {
     txn.success.iter().chain(&txn.failure).all(reads)
 }
 
-/// A linearizable read of keys that `txn` reads, so that its caller has the permission; `None` if it reads none.
+/// A linearizable read of keys that `txn` reads, so that its caller has the permission; `None` if it reads
+/// none.
 pub(crate) fn quorum_read(txn: &TxnRequest) -> Option<RangeRequest> {
     let compared = txn.compare.first().map(|compare| (&compare.key, &compare.range_end));
     let read = |(key, end): (&Bytes, &Bytes)| RangeRequest {

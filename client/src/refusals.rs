@@ -1,8 +1,8 @@
 //! Fails over from a degraded member, which is isolated or stalled.
 //!
-//! Such a member refuses a call that announces its retries, and never applies it. Any other call waits there. The client announces
-//! them once to each member, so when all have refused, the call waits for the cluster's recovery or for its timeout. With one
-//! endpoint there is nowhere to go, and it announces nothing.
+//! Such a member refuses a call that announces its retries, and never applies it. Any other call waits there.
+//! The client announces them once to each member, so when all have refused, the call waits for the cluster's
+//! recovery or for its timeout. With one endpoint there is nowhere to go, and it announces nothing.
 
 use crate::{
     Error,
@@ -25,8 +25,8 @@ pub(crate) struct Refusals {
 }
 
 impl Refusals {
-    /// After a refusal, a connected member that is neither `excluded` nor has refused. A dial is not worth waiting for: it may
-    /// take longer than the recovery.
+    /// After a refusal, a connected member that is neither `excluded` nor has refused. A dial is not worth
+    /// waiting for: it may take longer than the recovery.
     pub(crate) fn alternative(&self, balancer: &Balancer, excluded: &Excluded) -> Option<Picked> {
         if self.members.is_empty() { None } else { balancer.pick_now(&self.members.union(excluded)) }
     }

@@ -14,8 +14,8 @@ use std::{
 const LIMIT: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// Replaces the endpoints of this client and all clones. Connections to remaining endpoints are kept, and calls and
-    /// streams in flight continue on their connections. An empty list is ignored.
+    /// Replaces the endpoints of this client and all clones. Connections to remaining endpoints are kept, and
+    /// calls and streams in flight continue on their connections. An empty list is ignored.
     pub fn set_endpoints<E: Into<String>>(&self, endpoints: impl IntoIterator<Item = E>) {
         let endpoints: Vec<_> = endpoints.into_iter().map(Into::into).collect();
         self.inner.balancer.set_endpoints(endpoints, &self.inner.config);
@@ -23,7 +23,8 @@ impl Client {
 
     /// Replaces the endpoints with the client URLs of the started voting members. Cancel-safe.
     ///
-    /// A client that was configured with an encrypted endpoint ignores `http` URLs, and keeps its endpoints if there are no others.
+    /// A client that was configured with an encrypted endpoint ignores `http` URLs, and keeps its endpoints
+    /// if there are no others.
     ///
     /// # Errors
     /// Any error of the call; the endpoints stay as they are then.

@@ -14,7 +14,8 @@ pub type Connecting<'a> = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>
 ///
 /// The implementation must offer the protocol `h2` to the server (ALPN).
 pub trait TlsConnector: Send + Sync {
-    /// Performs the TLS handshake over `stream` with `server_name` (`host:port`, or the file name of a Unix socket).
+    /// Performs the TLS handshake over `stream` with `server_name` (`host:port`, or the file name of a Unix
+    /// socket).
     ///
     /// # Errors
     /// When either side rejects the other's certificate, or the stream breaks.

@@ -12,7 +12,8 @@ use tonic::{Request, Response, Status, transport::Channel};
 const LOGIN_LIMIT: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// Gets a token for our credentials, when we have any. Boxed, so that other crates do not compile it again.
+    /// Gets a token for our credentials, when we have any. Boxed, so that other crates do not compile it
+    /// again.
     pub(crate) fn log_in(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(self.fetch_token())
     }
@@ -66,11 +67,13 @@ impl Client {
         let given =
             self.bearer.is_some() || matches!(self.inner.config.credentials, Some(Credentials::Token(_)));
         let refused = error.is_kind(ErrorKind::InvalidAuthToken) || error.is_kind(ErrorKind::UserEmpty);
-        // A client authenticated by certificate has no token, but the auth revision may still change during a call.
+        // A client authenticated by certificate has no token, but the auth revision may still change during a
+        // call.
         !given && (error.is_kind(ErrorKind::AuthOldRevision) || refused && self.has_password())
     }
 
-    /// Renews the token if `error` calls for it, unless that has happened since `started`. Returns whether to retry.
+    /// Renews the token if `error` calls for it, unless that has happened since `started`. Returns whether to
+    /// retry.
     pub(crate) async fn renew_token(&self, error: &Error, started: Instant) -> Result<bool, Error> {
         if !self.is_token_error(error) {
             return Ok(false);

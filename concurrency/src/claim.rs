@@ -1,16 +1,17 @@
 //! Joins, waits in and leaves the queue of a lock or an election.
 //!
-//! Each contender puts its own key, `<name>/<lease>`, and the key with the lowest create revision holds the lock.
-//! A *claim* is one call's interest in its session's key. It goes through these steps:
+//! Each contender puts its own key, `<name>/<lease>`, and the key with the lowest create revision holds the
+//! lock. A *claim* is one call's interest in its session's key. It goes through these steps:
 //!
-//! 1. **Join.** One transaction creates the key, or rewrites it if it exists, and reads the first key of the queue.
+//! 1. **Join.** One transaction creates the key, or rewrites it if it exists, and reads the first key of the
+//!    queue.
 //! 2. **Wait.** The call watches only the key right before its own, so a holder that leaves wakes one waiter.
 //! 3. **Confirm.** When no older key is left, the call checks that its own key still exists.
-//! 4. **Keep or withdraw.** A call that succeeds keeps the key. Any other call withdraws its claim, which deletes
-//!    the key unless another call of the session wants it.
+//! 4. **Keep or withdraw.** A call that succeeds keeps the key. Any other call withdraws its claim, which
+//!    deletes the key unless another call of the session wants it.
 //!
-//! A future can be dropped at any await, and a key that is left behind would block all later waiters until its
-//! lease expires. So the join runs in a task of its own, which always learns the outcome, and dropping a
+//! A future can be dropped at any await, and a key that is left behind would block all later waiters until
+//! its lease expires. So the join runs in a task of its own, which always learns the outcome, and dropping a
 //! [`Claim`] withdraws it. `docs/design/locks.md` explains why calls that share a lease are safe.
 
 use crate::{
@@ -112,8 +113,9 @@ impl<K: Kv> Claim<K> {
             // The join has failed, but its request may have been applied, or may still be.
             self.queue_key.mark_uncertain();
         } else if self.queue_key.ownership.is_uncertain(&self.queue_key.key) {
-            // If this claim's key was deleted, a delayed request may have created another key of the same name.
-            // The background cleanup has spared that key because of this claim, and will not look again.
+            // If this claim's key was deleted, a delayed request may have created another key of the same
+            // name. The background cleanup has spared that key because of this claim, and will not look
+            // again.
             self.queue_key.spawn_cleanup();
         }
         unwanted.map(|at| self.queue_key.spawn_delete(at, Removal::Withdrawal))
@@ -158,7 +160,8 @@ async fn join_queue<K: Kv>(
     };
     queue_key.ownership.record_claim(&key, at, found);
     claim.revision = Some(created);
-    // The rewrite has kept the old value. Had it set the new one, a delayed claim could overwrite a later value.
+    // The rewrite has kept the old value. Had it set the new one, a delayed claim could overwrite a later
+    // value.
     if let Some(value) = value.filter(|value| existing.is_some_and(|existing| existing.value != *value)) {
         header = queue_key.set_value(at, value, is_awaited).await?;
     }
@@ -175,8 +178,8 @@ async fn wait_for_predecessors<K: Kv>(kv: &K, queue: &Bytes, revision: i64) -> R
     }
 }
 
-/// Waits until the key is deleted, at `start_revision` or later. Returns early if that revision is compacted; the
-/// caller then reads the queue again.
+/// Waits until the key is deleted, at `start_revision` or later. Returns early if that revision is compacted;
+/// the caller then reads the queue again.
 async fn wait_for_deletion<K: Kv>(kv: &K, key: Bytes, start_revision: i64) -> Result<(), Error<K::Error>> {
     let mut changes = kv.watch(WatchCreateRequest { start_revision, ..WatchCreateRequest::key(key) });
     while let Some(change) = changes.next().await {

@@ -1,8 +1,8 @@
 //! Test suites for your own [`Kv`] and [`Leases`]: what locks, elections and transactions rely on.
 //!
-//! Each takes a store that nothing else writes to, with no keys below `contract/`, and panics at the first rule that is
-//! broken. This crate has no timer: run them under your runtime's timeout, in case a stream never yields.
-//! They see no expiry by time, no restart and no lost connection.
+//! Each takes a store that nothing else writes to, with no keys below `contract/`, and panics at the first
+//! rule that is broken. This crate has no timer: run them under your runtime's timeout, in case a stream
+//! never yields. They see no expiry by time, no restart and no lost connection.
 //!
 //! ```
 //! use futures::executor::block_on;

@@ -31,13 +31,13 @@ impl<K: Kv> Election<K> {
         Election { leading: Some(leader.clone()), ..Election::new(session, &leader.name) }
     }
 
-    /// Campaigns with `value`, and waits until elected. Dropping the future withdraws the candidacy, and the session
-    /// may be used again at once; an existing leadership is kept. If the session is already a candidate, its value is
-    /// replaced.
+    /// Campaigns with `value`, and waits until elected. Dropping the future withdraws the candidacy, and the
+    /// session may be used again at once; an existing leadership is kept. If the session is already a
+    /// candidate, its value is replaced.
     ///
     /// # Errors
-    /// [`Error::SessionExpired`] if the lease expired while waiting; any error of the store. The election was not won
-    /// then.
+    /// [`Error::SessionExpired`] if the lease expired while waiting; any error of the store. The election was
+    /// not won then.
     pub async fn campaign(&mut self, value: impl Into<Bytes>) -> Result<(), Error<K::Error>> {
         let queue_key = self.session.queue_key(&self.queue);
         let joined = Claim::join(queue_key, &self.queue, Some(value.into())).await?;
@@ -59,8 +59,8 @@ impl<K: Kv> Election<K> {
         Ok(())
     }
 
-    /// Publishes a new value without another election. If the future is dropped, the value may still be written, but
-    /// never over a later one.
+    /// Publishes a new value without another election. If the future is dropped, the value may still be
+    /// written, but never over a later one.
     ///
     /// # Errors
     /// [`Error::NotLeader`] when the leadership is over; any error of the store.
@@ -80,7 +80,8 @@ impl<K: Kv> Election<K> {
     /// Resigns; does nothing if this session does not lead. Takes effect even if the future is dropped.
     ///
     /// # Errors
-    /// Any error of the store. The delete is then retried a few times in the background, and the call may be repeated.
+    /// Any error of the store. The delete is then retried a few times in the background, and the call may be
+    /// repeated.
     pub async fn resign(&mut self) -> Result<(), Error<K::Error>> {
         let Some(leader) = &self.leading else { return Ok(()) };
         let header = self.session.release(&leader.key, leader.rev).await?;
@@ -104,8 +105,8 @@ impl<K: Kv> Election<K> {
         Observer::new(self.session.kv().clone(), self.queue.clone())
     }
 
-    /// This session's leadership, for [`resume`](Election::resume). Its `rev` is the fencing token, which is higher for
-    /// each later leader.
+    /// This session's leadership, for [`resume`](Election::resume). Its `rev` is the fencing token, which is
+    /// higher for each later leader.
     pub fn leader_key(&self) -> Option<&LeaderKey> {
         self.leading.as_ref()
     }

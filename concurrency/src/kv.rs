@@ -22,8 +22,8 @@ pub trait Kv: Clone + Send + Sync + 'static {
     /// Runs a transaction atomically. Must not be retried automatically.
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, Self::Error>>;
 
-    /// The changes of a range, each once and in order, across reconnections. A response with a compacted revision, or
-    /// an error, is the last item. Dropping the stream ends the watch.
+    /// The changes of a range, each once and in order, across reconnections. A response with a compacted
+    /// revision, or an error, is the last item. Dropping the stream ends the watch.
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, Self::Error>>;
 
     /// Runs a detached task to completion, such as deleting the key of a dropped waiter.
@@ -52,22 +52,22 @@ pub trait Kv: Clone + Send + Sync + 'static {
         wait.map(move |_| drop(cancel)).boxed()
     }
 
-    /// Reads a waiter's key at its turn. A store with users can require the permission to write it, which a holder needs
-    /// to release it.
+    /// Reads a waiter's key at its turn. A store with users can require the permission to write it, which a
+    /// holder needs to release it.
     #[doc(hidden)]
     fn read_claim(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, Self::Error>> {
         self.range(request)
     }
 
-    /// Runs the transaction that deletes the key of a failed or dropped call. That call has written the key, so a store
-    /// with users can allow this to one who has lost the permission since.
+    /// Runs the transaction that deletes the key of a failed or dropped call. That call has written the key,
+    /// so a store with users can allow this to one who has lost the permission since.
     #[doc(hidden)]
     fn withdraw_claim(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, Self::Error>> {
         self.txn(request)
     }
 
-    /// Whether a range has failed with `error` because its revision was compacted. [`transact`](crate::transact) then
-    /// runs its function again. By default, no error counts as such.
+    /// Whether a range has failed with `error` because its revision was compacted.
+    /// [`transact`](crate::transact) then runs its function again. By default, no error counts as such.
     fn is_compacted_error(&self, _error: &Self::Error) -> bool {
         false
     }
@@ -78,8 +78,8 @@ pub trait Leases: Kv {
     /// Grants a lease with this TTL in seconds.
     fn grant(&self, ttl_s: i64) -> BoxFuture<'static, Result<LeaseId, Self::Error>>;
 
-    /// Renews a lease for as long as the stream is kept. One item for each confirmed renewal; the stream ends when the
-    /// lease has ended or could not be renewed within its TTL.
+    /// Renews a lease for as long as the stream is kept. One item for each confirmed renewal; the stream ends
+    /// when the lease has ended or could not be renewed within its TTL.
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal>;
 
     /// Revokes a lease, and deletes its attached keys.

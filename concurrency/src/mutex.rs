@@ -11,7 +11,8 @@ use std::fmt;
 
 /// A lock of a name, as one session sees it. Waiters acquire it in FIFO order.
 ///
-/// Dropping the mutex does not release the lock: that is [`unlock`](Mutex::unlock), or the end of the session.
+/// Dropping the mutex does not release the lock: that is [`unlock`](Mutex::unlock), or the end of the
+/// session.
 pub struct Mutex<K> {
     session: Session<K>,
     queue: Bytes,
@@ -32,15 +33,15 @@ impl<K: Kv> Mutex<K> {
         Mutex { session: session.clone(), queue: ops::queue(name.as_ref()), held: None }
     }
 
-    /// Waits for the lock and acquires it. Dropping the future leaves the queue, and the session may be used again at
-    /// once; a lock that was already held stays held.
+    /// Waits for the lock and acquires it. Dropping the future leaves the queue, and the session may be used
+    /// again at once; a lock that was already held stays held.
     ///
-    /// Acquisitions are not counted: another `lock` of the holding session returns at once, and the first `unlock`
-    /// releases the lock.
+    /// Acquisitions are not counted: another `lock` of the holding session returns at once, and the first
+    /// `unlock` releases the lock.
     ///
     /// # Errors
-    /// [`Error::SessionExpired`] if the lease expired while waiting; any error of the store. The lock was not taken
-    /// then.
+    /// [`Error::SessionExpired`] if the lease expired while waiting; any error of the store. The lock was not
+    /// taken then.
     pub async fn lock(&mut self) -> Result<(), Error<K::Error>> {
         let joined = self.join().await?;
         let header = match joined.is_first {
@@ -84,11 +85,12 @@ impl<K: Kv> Mutex<K> {
         Ok(())
     }
 
-    /// Releases the lock, even if the future is dropped. If the lock has been lost, its new holder is unaffected.
+    /// Releases the lock, even if the future is dropped. If the lock has been lost, its new holder is
+    /// unaffected.
     ///
     /// # Errors
-    /// [`Error::Released`] when it is not held; any error of the store. The release is then retried a few times in the
-    /// background, and the call may be repeated.
+    /// [`Error::Released`] when it is not held; any error of the store. The release is then retried a few
+    /// times in the background, and the call may be repeated.
     pub async fn unlock(&mut self) -> Result<(), Error<K::Error>> {
         let Some(held) = &mut self.held else { return Err(Error::Released) };
         held.released = true;
@@ -97,19 +99,20 @@ impl<K: Kv> Mutex<K> {
         Ok(())
     }
 
-    /// Whether the lock is held according to local state: see [`Session::is_alive`]. Useful for aborting early; safety
-    /// requires [`fence`](Mutex::fence) or [`revision`](Mutex::revision).
+    /// Whether the lock is held according to local state: see [`Session::is_alive`]. Useful for aborting
+    /// early; safety requires [`fence`](Mutex::fence) or [`revision`](Mutex::revision).
     pub fn is_held(&self) -> bool {
         self.held.as_ref().is_some_and(|held| !held.released) && self.session.is_alive()
     }
 
-    /// A comparison that holds while the lock is held, for the transactions that it protects. `None` when the lock
-    /// was not taken, which as a list of comparisons would always hold: prefer [`fence`](Mutex::fence).
+    /// A comparison that holds while the lock is held, for the transactions that it protects. `None` when the
+    /// lock was not taken, which as a list of comparisons would always hold: prefer [`fence`](Mutex::fence).
     pub fn is_owner(&self) -> Option<Compare> {
         self.held.as_ref().map(|held| Compare::create_revision_eq(held.key.clone(), held.revision))
     }
 
-    /// A comparison that holds only while the lock is held: also not before it was taken, or after its release.
+    /// A comparison that holds only while the lock is held: also not before it was taken, or after its
+    /// release.
     pub fn fence(&self) -> Compare {
         // No key has a negative create revision, so the fallback never holds.
         self.is_owner().unwrap_or_else(|| Compare::create_revision_eq(self.queue.clone(), -1))

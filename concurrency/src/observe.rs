@@ -1,8 +1,8 @@
 //! Observes an election.
 //!
-//! Two states alternate. With no known leader: look it up, and if there is none, watch the prefix for the first
-//! candidate. With a leader: watch its key for new values and for deletion. Leaders that were short-lived may be
-//! missed; the last one never is.
+//! Two states alternate. With no known leader: look it up, and if there is none, watch the prefix for the
+//! first candidate. With a leader: watch its key for new values and for deletion. Leaders that were
+//! short-lived may be missed; the last one never is.
 
 use crate::{Error, Kv, ops};
 use bytes::Bytes;
@@ -43,7 +43,8 @@ impl<K: Kv> Observer<K> {
         Observer { queue, values: values.boxed() }
     }
 
-    /// The next proclamation, starting with the current leader's, if any. Waits while there is no leader. Cancel-safe.
+    /// The next proclamation, starting with the current leader's, if any. Waits while there is no leader.
+    /// Cancel-safe.
     ///
     /// # Errors
     /// Any error of the store. The next call starts over.
@@ -120,8 +121,8 @@ impl<K: Kv> ObserverState<K> {
             let header = change.header.unwrap_or_default();
             let put = change.events.into_iter().find(|event| event.is_put());
             if let Some(kv) = put.and_then(|event| event.kv) {
-                // A response's header has the revision of its last event; use this event's, so that later ones are not
-                // missed.
+                // A response's header has the revision of its last event; use this event's, so that later
+                // ones are not missed.
                 return Ok(Some(Proclamation {
                     header: ResponseHeader { revision: kv.mod_revision, ..header },
                     kv,
@@ -131,7 +132,8 @@ impl<K: Kv> ObserverState<K> {
         Err(Error::WatchLost)
     }
 
-    /// Queues the leader's new values. After a deletion or a compaction, the leader has to be looked up again.
+    /// Queues the leader's new values. After a deletion or a compaction, the leader has to be looked up
+    /// again.
     fn record(&mut self, change: WatchResponse) {
         let header = change.header.unwrap_or_default();
         for event in change.events {

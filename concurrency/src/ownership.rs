@@ -1,16 +1,19 @@
 //! What a session knows locally about its keys in the queues of locks and elections.
 //!
-//! A session has one key in a queue, however many calls and handles want it. This module decides when that key
-//! may be deleted. Deleting it too early takes a lock away from its holder, and never deleting it blocks the
-//! queue. A key is:
+//! A session has one key in a queue, however many calls and handles want it. This module decides when that
+//! key may be deleted. Deleting it too early takes a lock away from its holder, and never deleting it blocks
+//! the queue. A key is:
 //!
 //! * *wanted* while a local call has a claim on it, or holds it as a lock or a leadership;
-//! * *foreign* if another client with the same lease may hold it. A call that fails must leave such a key alone;
-//! * *uncertain* after a claim's response was lost, because that request may create the key at any later time.
+//! * *foreign* if another client with the same lease may hold it. A call that fails must leave such a key
+//!   alone;
+//! * *uncertain* after a claim's response was lost, because that request may create the key at any later
+//!   time.
 //!
-//! Anybody may delete a key, after which the next claim creates another of the same name. So a key is identified
-//! by its create revision: a holder wants only the key that it has acquired, and keeps no later one in the queue.
-//! Responses may arrive in any order, so what is known about a key only ever moves to higher revisions.
+//! Anybody may delete a key, after which the next claim creates another of the same name. So a key is
+//! identified by its create revision: a holder wants only the key that it has acquired, and keeps no later
+//! one in the queue. Responses may arrive in any order, so what is known about a key only ever moves to
+//! higher revisions.
 
 use bytes::Bytes;
 use std::{
@@ -23,8 +26,8 @@ use std::{
 pub(crate) struct KeyRevision {
     /// Its create revision.
     pub(crate) created: i64,
-    /// Its mod revision, or 0 if that is not known. No existing key matches 0, so a conditional write then fails
-    /// and reads the actual revision.
+    /// Its mod revision, or 0 if that is not known. No existing key matches 0, so a conditional write then
+    /// fails and reads the actual revision.
     pub(crate) modified: i64,
 }
 
@@ -35,9 +38,9 @@ pub(crate) enum Found {
     Nothing,
     /// A key that is not first in its queue, and therefore not held.
     Waiting,
-    /// A key that is first in its queue. If the session does not know the key, another client with the same lease
-    /// may hold it. In a detached session, `before` is the key's mod revision before this claim. If the session
-    /// knows another revision, some other client has claimed the key since.
+    /// A key that is first in its queue. If the session does not know the key, another client with the same
+    /// lease may hold it. In a detached session, `before` is the key's mod revision before this claim. If the
+    /// session knows another revision, some other client has claimed the key since.
     First { before: Option<i64> },
 }
 
@@ -55,7 +58,8 @@ struct Entry {
     key: Option<KeyRevision>,
     /// An unknown client with the same lease may hold it.
     foreign: bool,
-    /// The revision of the unknown write that made the key `foreign`. Set only if other clients share the lease.
+    /// The revision of the unknown write that made the key `foreign`. Set only if other clients share the
+    /// lease.
     unknown_write: Option<i64>,
     /// A response was lost, so its request may still commit.
     uncertain: bool,
@@ -79,14 +83,15 @@ impl Ownership {
         self.with_entry(key, |entry| entry.claims += 1);
     }
 
-    /// Records the response to a claim, which has left the key as `at`, and decides whether the key is foreign.
+    /// Records the response to a claim, which has left the key as `at`, and decides whether the key is
+    /// foreign.
     pub(crate) fn record_claim(&self, key: &Bytes, at: KeyRevision, found: Found) {
         self.with_entry(key, |entry| {
             if entry.is_replaced(at.created) {
                 return;
             }
-            // Responses arrive in any order. An outdated response proves that a `foreign` key is ours only if its own
-            // write is the `unknown_write`.
+            // Responses arrive in any order. An outdated response proves that a `foreign` key is ours only if
+            // its own write is the `unknown_write`.
             let is_older = entry.key.is_some_and(|known| at < known);
             if is_older && entry.foreign && entry.unknown_write.is_some_and(|write| write != at.modified) {
                 return;
@@ -100,8 +105,8 @@ impl Ownership {
                 Found::First { before } if is_known(before) => entry.foreign,
                 Found::First { before } => {
                     entry.unknown_write = before;
-                    // After a lost response, the unknown write is taken for this session's own. Otherwise the key
-                    // of that request would never be deleted.
+                    // After a lost response, the unknown write is taken for this session's own. Otherwise the
+                    // key of that request would never be deleted.
                     !entry.uncertain
                 }
             };
@@ -198,7 +203,8 @@ impl Entry {
         self.claims == 0 && self.held != Some(created)
     }
 
-    /// Whether a key is known that was created after `created`, which proves that the earlier one was deleted.
+    /// Whether a key is known that was created after `created`, which proves that the earlier one was
+    /// deleted.
     fn is_replaced(&self, created: i64) -> bool {
         self.key.is_some_and(|known| known.created > created)
     }
@@ -214,7 +220,8 @@ impl Entry {
 mod tests {
     use super::*;
 
-    /// Two claims give up: one created the key at revision 3, one touched it at 5, and their responses arrive in reverse.
+    /// Two claims give up: one created the key at revision 3, one touched it at 5, and their responses arrive
+    /// in reverse.
     fn to_delete(before_second: i64) -> Option<KeyRevision> {
         let ownership = Ownership::default();
         let key = Bytes::from("lock/1");

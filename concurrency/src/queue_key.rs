@@ -1,8 +1,8 @@
 //! One session's key in one queue, and its cleanup.
 //!
-//! A request may arrive long after its sender has moved on. So every claim writes the key, if only to bump its
-//! revision, and a delete is conditional on the revision last seen: a late delete cannot affect a newer claim, from
-//! this process or another.
+//! A request may arrive long after its sender has moved on. So every claim writes the key, if only to bump
+//! its revision, and a delete is conditional on the revision last seen: a late delete cannot affect a newer
+//! claim, from this process or another.
 //!
 //! Work that must finish even if its caller is dropped (deletes above all) runs as a separate task.
 
@@ -88,8 +88,9 @@ impl<K: Kv> QueueKey<K> {
         receiver
     }
 
-    /// Repeats a detached session's withdrawal, unless the key is first in its queue. By now the lease's owner may hold
-    /// it through an official member or Go's client, whose claims of an existing key do not write.
+    /// Repeats a detached session's withdrawal, unless the key is first in its queue. By now the lease's
+    /// owner may hold it through an official member or Go's client, whose claims of an existing key do not
+    /// write.
     async fn repeat_withdrawal(&self, at: KeyRevision) -> Result<Option<ResponseHeader>, K::Error> {
         let response = self.kv.withdraw_claim(ops::delete_waiting(self.key.clone(), at)).await?;
         if self.is_unwanted(at.created) {
@@ -99,9 +100,9 @@ impl<K: Kv> QueueKey<K> {
         Ok(response.header)
     }
 
-    /// Deletes the key created at `at.created`. If the key was modified since `at`, the delete is retried only if no
-    /// local call wants the key. In a detached session other clients may have claimed it, so there only a release is
-    /// retried, and only while its caller waits for it.
+    /// Deletes the key created at `at.created`. If the key was modified since `at`, the delete is retried
+    /// only if no local call wants the key. In a detached session other clients may have claimed it, so there
+    /// only a release is retried, and only while its caller waits for it.
     async fn delete(
         &self,
         mut at: KeyRevision,
@@ -127,19 +128,19 @@ impl<K: Kv> QueueKey<K> {
         }
     }
 
-    /// Confirms that the key created at `created` still exists, and that no withdrawal can delete it any more.
-    /// Returns `None` if the key is gone. Call it only after all older keys of the queue are gone.
+    /// Confirms that the key created at `created` still exists, and that no withdrawal can delete it any
+    /// more. Returns `None` if the key is gone. Call it only after all older keys of the queue are gone.
     pub(crate) async fn confirm(&self, created: i64) -> Result<Option<ResponseHeader>, K::Error> {
         let found = self.kv.read_claim(RangeRequest::key(self.key.clone())).await?;
         let Some(kv) = found.kvs.first().filter(|kv| kv.create_revision == created) else { return Ok(None) };
-        // Other calls of this session see this claim, and so leave the key alone. In a detached session, version 1
-        // proves that there has been no other claim, since every claim writes. A later claim finds the key first
-        // in its queue, and so never withdraws it: see `docs/design/locks.md`.
+        // Other calls of this session see this claim, and so leave the key alone. In a detached session,
+        // version 1 proves that there has been no other claim, since every claim writes. A later claim finds
+        // the key first in its queue, and so never withdraws it: see `docs/design/locks.md`.
         if !self.is_detached() || kv.version == 1 {
             return Ok(Some(found.header.unwrap_or_default()));
         }
-        // Another client with the same lease may have claimed the waiting key, and delete it when it gives up. Touching
-        // the key makes that conditional delete fail.
+        // Another client with the same lease may have claimed the waiting key, and delete it when it gives
+        // up. Touching the key makes that conditional delete fail.
         let request = TxnRequest::when([Compare::create_revision_eq(self.key.clone(), created)])
             .and_then(ops::touch(self.key.clone()));
         let response = self.kv.txn(request).await?;
@@ -150,12 +151,12 @@ impl<K: Kv> QueueKey<K> {
         Ok(response.succeeded.then_some(header))
     }
 
-    /// Writes a new value to the key created at `created`. Never overwrites a value written after the caller stopped
-    /// waiting, which `is_awaited` reports.
+    /// Writes a new value to the key created at `created`. Never overwrites a value written after the caller
+    /// stopped waiting, which `is_awaited` reports.
     ///
     /// # Errors
-    /// [`Error::NotLeader`] when the key is gone; [`Error::Canceled`] when the caller has stopped waiting; any error of
-    /// the store.
+    /// [`Error::NotLeader`] when the key is gone; [`Error::Canceled`] when the caller has stopped waiting;
+    /// any error of the store.
     pub(crate) async fn set_value(
         &self,
         mut at: KeyRevision,
@@ -183,13 +184,14 @@ impl<K: Kv> QueueKey<K> {
         Err(Error::Canceled)
     }
 
-    /// Handles a claim whose response was lost. Its key may exist, or appear later, without an owner. So until the
-    /// session ends, a task deletes the key whenever it appears, unless a local call wants it. A detached session
-    /// cannot do that, because the key may be another client's.
+    /// Handles a claim whose response was lost. Its key may exist, or appear later, without an owner. So
+    /// until the session ends, a task deletes the key whenever it appears, unless a local call wants it. A
+    /// detached session cannot do that, because the key may be another client's.
     pub(crate) fn mark_uncertain(&self) {
         let Some(done) = self.done.clone() else { return };
         if self.ownership.mark_uncertain(&self.key) {
-            // The task is running already, but may have spared the key because of the claim that has now ended.
+            // The task is running already, but may have spared the key because of the claim that has now
+            // ended.
             return self.spawn_cleanup();
         }
         let queue_key = self.clone();

@@ -20,8 +20,9 @@ use std::{
     time::Instant,
 };
 
-/// A lease that is renewed in the background; its locks and leaderships last as long as it does. Cheap to clone. When
-/// the last clone is dropped, renewals stop and the lease expires after its TTL. [`Session::close`] revokes it at once.
+/// A lease that is renewed in the background; its locks and leaderships last as long as it does. Cheap to
+/// clone. When the last clone is dropped, renewals stop and the lease expires after its TTL.
+/// [`Session::close`] revokes it at once.
 pub struct Session<K> {
     kv: K,
     lease: LeaseId,
@@ -52,8 +53,8 @@ impl Validity {
 }
 
 impl<K: Kv> Session<K> {
-    /// A session over a lease that is kept alive elsewhere. It is never [`done`](Session::done): only the store can say
-    /// that the lease has ended.
+    /// A session over a lease that is kept alive elsewhere. It is never [`done`](Session::done): only the
+    /// store can say that the lease has ended.
     pub fn detached(kv: K, lease: LeaseId) -> Self {
         Session { kv, lease, keep_alive: None, ownership: Arc::default() }
     }
@@ -68,9 +69,9 @@ impl<K: Kv> Session<K> {
         self.lease
     }
 
-    /// Whether the lease is valid according to local state. `false` once a TTL has passed since the last confirmed
-    /// renewal was sent, even if the process was paused. `true` may be outdated a moment later. Always `true` for a
-    /// [`detached`](Session::detached) session.
+    /// Whether the lease is valid according to local state. `false` once a TTL has passed since the last
+    /// confirmed renewal was sent, even if the process was paused. `true` may be outdated a moment later.
+    /// Always `true` for a [`detached`](Session::detached) session.
     pub fn is_alive(&self) -> bool {
         self.keep_alive.as_ref().is_none_or(|keep_alive| keep_alive.validity.covers(self.kv.now()))
     }
@@ -126,8 +127,8 @@ impl<K: Kv> Session<K> {
         self.key_handle(key).set_value(self.ownership.revision_of(key, revision), value, is_awaited).await
     }
 
-    /// Releases the key created at `revision`, even if the future is dropped. If another call of this session has
-    /// claimed the key, it is kept and there is no header.
+    /// Releases the key created at `revision`, even if the future is dropped. If another call of this session
+    /// has claimed the key, it is kept and there is no header.
     pub(crate) async fn release(
         &self,
         key: &Bytes,
@@ -143,8 +144,8 @@ impl<K: Kv> Session<K> {
 }
 
 impl<K: Leases> Session<K> {
-    /// A session with a new lease of `ttl_s` seconds: how long others wait when this process dies. If the future is
-    /// dropped, the lease ends after its TTL.
+    /// A session with a new lease of `ttl_s` seconds: how long others wait when this process dies. If the
+    /// future is dropped, the lease ends after its TTL.
     ///
     /// # Errors
     /// When the lease cannot be granted, or its first renewal fails.
@@ -168,8 +169,8 @@ impl<K: Leases> Session<K> {
         Ok(Session { kv, lease, keep_alive: Some(Arc::new(keep_alive)), ownership: Arc::default() })
     }
 
-    /// Revokes the lease, which releases every lock and leadership of this session. If the future is dropped, the lease
-    /// ends after its TTL at the latest.
+    /// Revokes the lease, which releases every lock and leadership of this session. If the future is dropped,
+    /// the lease ends after its TTL at the latest.
     ///
     /// # Errors
     /// When the lease cannot be revoked; it then expires after its TTL.

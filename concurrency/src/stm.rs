@@ -1,8 +1,8 @@
 //! Software transactional memory: runs a function as an optimistic transaction.
 //!
-//! The function reads and writes through an [`Stm`], which records the read set and buffers the writes. One store
-//! transaction then validates the reads and applies the writes. On a conflict the function runs again with fresh data,
-//! so it must have no side effects.
+//! The function reads and writes through an [`Stm`], which records the read set and buffers the writes. One
+//! store transaction then validates the reads and applies the writes. On a conflict the function runs again
+//! with fresh data, so it must have no side effects.
 
 use crate::{Error, Kv, ops};
 use bytes::Bytes;
@@ -21,21 +21,22 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// How many runs in a row may lose their snapshot to a compaction. Without a limit, a function that takes longer
-/// than the history is kept would run forever.
+/// How many runs in a row may lose their snapshot to a compaction. Without a limit, a function that takes
+/// longer than the history is kept would run forever.
 const MAX_COMPACTED_RUNS: usize = 10;
 
 /// The isolation level of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Isolation {
-    /// All reads see one snapshot. The commit fails if a key that was read has changed since, or if a key that is only
-    /// written exists and was put since. As in Go's client, the deletion of such a key is no conflict: read it to see one.
+    /// All reads see one snapshot. The commit fails if a key that was read has changed since, or if a key
+    /// that is only written exists and was put since. As in Go's client, the deletion of such a key is no
+    /// conflict: read it to see one.
     #[default]
     SerializableSnapshot,
     /// All reads see one snapshot. The commit fails if a key that was read has changed since.
     Serializable,
-    /// Rereading a key returns the same value, and the commit fails if it has changed. Different keys may be read at
-    /// different revisions.
+    /// Rereading a key returns the same value, and the commit fails if it has changed. Different keys may be
+    /// read at different revisions.
     RepeatableReads,
     /// Only committed values are read; they may have changed when it commits.
     ReadCommitted,
@@ -74,9 +75,11 @@ struct Attempt {
     writes: BTreeMap<Bytes, Write>,
     /// The snapshot revision. It is 0 until the first read, which in a request means the current revision.
     base: i64,
-    /// A key that is only written conflicts if it has changed after this revision. `None` until the first read.
+    /// A key that is only written conflicts if it has changed after this revision. `None` until the first
+    /// read.
     lowest_read_revision: Option<i64>,
-    /// The keys whose last read has failed. The commit could not validate what the run has assumed about them.
+    /// The keys whose last read has failed. The commit could not validate what the run has assumed about
+    /// them.
     failed: BTreeSet<Bytes>,
     /// A read has failed, because `base` was compacted.
     is_compacted: bool,
@@ -89,11 +92,11 @@ enum Write {
 
 /// Runs `body` until what it read and wrote can be committed together.
 ///
-/// If a compaction removes the snapshot that `body` reads, that read fails, and `body` runs again at a newer revision,
-/// whatever it has returned. The tenth such run in a row is the last.
+/// If a compaction removes the snapshot that `body` reads, that read fails, and `body` runs again at a newer
+/// revision, whatever it has returned. The tenth such run in a row is the last.
 ///
-/// A run that ignores a failed read never commits. That read is repeated: if it fails again, `transact` returns its error,
-/// and otherwise `body` runs again.
+/// A run that ignores a failed read never commits. That read is repeated: if it fails again, `transact`
+/// returns its error, and otherwise `body` runs again.
 ///
 /// ```
 /// # use oxetcd_concurrency::{Error, Isolation, Kv, transact};
@@ -110,8 +113,8 @@ enum Write {
 /// ```
 ///
 /// # Errors
-/// The error of `body`, or any error of the store. Nothing was written, unless the commit itself failed with an unknown
-/// outcome.
+/// The error of `body`, or any error of the store. Nothing was written, unless the commit itself failed with
+/// an unknown outcome.
 pub async fn transact<K, T, E, F, Fut>(kv: &K, isolation: Isolation, mut body: F) -> Result<Committed<T>, E>
 where
     K: Kv,
@@ -137,7 +140,8 @@ where
             }
             outcome?
         };
-        // The body has ignored a failed read. The commit could not validate what the body has assumed instead.
+        // The body has ignored a failed read. The commit could not validate what the body has assumed
+        // instead.
         let failed = stm.attempt().failed.pop_first();
         if let Some(key) = failed {
             stm.fetch(key).await?;
@@ -171,7 +175,8 @@ impl<K: Kv> Stm<K> {
         self.attempt.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The value of a key: what this transaction wrote, or else what the store holds. `None` when there is none.
+    /// The value of a key: what this transaction wrote, or else what the store holds. `None` when there is
+    /// none.
     ///
     /// # Errors
     /// Any error of the store.
@@ -184,8 +189,8 @@ impl<K: Kv> Stm<K> {
         }
     }
 
-    /// The revision of a key's last change in the store; 0 when there is no such key. What this transaction wrote does not
-    /// count.
+    /// The revision of a key's last change in the store; 0 when there is no such key. What this transaction
+    /// wrote does not count.
     ///
     /// # Errors
     /// Any error of the store.
@@ -208,7 +213,8 @@ impl<K: Kv> Stm<K> {
         self.attempt().writes.insert(key.into(), Write::Delete);
     }
 
-    /// Reads a key from the read set, from the prefetched keys or from the store, and adds it to the read set.
+    /// Reads a key from the read set, from the prefetched keys or from the store, and adds it to the read
+    /// set.
     async fn fetch(&self, key: Bytes) -> Result<Option<KeyValue>, Error<K::Error>> {
         let _one_at_a_time = self.reading.lock().await;
         let base = {

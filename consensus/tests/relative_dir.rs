@@ -1,4 +1,5 @@
-//! A member that was opened by a relative path. The test has a process of its own, because it changes the working directory.
+//! A member that was opened by a relative path. The test has a process of its own, because it changes the
+//! working directory.
 
 use std::{env, error::Error, io, time::Duration};
 

@@ -1,4 +1,5 @@
-//! The syncs that make the log on a real disk durable. The tests start child processes, and so are a program of their own.
+//! The syncs that make the log on a real disk durable. The tests start child processes, and so are a program
+//! of their own.
 
 use oxetcd_consensus::{Member, MemberConfig, Replicated};
 use oxetcd_testkit::syncs::{Trace, step};

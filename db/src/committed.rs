@@ -72,7 +72,8 @@ impl Committed {
         result
     }
 
-    /// Runs `work`. A panic stops the database, because it may have left half a change, or writes that wait for ever.
+    /// Runs `work`. A panic stops the database, because it may have left half a change, or writes that wait
+    /// for ever.
     pub(crate) fn stop_on_panic<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
         catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| {
             let message = "a write or a background thread has panicked".into();

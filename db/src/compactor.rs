@@ -15,16 +15,16 @@ use oxetcd_mvcc::{Compaction, Progress, Store};
 use oxetcd_storage::Durability;
 use std::collections::VecDeque;
 
-/// The work, counted in deletions, that a commit owes for each record that it adds. One would keep pace with the engine;
-/// finding a record in the index costs up to six more, if no neighbouring key has changed.
+/// The work, counted in deletions, that a commit owes for each record that it adds. One would keep pace with
+/// the engine; finding a record in the index costs up to six more, if no neighbouring key has changed.
 const WORK_PER_RECORD: usize = 8;
 /// A record counts once more for every so many bytes, so that large values are removed sooner.
 const RECORD_BYTES: usize = 4 << 10;
-/// Commits start a compaction only after this many records, since each has a fixed cost. Fewer are left to the
-/// retention's thread.
+/// Commits start a compaction only after this many records, since each has a fixed cost. Fewer are left to
+/// the retention's thread.
 const START_RECORDS: usize = 1000;
-/// Records that a caller who waits for a compaction processes in one commit. Writers put off less work than this, since
-/// it costs a sync.
+/// Records that a caller who waits for a compaction processes in one commit. Writers put off less work than
+/// this, since it costs a sync.
 const BATCH_RECORDS: usize = 1000;
 
 pub(crate) struct Compactor {
@@ -62,8 +62,8 @@ impl Compactor {
     /// Schedules a compaction. There are two conditions:
     ///
     /// * `revision` is committed. Otherwise the compaction would remove the revision that readers still see.
-    /// * This is the last change of its commit. A full engine gets deletions ahead of the rest of their batch, which is
-    ///   safe only if the compaction's marker is durable already.
+    /// * This is the last change of its commit. A full engine gets deletions ahead of the rest of their
+    ///   batch, which is safe only if the compaction's marker is durable already.
     pub(crate) fn schedule(&mut self, store: &Store, revision: i64) -> Result<()> {
         self.push(store.compact(&store.buffer().begin(), revision)?);
         Ok(())

@@ -18,8 +18,8 @@ use std::{fmt, path::Path, sync::Arc};
 
 /// An open database. Clones are handles to the same one.
 ///
-/// [`Db::close`], or dropping the last clone, closes the engine, and ends its watches and sessions. Any call can fail with [`Error::Storage`], and a read
-/// or write with an empty key fails with [`Error::Invalid`].
+/// [`Db::close`], or dropping the last clone, closes the engine, and ends its watches and sessions. Any call
+/// can fail with [`Error::Storage`], and a read or write with an empty key fails with [`Error::Invalid`].
 ///
 /// # Examples
 /// ```
@@ -78,12 +78,13 @@ fn copy(bytes: impl AsRef<[u8]>) -> Bytes {
 }
 
 impl Db {
-    /// Opens the database in `engine`, reading all of it once. When it returns, leases continue with the time that they
-    /// had left at a clean close, and with their full TTL after a crash.
+    /// Opens the database in `engine`, reading all of it once. When it returns, leases continue with the time
+    /// that they had left at a clean close, and with their full TTL after a crash.
     ///
-    /// A snapshot that is opened with [`Bolt::open`](crate::Bolt::open) stays untouched until the program's first write,
-    /// which turns it into a database without a checksum. Until then leases keep their full TTL, and the retention
-    /// waits. With [`Bolt::open_read_only`](crate::Bolt::open_read_only) that lasts, and writes fail with [`Error::ReadOnly`].
+    /// A snapshot that is opened with [`Bolt::open`](crate::Bolt::open) stays untouched until the program's
+    /// first write, which turns it into a database without a checksum. Until then leases keep their full TTL,
+    /// and the retention waits. With [`Bolt::open_read_only`](crate::Bolt::open_read_only) that lasts, and
+    /// writes fail with [`Error::ReadOnly`].
     ///
     /// # Errors
     /// When the engine cannot be read or is damaged; [`Error::IncompleteRestore`].
@@ -91,8 +92,8 @@ impl Db {
         Db::open_dyn(Arc::new(engine))
     }
 
-    /// As [`Db::open`], for an engine that is chosen at run time. Nothing else may write to it, but a clone of the `Arc`
-    /// may ask for its size, defragment it, or take a checkpoint.
+    /// As [`Db::open`], for an engine that is chosen at run time. Nothing else may write to it, but a clone
+    /// of the `Arc` may ask for its size, defragment it, or take a checkpoint.
     ///
     /// # Errors
     /// The same.
@@ -105,19 +106,21 @@ impl Db {
         DbBuilder::default()
     }
 
-    /// Copies a snapshot of a `Db` or a cluster into the empty `engine`, and opens that. The file is only read.
+    /// Copies a snapshot of a `Db` or a cluster into the empty `engine`, and opens that. The file is only
+    /// read.
     ///
-    /// Keys keep their history, and leases start with their full TTL. A cluster's members and alarms are left out. Its
-    /// users and roles have no effect here, but are kept for [`Db::save_snapshot`].
+    /// Keys keep their history, and leases start with their full TTL. A cluster's members and alarms are left
+    /// out. Its users and roles have no effect here, but are kept for [`Db::save_snapshot`].
     ///
     /// # Errors
-    /// [`Error::Snapshot`], [`Error::NotEmpty`]. A partial copy fails to open, with [`Error::IncompleteRestore`].
+    /// [`Error::Snapshot`], [`Error::NotEmpty`]. A partial copy fails to open, with
+    /// [`Error::IncompleteRestore`].
     pub fn restore(snapshot: impl AsRef<Path>, engine: impl Engine) -> Result<Db> {
         Db::builder().restore(snapshot, engine)
     }
 
-    /// Durably saves keys, history and leases for `etcdutl snapshot restore` or [`Db::restore`], and returns their
-    /// revision. Other calls continue. An earlier snapshot at `path` is replaced atomically.
+    /// Durably saves keys, history and leases for `etcdutl snapshot restore` or [`Db::restore`], and returns
+    /// their revision. Other calls continue. An earlier snapshot at `path` is replaced atomically.
     ///
     /// # Errors
     /// [`Error::Snapshot`], also if `path` holds other data, or is open for writing.
@@ -198,8 +201,9 @@ impl Db {
         self.0.shared.committed.range(request)
     }
 
-    /// As [`Db::range`], but reads page by page, so that the range need not fit into memory. All pages are of one
-    /// revision: the request's, or else the current one. An order other than by key is sorted in memory first.
+    /// As [`Db::range`], but reads page by page, so that the range need not fit into memory. All pages are of
+    /// one revision: the request's, or else the current one. An order other than by key is sorted in memory
+    /// first.
     ///
     /// ```
     /// # let db = oxetcd_db::Db::open(oxetcd_db::Memory::new())?;
@@ -218,14 +222,16 @@ impl Db {
     /// Compares keys, and then runs one of two lists of operations, atomically and in one revision.
     ///
     /// # Errors
-    /// The errors of the operations, and [`Error::TooLarge`]. A comparison that fails is no error: see `succeeded`.
+    /// The errors of the operations, and [`Error::TooLarge`]. A comparison that fails is no error: see
+    /// `succeeded`.
     pub fn txn(&self, request: &TxnRequest) -> Result<TxnResponse> {
         self.write(request.clone())
     }
 
-    /// Watches a key or range: from now on, or from the request's `start_revision`. `prev_kv` and `filters` apply, too.
-    /// With `prev_kv`, the watch needs the revision before each event as well, and ends if that is compacted first.
-    /// Previous values are read about 1 MiB ahead, so that can happen within a transaction that has replaced more.
+    /// Watches a key or range: from now on, or from the request's `start_revision`. `prev_kv` and `filters`
+    /// apply, too. With `prev_kv`, the watch needs the revision before each event as well, and ends if that
+    /// is compacted first. Previous values are read about 1 MiB ahead, so that can happen within a
+    /// transaction that has replaced more.
     ///
     /// # Errors
     /// [`Error::InvalidWatch`].
@@ -272,8 +278,9 @@ impl Db {
         self.0.shared.queue.write(move |write| write.revoke(lease))
     }
 
-    /// Removes the history before `revision`, and returns when the engine can reuse its space. Other calls continue.
-    /// It first finishes a compaction that was interrupted. It also works on an engine that is too full for a put.
+    /// Removes the history before `revision`, and returns when the engine can reuse its space. Other calls
+    /// continue. It first finishes a compaction that was interrupted. It also works on an engine that is too
+    /// full for a put.
     ///
     /// # Errors
     /// [`Error::Compacted`] if that revision or a later one was compacted already; [`Error::FutureRevision`].
@@ -287,12 +294,13 @@ impl Db {
     }
 
     /// Closes the database and releases the engine, even if there are other clones: their calls fail with
-    /// [`Error::Closed`], and their `close` returns the same outcome. Dropping the last clone discards that outcome.
-    /// It waits for a [`Db::save_snapshot`] in progress.
+    /// [`Error::Closed`], and their `close` returns the same outcome. Dropping the last clone discards that
+    /// outcome. It waits for a [`Db::save_snapshot`] in progress.
     ///
     /// # Errors
-    /// [`Error::Storage`] if the engine has failed, earlier or while the leases' remaining times were stored. The
-    /// database is closed all the same, and no acknowledged write is lost; leases start again with their full TTL.
+    /// [`Error::Storage`] if the engine has failed, earlier or while the leases' remaining times were stored.
+    /// The database is closed all the same, and no acknowledged write is lost; leases start again with their
+    /// full TTL.
     pub fn close(self) -> Result<()> {
         self.0.close()
     }

@@ -43,7 +43,8 @@ impl Deadlines {
         mut book: LeaseBook,
         remaining_ms: &[(LeaseId, u64)],
     ) -> Self {
-        // Discard lease checkpoints written by an etcd member: `Db`'s renewals do not clear them, so they may be stale.
+        // Discard lease checkpoints written by an etcd member: `Db`'s renewals do not clear them, so they may
+        // be stale.
         book.clear_checkpoints_in(&mut NoStore);
         book.promote(0, 0);
         for (id, remaining_ms) in remaining_ms {
@@ -63,14 +64,15 @@ impl Deadlines {
         u64::try_from(self.access.active_time().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Locks the book, or fails if the database has stopped. Checking under the lock ensures that no lease is renewed
-    /// after closing has read the remaining times that it stores.
+    /// Locks the book, or fails if the database has stopped. Checking under the lock ensures that no lease is
+    /// renewed after closing has read the remaining times that it stores.
     fn running(&self) -> Result<MutexGuard<'_, LeaseBook>> {
         let book = self.book.lock();
         self.committed.check().map(|()| book)
     }
 
-    /// Applies the changes of a commit. It calls `show_keys` under the same lock, so a lease and its keys end together.
+    /// Applies the changes of a commit. It calls `show_keys` under the same lock, so a lease and its keys end
+    /// together.
     pub(crate) fn apply(&self, changes: Vec<LeaseChange>, show_keys: impl FnOnce()) {
         if changes.is_empty() {
             return show_keys();
@@ -119,16 +121,16 @@ impl Deadlines {
         Ok(snapshot.ids(&|| {}))
     }
 
-    /// The time left of each lease, least first. The elapsed time is rounded up, so that leases age even if the
-    /// database is open for less than a millisecond.
+    /// The time left of each lease, least first. The elapsed time is rounded up, so that leases age even if
+    /// the database is open for less than a millisecond.
     pub(crate) fn remaining_ms(&self) -> Vec<(LeaseId, u64)> {
         let book = self.book.lock();
         let now_ms = self.now_ms() + 1;
         book.list().into_iter().filter_map(|id| Some((id, book.remaining_ms(now_ms, id)?))).collect()
     }
 
-    /// The lease thread: renews sessions, and passes expired leases to `revoke`, which must not block. An expired lease
-    /// cannot be renewed, so its revocation may take any time.
+    /// The lease thread: renews sessions, and passes expired leases to `revoke`, which must not block. An
+    /// expired lease cannot be renewed, so its revocation may take any time.
     pub(crate) fn run(&self, revoke: impl Fn(Vec<LeaseId>)) -> Result<()> {
         let mut renewed = Instant::now();
         loop {

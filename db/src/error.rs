@@ -37,8 +37,8 @@ pub enum Error {
     /// The watch has a negative start revision, or a range that ends before it starts.
     #[error("a watch needs a range that is not empty, and a start revision that is not negative")]
     InvalidWatch,
-    /// The engine has failed or holds damaged data, now or in an earlier call. A write that was in progress is either
-    /// stored completely or not at all.
+    /// The engine has failed or holds damaged data, now or in an earlier call. A write that was in progress
+    /// is either stored completely or not at all.
     #[error(transparent)]
     Storage(Arc<oxetcd_mvcc::Error>),
     /// A background thread cannot be started.

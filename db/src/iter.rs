@@ -7,9 +7,10 @@ use std::{fmt, iter::FusedIterator, sync::Arc, vec};
 
 /// The keys of a range at one revision; see [`Db::iter`](crate::Db::iter).
 ///
-/// It reads pages of about 1 MiB, and between them delays no write, no compaction and no close. An error is the last
-/// item: [`Error::Compacted`](crate::Error::Compacted) if a compaction has passed its revision before the last page was
-/// read, [`Error::Closed`](crate::Error::Closed), or [`Error::Storage`](crate::Error::Storage).
+/// It reads pages of about 1 MiB, and between them delays no write, no compaction and no close. An error is
+/// the last item: [`Error::Compacted`](crate::Error::Compacted) if a compaction has passed its revision
+/// before the last page was read, [`Error::Closed`](crate::Error::Closed), or
+/// [`Error::Storage`](crate::Error::Storage).
 pub struct Iter {
     committed: Arc<Committed>,
     revision: i64,

@@ -21,9 +21,10 @@ use std::{fmt, sync::Arc, thread};
 
 /// A [`Kv`] with [`Leases`] over a [`Db`](crate::Db), for sessions, locks, elections and STM. Cheap to clone.
 ///
-/// Its futures work on any runtime. They wait for writes, locks and events without blocking; only a range reads the engine
-/// on the polling thread. A write that was polled once may commit even if its future is dropped, as by a timeout.
-/// Each session and each sleep has a thread. Once the database is closed, calls fail with [`Error::Closed`].
+/// Its futures work on any runtime. They wait for writes, locks and events without blocking; only a range
+/// reads the engine on the polling thread. A write that was polled once may commit even if its future is
+/// dropped, as by a timeout. Each session and each sleep has a thread. Once the database is closed, calls
+/// fail with [`Error::Closed`].
 ///
 /// ```
 /// use oxetcd_db::concurrency::{Error, Mutex, Session};

@@ -1,4 +1,5 @@
-//! The database's own records in table `meta`. etcd and earlier releases ignore them, and snapshots leave them out.
+//! The database's own records in table `meta`. etcd and earlier releases ignore them, and snapshots leave
+//! them out.
 
 use bytes::{Buf, BufMut};
 use oxetcd_api::LeaseId;
@@ -29,8 +30,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Vec<(i64, u64)> {
     bytes.chunks_exact(16).map(|mut pair| (pair.get_i64(), pair.get_u64())).collect()
 }
 
-/// Commits directly to the engine, because the write buffer cannot discard a refused change. Returns `false` if the
-/// engine is full.
+/// Commits directly to the engine, because the write buffer cannot discard a refused change. Returns `false`
+/// if the engine is full.
 pub(crate) fn commit_unless_full(engine: &dyn Engine, batch: &Batch) -> Result<bool> {
     match engine.commit(batch, Durability::Synced) {
         Err(Error::Full(_)) => Ok(false),
@@ -38,8 +39,8 @@ pub(crate) fn commit_unless_full(engine: &dyn Engine, batch: &Batch) -> Result<b
     }
 }
 
-/// Stores the leases' remaining times, in milliseconds. With whole seconds, a program that runs for less than a second
-/// would either never age its leases, or end them early.
+/// Stores the leases' remaining times, in milliseconds. With whole seconds, a program that runs for less than
+/// a second would either never age its leases, or end them early.
 pub(crate) fn store_lease_times(
     engine: &dyn Engine,
     revision: i64,
@@ -53,10 +54,12 @@ pub(crate) fn store_lease_times(
     engine.commit(Batch::new().put(Table::Meta, LEASE_TIMES, record), Durability::Synced)
 }
 
-/// Reads the times of the last close, and deletes them: renewals write nothing, so after a crash they would be too short.
+/// Reads the times of the last close, and deletes them: renewals write nothing, so after a crash they would
+/// be too short.
 ///
-/// The times are ignored if the revision has changed, since a program that does not maintain them has then run. They
-/// are also ignored if the engine is too full to delete them, since the first expiry would stop the database.
+/// The times are ignored if the revision has changed, since a program that does not maintain them has then
+/// run. They are also ignored if the engine is too full to delete them, since the first expiry would stop the
+/// database.
 pub(crate) fn take_lease_times(engine: &dyn Engine, revision: i64) -> Result<Vec<(LeaseId, u64)>> {
     let Some(record) = engine.get(Table::Meta, LEASE_TIMES)? else { return Ok(Vec::new()) };
     let is_deleted = commit_unless_full(engine, Batch::new().delete(Table::Meta, LEASE_TIMES))?;

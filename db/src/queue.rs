@@ -29,7 +29,8 @@ const GROUP_BYTES: usize = 4 << 20;
 /// Gathering takes at most a quarter of the last commit's duration, and at most this.
 const GATHER_MAX: Duration = Duration::from_millis(5);
 
-/// Applies a write; an error ends its group. Dropping it, or its reply, reports the database's failure to the caller.
+/// Applies a write; an error ends its group. Dropping it, or its reply, reports the database's failure to the
+/// caller.
 type Job = Box<dyn FnOnce(&mut Write<'_>) -> Result<Reply> + Send>;
 /// Sends a write's outcome to its caller.
 type Reply = Box<dyn FnOnce()>;
@@ -51,7 +52,8 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// The deadline until which a group of `writes` writes should wait for more; `None` if it should commit now.
+    /// The deadline until which a group of `writes` writes should wait for more; `None` if it should commit
+    /// now.
     fn gathering(&self, writes: usize) -> Option<Instant> {
         self.gather_until.filter(|until| writes < self.expected && Instant::now() < *until)
     }
@@ -118,8 +120,8 @@ impl Queue {
         }
     }
 
-    /// Stops the database between two commits, so that a write which fails as closed has changed nothing. Fails
-    /// if it had stopped before.
+    /// Stops the database between two commits, so that a write which fails as closed has changed nothing.
+    /// Fails if it had stopped before.
     pub(crate) fn close(&self) -> Result<()> {
         let mut writer = self.writer.lock();
         writer.compactor.abandon();

@@ -1,12 +1,13 @@
 //! Lets a compaction commit although the engine is full.
 //!
-//! Engines keep a small reserve for batches that delete. That is not enough by itself, so a batch that was refused as
-//! full is tried again in three ways:
+//! Engines keep a small reserve for batches that delete. That is not enough by itself, so a batch that was
+//! refused as full is tried again in three ways:
 //!
 //! * **With a deletion.** A compaction's first and last commit only set a marker in table `meta`.
-//! * **In pieces.** A tree copies every page that it deletes from, which for a whole batch can exceed the reserve.
-//! * **After a defragmentation.** A log-structured engine frees nothing before that, nor does a tree whose pages all keep
-//!   some records.
+//! * **In pieces.** A tree copies every page that it deletes from, which for a whole batch can exceed the
+//!   reserve.
+//! * **After a defragmentation.** A log-structured engine frees nothing before that, nor does a tree whose
+//!   pages all keep some records.
 //!
 //! Other writes must not use the reserve. A revocation deletes its lease, so it would qualify, and then fill
 //! the reserve with the tombstones of its keys. Such a batch explicitly forgoes the reserve.

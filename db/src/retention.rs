@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-/// History may exceed its limit by `1 / PARTS` before it is compacted, because each compaction has a fixed cost.
+/// History may exceed its limit by `1 / PARTS` before it is compacted, because each compaction has a fixed
+/// cost.
 pub(crate) const PARTS: u64 = 10;
 
-/// How much history a database keeps at least. The rest is compacted at the open and then in steps of a tenth of the
-/// limit. The current value of a key always stays.
+/// How much history a database keeps at least. The rest is compacted at the open and then in steps of a tenth
+/// of the limit. The current value of a key always stays.
 ///
-/// Writers cannot outrun it, because they do a share of the compaction. With `Revisions(n)` and a steady load,
-/// the engine holds at most the live keys, the records of 1.2 × `n` revisions and of four commits, and 2,000 more.
-/// Only a read that is in progress delays the removal.
+/// Writers cannot outrun it, because they do a share of the compaction. With `Revisions(n)` and a steady
+/// load, the engine holds at most the live keys, the records of 1.2 × `n` revisions and of four commits, and
+/// 2,000 more. Only a read that is in progress delays the removal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retention {
@@ -19,8 +20,9 @@ pub enum Retention {
     All,
     /// So many revisions before the current one.
     Revisions(u64),
-    /// Every revision that was current within this time. Ages go by the system's clock, and continue across runs; older
-    /// history counts from the first open with this option. The age is checked at most every 100 ms.
+    /// Every revision that was current within this time. Ages go by the system's clock, and continue across
+    /// runs; older history counts from the first open with this option. The age is checked at most every
+    /// 100 ms.
     Age(Duration),
 }
 

@@ -37,7 +37,8 @@ pub(crate) fn enforce(retention: Retention, shared: &Shared) -> Result<()> {
         Retention::Age(age) => revision_at_age(shared, age)?.filter(|aged| *aged > compacted.max(1)),
     };
     let is_due = due.is_some() || !shared.queue.write_alone(|write| Ok(write.compactor.is_idle()))?;
-    // The empty commit is a probe: without any space, a compaction would stop a database that can still be read.
+    // The empty commit is a probe: without any space, a compaction would stop a database that can still be
+    // read.
     if !is_due || !commit_unless_full(shared, &mut Batch::new())? {
         return Ok(());
     }
@@ -52,7 +53,8 @@ fn commit_unless_full(shared: &Shared, batch: &mut Batch) -> Result<bool> {
     shared.queue.write_alone(|write| Ok(meta::commit_unless_full(&**write.store.buffer().engine(), batch)?))
 }
 
-/// The newest revision that is known to have existed `age` ago. Stores a sample of the current one if that is due.
+/// The newest revision that is known to have existed `age` ago. Stores a sample of the current one if that is
+/// due.
 fn revision_at_age(shared: &Shared, age: Duration) -> Result<Option<i64>> {
     let stored =
         shared.committed.with(|store| Ok(store.buffer().get(Table::Meta, meta::REVISION_TIMES)?))?;

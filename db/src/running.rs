@@ -42,8 +42,8 @@ impl Running {
         })?;
         running.spawn("watch", serve_lagging_watchers)?;
         if retention != Retention::All {
-            // Compact now: the first write may need the space, and a short-lived program may exit right after that
-            // write.
+            // Compact now: the first write may need the space, and a short-lived program may exit right after
+            // that write.
             retention_thread::enforce(retention, &running.shared)?;
             running.spawn("compact", move |shared| retention_thread::run(retention, shared))?;
         }
@@ -66,8 +66,8 @@ impl Running {
             let outcome = self.stop_writing();
             self.shared.deadlines.changed.raise();
             self.shared.lagging.raise();
-            // Do not join the current thread. A background thread gets here if it drops a waker whose task owned the last
-            // clone of the `Db`.
+            // Do not join the current thread. A background thread gets here if it drops a waker whose task
+            // owned the last clone of the `Db`.
             for other in
                 self.threads.lock().drain(..).filter(|other| other.thread().id() != thread::current().id())
             {
@@ -82,7 +82,8 @@ impl Running {
         self.closed.get_or_init(close).clone()
     }
 
-    /// Refuses further calls, and stores the state of the leases. After an error they get their full TTL, as after a crash.
+    /// Refuses further calls, and stores the state of the leases. After an error they get their full TTL, as
+    /// after a crash.
     fn stop_writing(&self) -> Result<()> {
         let Shared { access, committed, deadlines, queue, .. } = &*self.shared;
         let engine = self.engine.lock().take().ok_or(Error::Closed)?;

@@ -26,7 +26,8 @@ pub(crate) fn wait<T>(future: impl Future<Output = T>, deadline: Option<Instant>
     }
 }
 
-/// Runs a future of this crate, such as a lock's, on the calling thread: for programs without an async runtime.
+/// Runs a future of this crate, such as a lock's, on the calling thread: for programs without an async
+/// runtime.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     wait(future, None).expect("there is no deadline")
 }

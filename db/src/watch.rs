@@ -27,9 +27,9 @@ use std::{
 
 /// The changes of a range of keys, each once and in order; see [`Db::watch`](crate::Db::watch).
 ///
-/// `next` blocks until there is one. An error is the last item: [`Error::Compacted`] if the watch needs a revision or a
-/// previous value that was compacted, [`Error::Closed`], or [`Error::Storage`]; those two discard unread events. A slow reader
-/// delays no write and no compaction, and catches up from the engine.
+/// `next` blocks until there is one. An error is the last item: [`Error::Compacted`] if the watch needs a
+/// revision or a previous value that was compacted, [`Error::Closed`], or [`Error::Storage`]; those two
+/// discard unread events. A slow reader delays no write and no compaction, and catches up from the engine.
 pub struct Watch {
     responses: Responses,
     events: vec::IntoIter<Event>,
@@ -51,7 +51,8 @@ impl Watch {
         self.next_before(None).unwrap_or_else(|| Err(self.end.clone().unwrap_or(Error::Closed)))
     }
 
-    /// As `next`, but `None` means only that nothing has changed within `timeout`. A watch that has ended repeats its error.
+    /// As `next`, but `None` means only that nothing has changed within `timeout`. A watch that has ended
+    /// repeats its error.
     pub fn next_timeout(&mut self, timeout: Duration) -> Option<Result<Event>> {
         self.next_before(Instant::now().checked_add(timeout)).or_else(|| self.end.clone().map(Err))
     }

@@ -1,4 +1,5 @@
-//! The default engine on a full disk. The test has a process of its own, because its children briefly inherit file locks.
+//! The default engine on a full disk. The test has a process of its own, because its children briefly inherit
+//! file locks.
 
 use oxetcd_db::{Bolt, Db, PutRequest, Result, TxnRequest};
 use std::{env, path::Path, process::Command};

@@ -1,4 +1,5 @@
-//! Kills under 16 writers. The tests have a process of their own, because its children briefly inherit file locks.
+//! Kills under 16 writers. The tests have a process of their own, because its children briefly inherit file
+//! locks.
 
 use oxetcd_db::{Bolt, Db, Result, WatchCreateRequest};
 use oxetcd_storage_lmdb::Lmdb;
@@ -36,8 +37,8 @@ fn work_until_killed(db: &Db) {
     });
 }
 
-/// Checks that every write that a writer, reader or watcher has seen survives a kill. `OXETCD_KILLS` sets the number of
-/// kills.
+/// Checks that every write that a writer, reader or watcher has seen survives a kill. `OXETCD_KILLS` sets the
+/// number of kills.
 fn check(test: &str, open: impl Fn(&Path) -> Result<Db>) {
     if let Some(dir) = env::var_os(CHILD_DIR) {
         return work_until_killed(&open(dir.as_ref()).unwrap());

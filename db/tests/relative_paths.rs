@@ -1,4 +1,5 @@
-//! Engines that were opened by a relative path. The test has a process of its own, because it changes the working directory.
+//! Engines that were opened by a relative path. The test has a process of its own, because it changes the
+//! working directory.
 
 use oxetcd_db::{Bolt, Db, Engine};
 use oxetcd_storage_lmdb::Lmdb;

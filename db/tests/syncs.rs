@@ -1,4 +1,5 @@
-//! The syncs that make a database's writes and snapshots durable. The tests start child processes, and so are a program of their own.
+//! The syncs that make a database's writes and snapshots durable. The tests start child processes, and so are
+//! a program of their own.
 
 use oxetcd_db::Db;
 use oxetcd_storage_bolt::Bolt;

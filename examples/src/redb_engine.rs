@@ -64,8 +64,8 @@ impl Redb {
         let mut closed = self.database.write();
         let database = match closed.take() {
             Some(database) => database,
-            // A checkpoint may still hold the failed instance, and with it redb's file lock. A duplicate of the
-            // descriptor shares that lock, whereas opening the path again would conflict with it.
+            // A checkpoint may still hold the failed instance, and with it redb's file lock. A duplicate of
+            // the descriptor shares that lock, whereas opening the path again would conflict with it.
             None => Database::builder().create_file(self.file.try_clone()?).map_err(error)?,
         };
         work(closed.insert(database))

@@ -1,5 +1,5 @@
-//! The counter in three processes. A program of its own, because child processes would briefly inherit the file locks of
-//! other tests.
+//! The counter in three processes. A program of its own, because child processes would briefly inherit the
+//! file locks of other tests.
 
 use std::{
     collections::BTreeMap,
@@ -91,7 +91,8 @@ impl Cluster {
         (reply != "timed out").then(|| reply.parse().expect(&reply))
     }
 
-    /// Repeats a command that adds `amount` until it has a result. No addition may be lost, and none counted twice.
+    /// Repeats a command that adds `amount` until it has a result. No addition may be lost, and none counted
+    /// twice.
     fn check(&mut self, id: u64, command: &str, amount: u64) {
         let total = (0..ATTEMPTS).find_map(|_| {
             self.sent += amount;
@@ -228,7 +229,8 @@ impl LoadedCluster {
         self.start(dir, victim);
     }
 
-    /// Repeats a membership change until it succeeds, and then waits for several snapshots' worth of additions.
+    /// Repeats a membership change until it succeeds, and then waits for several snapshots' worth of
+    /// additions.
     fn change(&self, id: u64, command: &str) {
         assert!((0..ATTEMPTS).any(|_| self.ask(id, command) == "ok"), "{command}");
         let acknowledged = || self.ledger.lock().unwrap().totals.len();

@@ -1,8 +1,9 @@
 //! The attachments of keys to leases.
 //!
-//! Both directions share one structure that stores each key once: a slab of nodes, a hash table from key to node
-//! number, and a doubly linked list through the nodes of each lease. Attaching and detaching are O(1), and a key costs
-//! its length plus about 64 bytes. The hash table is sharded, so that growing it never rehashes all keys at once.
+//! Both directions share one structure that stores each key once: a slab of nodes, a hash table from key to
+//! node number, and a doubly linked list through the nodes of each lease. Attaching and detaching are O(1),
+//! and a key costs its length plus about 64 bytes. The hash table is sharded, so that growing it never
+//! rehashes all keys at once.
 
 use crate::nodes::{KeyNode, KeyNodes, NIL};
 use hashbrown::{DefaultHashBuilder, HashTable};
@@ -48,15 +49,16 @@ impl Default for Attached {
     }
 }
 
-/// A hash table entry. It stores the key's hash, so that growing and probing need not read other keys, each of which
-/// costs two cache misses.
+/// A hash table entry. It stores the key's hash, so that growing and probing need not read other keys, each
+/// of which costs two cache misses.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     hash: u32,
     node: u32,
 }
 
-/// Copies a 32-bit hash into both halves of a `u64`, because the table uses both the lowest and the highest bits.
+/// Copies a 32-bit hash into both halves of a `u64`, because the table uses both the lowest and the highest
+/// bits.
 fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }

@@ -45,8 +45,8 @@ pub struct LeaseConfig {
     /// Shorter TTLs are raised to this, in seconds. A lease must outlive an election, or every change of
     /// leader would end it.
     pub min_ttl_s: i64,
-    /// How many leases the caller can revoke per second. A promotion spreads the new deadlines so that at most three
-    /// quarters of this number expire in any second.
+    /// How many leases the caller can revoke per second. A promotion spreads the new deadlines so that at
+    /// most three quarters of this number expire in any second.
     pub revokes_per_s: usize,
     /// Milliseconds after which an expired lease that is not yet revoked is reported again.
     pub retry_ms: u64,
@@ -78,8 +78,8 @@ impl LeaseBook {
         LeaseBook::restore(config, [])
     }
 
-    /// A book with the leases that a [`LeaseStore`] holds. It is not primary, and no keys are attached yet: the caller
-    /// attaches them as it loads the keys.
+    /// A book with the leases that a [`LeaseStore`] holds. It is not primary, and no keys are attached yet:
+    /// the caller attaches them as it loads the keys.
     pub fn restore(config: LeaseConfig, stored: impl IntoIterator<Item = StoredLease>) -> Self {
         let mut leases = LeaseTable::default();
         for StoredLease { id, ttl_s, remaining_s } in stored {
@@ -90,8 +90,8 @@ impl LeaseBook {
         LeaseBook { config, leases, primary: false, expiry, checkpoints, attached: Attached::default() }
     }
 
-    /// Grants a lease of `ttl_s` seconds, raised to the configured minimum, and stores it. Returns the TTL that
-    /// it got.
+    /// Grants a lease of `ttl_s` seconds, raised to the configured minimum, and stores it. Returns the TTL
+    /// that it got.
     ///
     /// # Errors
     /// [`LeaseError::NotFound`] for id 0, [`LeaseError::TtlTooLarge`], [`LeaseError::Exists`].
@@ -121,8 +121,8 @@ impl LeaseBook {
         Ok(granted_s)
     }
 
-    /// Revokes a lease. Detaches its keys and returns them sorted, so that every member deletes them in the same order.
-    /// The caller deletes them atomically with the lease.
+    /// Revokes a lease. Detaches its keys and returns them sorted, so that every member deletes them in the
+    /// same order. The caller deletes them atomically with the lease.
     ///
     /// # Errors
     /// [`LeaseError::NotFound`].
@@ -152,9 +152,10 @@ impl LeaseBook {
         lease.keys.len > 0
     }
 
-    /// Stores a lease's remaining TTL from a checkpoint, in seconds of either sign (see [`LeaseBook::checkpoint_due`]);
-    /// 0 clears the last checkpoint. The deadline is unchanged: the value takes effect at the next promotion. An
-    /// unknown lease is ignored, since a revocation may have preceded the checkpoint.
+    /// Stores a lease's remaining TTL from a checkpoint, in seconds of either sign (see
+    /// [`LeaseBook::checkpoint_due`]); 0 clears the last checkpoint. The deadline is unchanged: the value
+    /// takes effect at the next promotion. An unknown lease is ignored, since a revocation may have preceded
+    /// the checkpoint.
     pub fn apply_checkpoint_in(&mut self, store: &mut impl LeaseStore, id: LeaseId, remaining_s: i64) {
         if let Some(lease) = self.leases.get_mut(id) {
             lease.remaining_s = remaining_s;
@@ -221,7 +222,8 @@ impl LeaseBook {
         Some(LeaseKeys { list: self.leases.get(id)?.keys, nodes: self.attached.nodes.clone() })
     }
 
-    /// A snapshot of all leases, in constant time. While it exists, changes and renewals copy the parts that they touch.
+    /// A snapshot of all leases, in constant time. While it exists, changes and renewals copy the parts that
+    /// they touch.
     pub fn snapshot(&self) -> LeaseSnapshot {
         LeaseSnapshot { leases: self.leases.clone(), nodes: self.attached.nodes.clone() }
     }

@@ -16,8 +16,8 @@ pub enum LeaseError {
     /// Only the primary knows when leases expire.
     #[error("not a primary lessor")]
     NotPrimary,
-    /// The lease has expired and awaits revocation. The renewing caller retries after the next revocation or leader
-    /// change, and then gets [`LeaseError::NotFound`] or [`LeaseError::NotPrimary`].
+    /// The lease has expired and awaits revocation. The renewing caller retries after the next revocation or
+    /// leader change, and then gets [`LeaseError::NotFound`] or [`LeaseError::NotPrimary`].
     #[error("lease has expired and is being revoked")]
     Expired,
 }

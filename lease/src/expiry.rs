@@ -17,15 +17,16 @@ use oxetcd_api::{LeaseId, etcdserverpb::LeaseCheckpoint};
 pub struct Renewal {
     /// The lease's full TTL, in seconds.
     pub ttl_s: i64,
-    /// A stored or in-flight checkpoint has a shorter remaining TTL. Before responding, the caller replicates a
-    /// checkpoint of 0, or the next primary would cut the lease short, and then calls
+    /// A stored or in-flight checkpoint has a shorter remaining TTL. Before responding, the caller replicates
+    /// a checkpoint of 0, or the next primary would cut the lease short, and then calls
     /// [`LeaseBook::checkpoint_cleared`].
     pub clear_checkpoint: bool,
 }
 
 impl LeaseBook {
-    /// Becomes the primary: every lease gets its last stored remaining TTL plus `extend_ms`, which compensates for the
-    /// time without a primary. Deadlines that are too dense are postponed, never advanced.
+    /// Becomes the primary: every lease gets its last stored remaining TTL plus `extend_ms`, which
+    /// compensates for the time without a primary. Deadlines that are too dense are postponed, never
+    /// advanced.
     pub fn promote(&mut self, now_ms: u64, extend_ms: u64) {
         self.start_clock(now_ms, extend_ms, Lease::stored_ms);
     }
@@ -34,8 +35,8 @@ impl LeaseBook {
     /// their checkpoints. `are_valid` says whether the stored checkpoints can be trusted. If they cannot,
     /// every lease gets its full TTL.
     ///
-    /// Returns the stored checkpoints if `are_valid`, and otherwise checkpoints of 0 that clear them. The caller
-    /// replicates them as it does those of [`LeaseBook::checkpoint_due`].
+    /// Returns the stored checkpoints if `are_valid`, and otherwise checkpoints of 0 that clear them. The
+    /// caller replicates them as it does those of [`LeaseBook::checkpoint_due`].
     pub fn promote_and_checkpoint(
         &mut self,
         now_ms: u64,
@@ -80,8 +81,8 @@ impl LeaseBook {
     /// Resets a lease to its full TTL.
     ///
     /// # Errors
-    /// [`LeaseError::NotPrimary`], [`LeaseError::NotFound`], and [`LeaseError::Expired`] for a lease whose revocation
-    /// is pending.
+    /// [`LeaseError::NotPrimary`], [`LeaseError::NotFound`], and [`LeaseError::Expired`] for a lease whose
+    /// revocation is pending.
     pub fn renew(&mut self, now_ms: u64, id: LeaseId) -> Result<Renewal, LeaseError> {
         if !self.primary {
             return Err(LeaseError::NotPrimary);
@@ -105,16 +106,16 @@ impl LeaseBook {
         self.leases.get(id).filter(|_| self.primary).map(|lease| lease.deadline_ms.saturating_sub(now_ms))
     }
 
-    /// Continues a lease from an earlier [`LeaseBook::remaining_ms`], with at most its TTL. It stores nothing, and does
-    /// nothing when there is no such lease, or this is not the primary.
+    /// Continues a lease from an earlier [`LeaseBook::remaining_ms`], with at most its TTL. It stores
+    /// nothing, and does nothing when there is no such lease, or this is not the primary.
     pub fn resume(&mut self, now_ms: u64, id: LeaseId, remaining_ms: u64) {
         if let Some(ttl_ms) = self.leases.get(id).filter(|_| self.primary).map(Lease::ttl_ms) {
             self.refresh(now_ms, id, remaining_ms.min(ttl_ms));
         }
     }
 
-    /// Reports that the checkpoint of 0 requested by the renewal at `renewed_ms` has been applied. Later renewals need
-    /// not clear older checkpoints, which either preceded it in the log or will never commit.
+    /// Reports that the checkpoint of 0 requested by the renewal at `renewed_ms` has been applied. Later
+    /// renewals need not clear older checkpoints, which either preceded it in the log or will never commit.
     pub fn checkpoint_cleared(&mut self, renewed_ms: u64, id: LeaseId) {
         // A checkpoint that was requested after that renewal is not covered by the clearing, and stays noted.
         if let Some(lease) = self.leases.get_mut(id)
@@ -124,8 +125,8 @@ impl LeaseBook {
         }
     }
 
-    /// Up to `limit` expired leases, the longest overdue first; empty when not primary. Each is reported again after
-    /// [`retry_ms`](crate::LeaseConfig::retry_ms) until it is revoked. O(log n) per lease.
+    /// Up to `limit` expired leases, the longest overdue first; empty when not primary. Each is reported
+    /// again after [`retry_ms`](crate::LeaseConfig::retry_ms) until it is revoked. O(log n) per lease.
     pub fn expired(&mut self, now_ms: u64, limit: usize) -> Vec<LeaseId> {
         let mut expired = Vec::new();
         let retry_at = now_ms.saturating_add(self.config.retry_ms.max(1));
@@ -145,8 +146,8 @@ impl LeaseBook {
         expired
     }
 
-    /// The earliest time at which [`LeaseBook::expired`] may return a lease; `None` if nothing is scheduled. May be
-    /// earlier than the next deadline, never later.
+    /// The earliest time at which [`LeaseBook::expired`] may return a lease; `None` if nothing is scheduled.
+    /// May be earlier than the next deadline, never later.
     pub fn next_deadline(&self) -> Option<u64> {
         self.expiry.first().map(|(at_ms, _)| at_ms)
     }
@@ -155,8 +156,8 @@ impl LeaseBook {
     /// [`checkpoint_ms`](crate::LeaseConfig::checkpoint_ms) since their remaining TTL was last stored. A
     /// checkpoint that is not applied is due again after that interval.
     ///
-    /// The checkpoints must reach the log before any later renewal that clears them, so the caller keeps the book
-    /// locked until they are proposed.
+    /// The checkpoints must reach the log before any later renewal that clears them, so the caller keeps the
+    /// book locked until they are proposed.
     ///
     /// The remaining TTL is encoded as a negative number, which etcd treats as "no checkpoint". A leader that
     /// runs etcd would cap every later renewal at a positive value, unless it writes checkpoints itself.
@@ -189,8 +190,8 @@ impl LeaseBook {
         due
     }
 
-    /// Checkpoints for all leases that have aged since they were last stored, in id order. A primary replicates them
-    /// before it stops. An expired lease gets one second, because 0 would mean its full TTL.
+    /// Checkpoints for all leases that have aged since they were last stored, in id order. A primary
+    /// replicates them before it stops. An expired lease gets one second, because 0 would mean its full TTL.
     pub fn checkpoint_all(&self, now_ms: u64) -> Vec<LeaseCheckpoint> {
         if !self.primary {
             return Vec::new();
@@ -226,8 +227,8 @@ fn checkpoint(id: LeaseId, left_ms: u64) -> LeaseCheckpoint {
     LeaseCheckpoint { id, remaining_ttl: -left_s }
 }
 
-/// Postpones sorted deadlines until no second holds more than three quarters of `per_s` of them. The rest of the
-/// capacity is for leases that expire normally.
+/// Postpones sorted deadlines until no second holds more than three quarters of `per_s` of them. The rest of
+/// the capacity is for leases that expire normally.
 fn spread(deadlines: &mut [(u64, LeaseId)], per_s: usize) {
     debug_assert!(deadlines.is_sorted(), "deadlines are spread in ascending order");
     let window = (per_s - per_s / 4).max(1);

@@ -12,7 +12,8 @@ pub(crate) const UNSCHEDULED: u64 = u64::MAX;
 pub(crate) struct Lease {
     /// Granted TTL in seconds.
     pub(crate) ttl_s: i64,
-    /// Remaining TTL as last checkpointed, in seconds and with the sign of the checkpoint; 0 when there is none.
+    /// Remaining TTL as last checkpointed, in seconds and with the sign of the checkpoint; 0 when there is
+    /// none.
     pub(crate) remaining_s: i64,
     /// When the primary last requested a checkpoint that may still be in flight, by the primary's clock; 0 if
     /// there is none. A renewal must clear such a checkpoint although it is not stored yet.

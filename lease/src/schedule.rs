@@ -1,9 +1,9 @@
 //! A priority queue of leases by time.
 //!
-//! A binary heap with lazy deletion. Each lease stores the time of its one live entry (its *slot*); an entry that
-//! differs from the slot is stale, and is dropped when it reaches the top. So a renewal, which moves a lease to a later
-//! time, does not touch the heap: the entry pops too early, and the caller reschedules it. Stale entries are swept when
-//! they are the majority, so the heap is at most twice as large as needed.
+//! A binary heap with lazy deletion. Each lease stores the time of its one live entry (its *slot*); an entry
+//! that differs from the slot is stale, and is dropped when it reaches the top. So a renewal, which moves a
+//! lease to a later time, does not touch the heap: the entry pops too early, and the caller reschedules it.
+//! Stale entries are swept when they are the majority, so the heap is at most twice as large as needed.
 
 use crate::{
     lease::{Lease, UNSCHEDULED},
@@ -44,8 +44,9 @@ impl Schedule {
         self.heap.peek().map(|Reverse(entry)| *entry)
     }
 
-    /// Pops the earliest live entry that is due at `now_ms`, and returns its time and its lease, which is then
-    /// unscheduled. Stale entries before it are dropped. `slot` selects a lease's slot for this schedule.
+    /// Pops the earliest live entry that is due at `now_ms`, and returns its time and its lease, which is
+    /// then unscheduled. Stale entries before it are dropped. `slot` selects a lease's slot for this
+    /// schedule.
     pub(crate) fn pop_due<'a>(
         &mut self,
         now_ms: u64,

@@ -1,4 +1,5 @@
-//! Snapshots of the book, for reads that take too long to hold its lock: they are taken in constant time, and do not change.
+//! Snapshots of the book, for reads that take too long to hold its lock: they are taken in constant time, and
+//! do not change.
 
 use crate::{attached::List, nodes::KeyNodes, table::LeaseTable};
 use oxetcd_api::LeaseId;
@@ -70,7 +71,8 @@ impl LeaseKeys {
     }
 }
 
-/// Sorts by one digit at a time. Each key is read once per digit, where every comparison of whole keys would miss the cache.
+/// Sorts by one digit at a time. Each key is read once per digit, where every comparison of whole keys would
+/// miss the cache.
 pub(crate) fn sorted<'a>(nodes: &'a KeyNodes, list: List, pause: &dyn Fn()) -> Vec<&'a [u8]> {
     let mut step = batched(pause);
     let mut keys = Vec::with_capacity(list.len as usize);
@@ -91,8 +93,8 @@ pub(crate) fn sorted<'a>(nodes: &'a KeyNodes, list: List, pause: &dyn Fn()) -> V
             step();
             a.0.cmp(&b.0)
         });
-        // Sort ties by the next digit. Keys are distinct, so tied keys fill this digit and the next offset is in
-        // bounds.
+        // Sort ties by the next digit. Keys are distinct, so tied keys fill this digit and the next offset is
+        // in bounds.
         for tied in run.chunk_by(|a, b| a.0 == b.0) {
             unsorted.extend((tied.len() > 1).then(|| (start..start + tied.len(), offset + DIGIT_BYTES)));
             start += tied.len();
@@ -101,7 +103,8 @@ pub(crate) fn sorted<'a>(nodes: &'a KeyNodes, list: List, pause: &dyn Fn()) -> V
     keys.into_iter().map(|(_, key)| key).collect()
 }
 
-/// Packs a sort digit: up to `DIGIT_BYTES` of `rest`, padded with zeros, then one byte for how many were taken.
+/// Packs a sort digit: up to `DIGIT_BYTES` of `rest`, padded with zeros, then one byte for how many were
+/// taken.
 fn digit(rest: &[u8]) -> u64 {
     let mut digit = [0; DIGIT_BYTES + 1];
     let len = rest.len().min(DIGIT_BYTES);

@@ -13,9 +13,11 @@ pub struct StoredLease {
     pub remaining_s: i64,
 }
 
-/// Receives the changes that must survive a restart; [`LeaseBook::restore`](crate::LeaseBook::restore) takes them back.
+/// Receives the changes that must survive a restart; [`LeaseBook::restore`](crate::LeaseBook::restore) takes
+/// them back.
 ///
-/// Neither method can fail. Collect the changes in a batch or transaction, and discard the book if its commit fails.
+/// Neither method can fail. Collect the changes in a batch or transaction, and discard the book if its commit
+/// fails.
 ///
 /// # Examples
 /// ```

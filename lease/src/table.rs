@@ -1,7 +1,7 @@
 //! The leases by id, in copy-on-write shards.
 //!
-//! A clone costs one reference count per shard. Neither copying a shard nor growing one takes long, so no renewal waits for
-//! a pass over all leases.
+//! A clone costs one reference count per shard. Neither copying a shard nor growing one takes long, so no
+//! renewal waits for a pass over all leases.
 
 use crate::lease::Lease;
 use hashbrown::HashMap;

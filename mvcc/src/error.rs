@@ -1,7 +1,7 @@
 //! The errors of the store.
 //!
-//! There are two kinds: a deterministic result that every member reaches ([`Error::is_deterministic`]), and a local
-//! storage failure, which stops the member and is never a response.
+//! There are two kinds: a deterministic result that every member reaches ([`Error::is_deterministic`]), and a
+//! local storage failure, which stops the member and is never a response.
 
 /// Result of a call to the store.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -30,7 +30,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether every member that applies the same log gets this error. After any other error the member must stop.
+    /// Whether every member that applies the same log gets this error. After any other error the member must
+    /// stop.
     pub fn is_deterministic(&self) -> bool {
         !matches!(self, Error::Storage(_) | Error::Corrupt(_))
     }

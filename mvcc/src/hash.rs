@@ -1,9 +1,9 @@
 //! Hashes over records, equal to etcd's for the same history.
 //!
-//! `HashKV` shows whether two members hold the same records up to a revision, even if one has physically removed more
-//! compacted records than the other. So at or below the compacted revision it counts only the records visible at the
-//! requested revision. It also skips the tombstones of the compacted revision itself, which old versions of etcd remove
-//! and newer ones keep.
+//! `HashKV` shows whether two members hold the same records up to a revision, even if one has physically
+//! removed more compacted records than the other. So at or below the compacted revision it counts only the
+//! records visible at the requested revision. It also skips the tombstones of the compacted revision itself,
+//! which old versions of etcd remove and newer ones keep.
 
 use crate::{
     Error, HashPair, KeyValueHash, Result, Store,
@@ -22,7 +22,8 @@ use std::ops::ControlFlow;
 /// The most records, and about the most bytes, that are hashed per engine scan.
 const HASH_RECORDS: usize = 8192;
 const HASH_BYTES: usize = 1 << 20;
-/// The keys of the `meta` table that etcd hashes. Members may differ in the others, or a restart changes them.
+/// The keys of the `meta` table that etcd hashes. Members may differ in the others, or a restart changes
+/// them.
 const META_HASHED: [&[u8]; 3] = [b"confState", b"finishedCompactRev", b"scheduledCompactRev"];
 
 /// The CRC instruction reaches its full speed only on long blocks.
@@ -79,7 +80,8 @@ pub(crate) struct Hasher {
     bump: Option<i64>,
     compact_revision: i64,
     revision: i64,
-    /// Whether any key is visible at the revision. If neither a key nor a marker is, etcd counts every stored record.
+    /// Whether any key is visible at the revision. If neither a key nor a marker is, etcd counts every stored
+    /// record.
     keeps_any: bool,
     /// A second hasher with the opposite `keeps_any`, which computes [`HashPair::alternatives`].
     twin: Option<Box<Hasher>>,
@@ -102,8 +104,8 @@ impl Hasher {
         self
     }
 
-    /// Hashes a record if it counts. `kept` returns whether the record is visible at the requested revision, and
-    /// `remains` whether the last compaction keeps it. Both are lazy, because they may look up the index.
+    /// Hashes a record if it counts. `kept` returns whether the record is visible at the requested revision,
+    /// and `remains` whether the last compaction keeps it. Both are lazy, because they may look up the index.
     #[inline]
     pub(crate) fn add(
         &mut self,
@@ -168,8 +170,8 @@ impl Hasher {
 }
 
 impl Shared {
-    /// Whether a compaction at `main` keeps this record: it is its key's newest change up to `main`, and is a put or
-    /// belongs to `main` itself.
+    /// Whether a compaction at `main` keeps this record: it is its key's newest change up to `main`, and is a
+    /// put or belongs to `main` itself.
     pub(crate) fn keeps(&self, scanned: &Scanned<'_>, main: i64) -> Result<bool> {
         if bump::is_marker(scanned.record) {
             return Ok(self.bump_revision() == Some(scanned.revision.main));
@@ -180,8 +182,8 @@ impl Shared {
 }
 
 impl Store {
-    /// The hash of all records up to `revision` (0 for the current one), and the current revision. The hashes of recent
-    /// compactions are cached, and available even after their revision is compacted.
+    /// The hash of all records up to `revision` (0 for the current one), and the current revision. The hashes
+    /// of recent compactions are cached, and available even after their revision is compacted.
     ///
     /// Reads every record, however long that takes, without blocking readers or writers.
     ///
@@ -220,8 +222,8 @@ impl Store {
             return Err(Error::Compacted);
         }
         let revision = if revision == 0 { current } else { revision };
-        // A tombstone is never visible. Within the compacted revision itself older changes may already be removed, so
-        // only the newest can count.
+        // A tombstone is never visible. Within the compacted revision itself older changes may already be
+        // removed, so only the newest can count.
         let counted = |history: &History| match revision > compacted {
             true => history.hashed(revision),
             false => history.kept(revision).filter(|entry| !entry.is_tombstone()),

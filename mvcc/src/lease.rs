@@ -7,8 +7,8 @@ pub trait LeaseBinding {
     /// Whether the lease exists.
     fn exists(&self, id: LeaseId) -> bool;
 
-    /// The lease that `key` is attached to, or 0 if its lease is gone. With `None`, the default, the store reads the
-    /// key's record instead. Called only for keys that were written with a lease.
+    /// The lease that `key` is attached to, or 0 if its lease is gone. With `None`, the default, the store
+    /// reads the key's record instead. Called only for keys that were written with a lease.
     fn lease_of(&self, key: &[u8]) -> Option<LeaseId> {
         let _ = key;
         None

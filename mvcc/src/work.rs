@@ -1,7 +1,8 @@
 //! Accounts for the work of a read while it runs.
 //!
-//! The unit is a *step*: the cost of visiting one key of the index, some nanoseconds. A read with a [`Budget`] ends early
-//! once that is spent, and its partial result is discarded. A read without one pauses between batches instead.
+//! The unit is a *step*: the cost of visiting one key of the index, some nanoseconds. A read with a
+//! [`Budget`] ends early once that is spent, and its partial result is discarded. A read without one pauses
+//! between batches instead.
 
 use crate::Result;
 use std::{cell::Cell, cmp::Ordering};
@@ -15,7 +16,8 @@ const SORT_COMPARISONS: usize = 4096;
 
 /// How much a read may do before it gives up, counted in keys visited, records read and bytes copied.
 ///
-/// A caller that must not block tries the read with a small budget, and repeats it on another thread if that fails.
+/// A caller that must not block tries the read with a small budget, and repeats it on another thread if that
+/// fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     steps: usize,
@@ -29,14 +31,16 @@ impl Budget {
         Budget { steps: records.saturating_mul(RECORD_STEPS), records_max: usize::MAX, may_block: true }
     }
 
-    /// The read also gives up rather than fetch more than `records_max` records, each of which may cost a seek.
+    /// The read also gives up rather than fetch more than `records_max` records, each of which may cost a
+    /// seek.
     #[doc(hidden)]
     #[must_use]
     pub const fn fetching_at_most(self, records_max: usize) -> Self {
         Budget { records_max, ..self }
     }
 
-    /// The read also gives up when it would wait for the disk. The bolt and LMDB engines can tell; others wait.
+    /// The read also gives up when it would wait for the disk. The bolt and LMDB engines can tell; others
+    /// wait.
     #[must_use]
     pub const fn without_blocking(self) -> Self {
         Budget { may_block: false, ..self }

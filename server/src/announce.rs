@@ -1,6 +1,7 @@
 //! Logs what operators look for first: the effective settings, whatever their source.
 //!
-//! Field names, order and formats are those of etcd's line, because scripts parse it. Go-specific fields are omitted.
+//! Field names, order and formats are those of etcd's line, because scripts parse it. Go-specific fields are
+//! omitted.
 
 use oxetcd_config::{AutoCompaction, ClusterState, Config, GoDuration, Url};
 use oxetcd_logging::{Level, Notice};

@@ -1,7 +1,7 @@
 //! The APIs on the client port, and which of them gets a request.
 //!
-//! `--cfg without_grpc`, `without_gateway` and `without_v2` leave one out of a build; the gateway needs gRPC. They are not
-//! cargo features, because `default-features = false` is how programs choose an engine.
+//! `--cfg without_grpc`, `without_gateway` and `without_v2` leave one out of a build; the gateway needs gRPC.
+//! They are not cargo features, because `default-features = false` is how programs choose an engine.
 
 use crate::{
     audit::{Audit, audited},

@@ -1,4 +1,5 @@
-//! Plain HTTP requests in the audit log. gRPC calls, also those of the JSON gateway, are recorded by their services.
+//! Plain HTTP requests in the audit log. gRPC calls, also those of the JSON gateway, are recorded by their
+//! services.
 
 #[cfg(not(without_grpc))]
 pub(crate) use oxetcd_services::{Audit, AuditError, HttpCall};

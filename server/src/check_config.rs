@@ -1,9 +1,9 @@
 //! `etcd check-config`: whether a member could start with these settings. etcd has no such command.
 //!
-//! The settings are parsed as at startup; then the listeners, certificates, keys, directories, log files, storage engine
-//! and initial cluster are checked, and a stopped member's data.
-//! Only the archive's store and the external database are contacted, so a running member is not disturbed. With
-//! `--offline`, nothing is contacted, so a systemd unit can run the check before every startup.
+//! The settings are parsed as at startup; then the listeners, certificates, keys, directories, log files,
+//! storage engine and initial cluster are checked, and a stopped member's data. Only the archive's store and
+//! the external database are contacted, so a running member is not disturbed. With `--offline`, nothing is
+//! contacted, so a systemd unit can run the check before every startup.
 
 mod permissions;
 
@@ -78,7 +78,8 @@ pub(crate) fn asks_for_help(args: &[String]) -> bool {
     args.iter().any(|arg| matches!(arg.trim_start_matches('-'), "h" | "help") && arg.starts_with('-'))
 }
 
-/// The command line of a member, from the arguments of a check. If the first argument is not a flag, it names the configuration file.
+/// The command line of a member, from the arguments of a check. If the first argument is not a flag, it names
+/// the configuration file.
 pub(crate) fn command_line(args: &[String]) -> Vec<String> {
     let mut command = [&["etcd".to_owned()], args].concat();
     if let Some(file) = command.get_mut(1).filter(|first| !first.starts_with('-')) {
@@ -105,7 +106,8 @@ fn words(notice: &Notice) -> String {
 }
 
 impl Findings {
-    /// Checks all but the member's data. Also returns the configuration, if it parses. Fails on a malformed command line.
+    /// Checks all but the member's data. Also returns the configuration, if it parses. Fails on a malformed
+    /// command line.
     pub(crate) fn of_settings(
         command: &[String],
         env: &[(String, String)],

@@ -1,7 +1,8 @@
-//! Lets the images run a command that names its binary, as in `docker run IMAGE /usr/local/bin/etcd --name a`.
+//! Lets the images run a command that names its binary, as in
+//! `docker run IMAGE /usr/local/bin/etcd --name a`.
 //!
-//! etcd's image has no entry point, so commands written for it begin with the binary. Ours has `etcd` as its entry point,
-//! which therefore gets that name as its first argument.
+//! etcd's image has no entry point, so commands written for it begin with the binary. Ours has `etcd` as its
+//! entry point, which therefore gets that name as its first argument.
 
 use std::{
     env,

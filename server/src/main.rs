@@ -1,4 +1,5 @@
-//! The `etcd` binary: reads its configuration, and runs a member, a gateway or a proxy until it receives a signal.
+//! The `etcd` binary: reads its configuration, and runs a member, a gateway or a proxy until it receives a
+//! signal.
 
 mod entry_point;
 
@@ -39,8 +40,9 @@ fn main() -> ExitCode {
     if let Some(failure) = entry_point::exec_named_program() {
         return failure;
     }
-    // On a host with transparent huge pages set to `always`, each thread's sparse heaps would take megabytes, and the process
-    // three times its memory. The setting covers the whole process, so the library leaves it to the program.
+    // On a host with transparent huge pages set to `always`, each thread's sparse heaps would take megabytes,
+    // and the process three times its memory. The setting covers the whole process, so the library leaves it
+    // to the program.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     #[cfg(feature = "rocksdb")]
@@ -180,7 +182,8 @@ struct Signals {
 impl Signals {
     fn new() -> Result<Self, ProgramError> {
         let listen = |kind| signal(kind).map_err(ProgramError::Signals);
-        // Go programs ignore these signals, and their tooling sends them. Installing a handler ignores them here too.
+        // Go programs ignore these signals, and their tooling sends them. Installing a handler ignores them
+        // here too.
         for kind in [SignalKind::user_defined1(), SignalKind::user_defined2(), SignalKind::alarm()] {
             drop(listen(kind)?);
         }

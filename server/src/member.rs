@@ -31,9 +31,10 @@ use tokio_util::sync::CancellationToken;
 
 /// A running member, on threads of its own.
 ///
-/// After [`Member::shutdown`] its files and sockets are closed. Dropping it closes them too, and blocks until then; that cuts
-/// requests off, but loses no acknowledged write. Both wait up to ten seconds for work that cannot be cancelled, such as
-/// a defragmentation, and log a warning if it goes on. A deleted file may stay open while its space is being freed.
+/// After [`Member::shutdown`] its files and sockets are closed. Dropping it closes them too, and blocks until
+/// then; that cuts requests off, but loses no acknowledged write. Both wait up to ten seconds for work that
+/// cannot be cancelled, such as a defragmentation, and log a warning if it goes on. A deleted file may stay
+/// open while its space is being freed.
 ///
 /// The [crate's front page](crate#embed-a-member) has an example.
 pub struct Member {
@@ -77,7 +78,8 @@ impl Member {
     /// As [`Member::launch`], with a custom storage engine instead of the one that `config` names.
     ///
     /// # Errors
-    /// As [`Member::launch`], and when the engine's name is not allowed or the data directory is another engine's.
+    /// As [`Member::launch`], and when the engine's name is not allowed or the data directory is another
+    /// engine's.
     pub async fn launch_with(mut config: Config, engine: Arc<dyn EngineFactory>) -> Result<Member, Error> {
         engine.name().clone_into(&mut config.member.backend);
         Member::launch_or_replace(config, Some(engine)).await
@@ -180,7 +182,8 @@ impl Member {
         self.servers.spawn(self.running.essential("certificate-check", until_closing));
     }
 
-    /// Warns of settings that the stored member list contradicts. That comes before the wait for a quorum, which they may prevent.
+    /// Warns of settings that the stored member list contradicts. That comes before the wait for a quorum,
+    /// which they may prevent.
     async fn check_membership(&self, config: &Config) {
         // On an external database, a member registers its URLs anew at every startup.
         if config.datastore().endpoint.is_some() {
@@ -255,7 +258,8 @@ impl Member {
         self.running.failed(&self.closing).await;
     }
 
-    /// Stops the member gracefully: transfers leadership, finishes the requests in progress, and writes everything to disk.
+    /// Stops the member gracefully: transfers leadership, finishes the requests in progress, and writes
+    /// everything to disk.
     ///
     /// # Errors
     /// With the cause, if the member had failed.
@@ -276,8 +280,8 @@ impl Member {
     }
 }
 
-/// Keeps what the process touches out of swap. Pages are locked as they are touched, since far more is reserved than
-/// used. LMDB exempts its map again.
+/// Keeps what the process touches out of swap. Pages are locked as they are touched, since far more is
+/// reserved than used. LMDB exempts its map again.
 #[cfg(target_os = "linux")]
 fn lock_memory() -> Result<(), Error> {
     use rustix::mm::{MlockAllFlags, mlockall};
@@ -296,8 +300,8 @@ fn lock_memory() -> Result<(), Error> {
     Ok(())
 }
 
-/// Refuses to start empty if the store in `default.etcd` lists this member. An unreadable store only causes a warning: another
-/// member may be running there.
+/// Refuses to start empty if the store in `default.etcd` lists this member. An unreadable store only causes a
+/// warning: another member may be running there.
 pub(crate) fn check_unnamed_dir(config: &Config, warn: impl FnOnce(String)) -> Result<(), Error> {
     let checked = config.check_unnamed_dir(|dir| {
         oxetcd_datadir::members::lists_name(dir, &config.member.name).unwrap_or_else(|error| {

@@ -1,4 +1,5 @@
-//! The protocols of a client port: gRPC and HTTP together, or on separate ports with `--listen-client-http-urls`.
+//! The protocols of a client port: gRPC and HTTP together, or on separate ports with
+//! `--listen-client-http-urls`.
 
 use crate::{apis::Apis, http::Text};
 use http::StatusCode;

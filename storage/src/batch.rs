@@ -52,12 +52,14 @@ impl Batch {
         !self.forgoes_reserve && self.ops.iter().any(|op| op.value.is_none())
     }
 
-    /// Lets an engine commit a compaction's oldest deletions ahead of the rest, under the conditions of `commit_in_pieces`.
+    /// Lets an engine commit a compaction's oldest deletions ahead of the rest, under the conditions of
+    /// `commit_in_pieces`.
     pub(crate) fn in_pieces(self) -> Self {
         Batch { allows_pieces: true, ..self }
     }
 
-    /// Whether the engine may commit the first deletions of the key table ahead of all other changes, in the order of their keys.
+    /// Whether the engine may commit the first deletions of the key table ahead of all other changes, in the
+    /// order of their keys.
     #[doc(hidden)]
     pub fn allows_pieces(&self) -> bool {
         self.allows_pieces

@@ -110,8 +110,9 @@ pub struct Pending {
     pub bytes: usize,
 }
 
-/// The open write batch over an engine. Writes are readable at once, and reach the engine only when the caller
-/// runs [`Buffer::commit`]. There is no background thread: dropping the buffer discards what is pending.
+/// The open write batch over an engine. Writes are readable at once, and reach the engine only when the
+/// caller runs [`Buffer::commit`]. There is no background thread: dropping the buffer discards what is
+/// pending.
 ///
 /// # Examples
 /// ```
@@ -162,8 +163,8 @@ impl Buffer {
         }
     }
 
-    /// Reports the duration of every commit to `observer`, including those that a checkpoint or a defragmentation makes.
-    /// A buffer keeps its first observer.
+    /// Reports the duration of every commit to `observer`, including those that a checkpoint or a
+    /// defragmentation makes. A buffer keeps its first observer.
     pub fn observe_commits(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
         self.observer.get_or_init(|| Box::new(observer));
     }
@@ -186,8 +187,8 @@ impl Buffer {
         self.engine.get(table, key)
     }
 
-    /// As [`Engine::get_many`], pending changes included; visited in the order of `keys`. The engine gets all other
-    /// keys in one call, so that it can read them concurrently.
+    /// As [`Engine::get_many`], pending changes included; visited in the order of `keys`. The engine gets all
+    /// other keys in one call, so that it can read them concurrently.
     ///
     /// # Errors
     /// As [`Engine::get`].
@@ -300,12 +301,13 @@ impl Buffer {
         Pending { ops: open.ops + sealed.ops, bytes: open.bytes + sealed.bytes }
     }
 
-    /// Commits all pending changes to the engine, without blocking writers or readers. Returns whether there were any.
-    /// With [`Durability::Synced`] it also syncs the changes that earlier calls have committed without a sync.
+    /// Commits all pending changes to the engine, without blocking writers or readers. Returns whether there
+    /// were any. With [`Durability::Synced`] it also syncs the changes that earlier calls have committed
+    /// without a sync.
     ///
     /// # Errors
-    /// As [`Engine::commit`] and [`Buffer::check_outside_step`], and after a step has failed. The changes stay readable
-    /// and pending; the caller stops the member, whose log still has them.
+    /// As [`Engine::commit`] and [`Buffer::check_outside_step`], and after a step has failed. The changes
+    /// stay readable and pending; the caller stops the member, whose log still has them.
     pub fn commit(&self, durability: Durability) -> Result<bool> {
         self.check_outside_step("a commit")?;
         let _committing = self.commit.lock();
@@ -390,8 +392,8 @@ impl Buffer {
         Ok(())
     }
 
-    /// Commits, then takes a consistent view of all tables. It holds only complete steps, including all that had ended
-    /// before this call.
+    /// Commits, then takes a consistent view of all tables. It holds only complete steps, including all that
+    /// had ended before this call.
     ///
     /// # Errors
     /// As [`Engine::commit`] and [`Engine::checkpoint`].
@@ -404,7 +406,8 @@ impl Buffer {
         self.engine.checkpoint()
     }
 
-    /// Commits, then calls [`Engine::defragment`]. Steps and reads continue; whether commits do depends on the engine.
+    /// Commits, then calls [`Engine::defragment`]. Steps and reads continue; whether commits do depends on
+    /// the engine.
     ///
     /// # Errors
     /// As [`Engine::defragment`].

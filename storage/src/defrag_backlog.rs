@@ -36,7 +36,8 @@ pub struct DefragBacklog {
 }
 
 impl DefragBacklog {
-    /// A backlog that keeps all but a few megabytes in an unnamed file in `dir`, so that commits need not wait for it.
+    /// A backlog that keeps all but a few megabytes in an unnamed file in `dir`, so that commits need not
+    /// wait for it.
     pub fn spooled_in(dir: impl Into<PathBuf>) -> Self {
         DefragBacklog { spool_dir: Some(dir.into()), ..DefragBacklog::default() }
     }
@@ -83,11 +84,11 @@ impl DefragBacklog {
     }
 }
 
-/// Replays the backlog on a copy in rounds, the last one under the writer lock. Returns that lock: while it is held,
-/// the copy is complete.
+/// Replays the backlog on a copy in rounds, the last one under the writer lock. Returns that lock: while it
+/// is held, the copy is complete.
 ///
-/// `writer` serialises commits and holds the backlog; commits wait on `caught_up` when that is full. `repeat` commits a
-/// batch to the copy, and `flush` ends a round.
+/// `writer` serialises commits and holds the backlog; commits wait on `caught_up` when that is full. `repeat`
+/// commits a batch to the copy, and `flush` ends a round.
 ///
 /// # Errors
 /// The errors of `repeat` and `flush`, and of reading the spool.

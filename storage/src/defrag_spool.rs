@@ -1,6 +1,7 @@
 //! An unnamed file that holds the older batches of a defragmentation's backlog.
 //!
-//! A batch is its number of changes, followed by each change: its table, whether it has a value, its key, and the value.
+//! A batch is its number of changes, followed by each change: its table, whether it has a value, its key, and
+//! the value.
 
 use crate::{
     Batch, Op, Result, Table,
@@ -13,7 +14,8 @@ use std::{
 
 pub(crate) struct DefragSpool {
     file: Spool,
-    /// The number of batches that are known to be in the file. A failed append may have left bytes after them.
+    /// The number of batches that are known to be in the file. A failed append may have left bytes after
+    /// them.
     batches: usize,
 }
 
@@ -22,7 +24,8 @@ impl DefragSpool {
         Ok(DefragSpool { file: Spool::create_in(dir)?, batches: 0 })
     }
 
-    /// Appends all of `batches`, which have about `bytes`, or none. After an error it must not be called again.
+    /// Appends all of `batches`, which have about `bytes`, or none. After an error it must not be called
+    /// again.
     pub(crate) fn append(&mut self, batches: &[Batch], bytes: usize) -> io::Result<()> {
         self.file.check_room(bytes as u64)?;
         let mut writer = BufWriter::with_capacity(64 << 10, &mut self.file);

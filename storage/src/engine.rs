@@ -10,12 +10,12 @@ use std::{
 /// A key that table `meta` never keeps. The default of [`Engine::sync`] writes and deletes it.
 const SYNC_KEY: &str = "oxetcdSync";
 
-/// Visitor of a scan: gets each key and value in ascending key order, and returns whether to continue. The slices are
-/// valid only during the call.
+/// Visitor of a scan: gets each key and value in ascending key order, and returns whether to continue. The
+/// slices are valid only during the call.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
-/// Visitor of a multi-key lookup: gets a key's index and its value (`None` if it is missing), and returns whether to
-/// continue. The slice is valid only during the call.
+/// Visitor of a multi-key lookup: gets a key's index and its value (`None` if it is missing), and returns
+/// whether to continue. The slice is valid only during the call.
 pub type VisitFound<'a> = dyn FnMut(usize, Option<&[u8]>) -> ControlFlow<()> + 'a;
 
 /// How durable a commit must be when it returns.
@@ -23,8 +23,8 @@ pub type VisitFound<'a> = dyn FnMut(usize, Option<&[u8]>) -> ControlFlow<()> + '
 pub enum Durability {
     /// Synced to disk: it survives a power cut, and so do all earlier commits.
     Synced,
-    /// At least written to the operating system. A power cut may lose the latest batches, but only whole ones, and the
-    /// files stay readable. An engine may sync anyway.
+    /// At least written to the operating system. A power cut may lose the latest batches, but only whole
+    /// ones, and the files stay readable. An engine may sync anyway.
     Buffered,
 }
 
@@ -33,15 +33,16 @@ pub enum Durability {
 pub struct Size {
     /// Bytes of its files (or of memory).
     pub total_bytes: u64,
-    /// Bytes of those that hold live data; the rest is reused by later writes. The quota counts these, so space that
-    /// only an open [`Checkpoint`] still needs is not among them. An engine that compresses may give an upper bound.
+    /// Bytes of those that hold live data; the rest is reused by later writes. The quota counts these, so
+    /// space that only an open [`Checkpoint`] still needs is not among them. An engine that compresses may
+    /// give an upper bound.
     pub in_use_bytes: u64,
 }
 
 /// Ordered byte tables with an atomic batch.
 ///
-/// All methods may be called from several threads at once. Writers are serialised. Readers wait for a writer at most
-/// while it publishes a commit, and see all of a batch or none of it.
+/// All methods may be called from several threads at once. Writers are serialised. Readers wait for a writer
+/// at most while it publishes a commit, and see all of a batch or none of it.
 ///
 /// # Examples
 /// ```
@@ -63,8 +64,8 @@ pub trait Engine: Send + Sync + 'static {
     /// On any failure to read; the caller stops the member.
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>>;
 
-    /// Looks up `keys` in order and passes each index and value (`None` if missing) to `visit`, without copying where
-    /// possible. Uses one consistent view of the table if the engine can do so cheaply.
+    /// Looks up `keys` in order and passes each index and value (`None` if missing) to `visit`, without
+    /// copying where possible. Uses one consistent view of the table if the engine can do so cheaply.
     ///
     /// # Errors
     /// As [`Engine::get`].
@@ -77,9 +78,9 @@ pub trait Engine: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Visits keys from `from` (included) up to `to` (excluded; `None`: to the end) in ascending order, in one
-    /// consistent view, until the visitor breaks. Visits nothing if `to` is not above `from`. The visitor may itself
-    /// read from the engine.
+    /// Visits keys from `from` (included) up to `to` (excluded; `None`: to the end) in ascending order, in
+    /// one consistent view, until the visitor breaks. Visits nothing if `to` is not above `from`. The visitor
+    /// may itself read from the engine.
     ///
     /// # Errors
     /// As [`Engine::get`].
@@ -88,18 +89,19 @@ pub trait Engine: Send + Sync + 'static {
     /// Writes `batch` atomically, also across a crash. A batch with an empty key must be rejected. An engine
     /// may skip a batch without changes, even a synced one: call [`Engine::sync`] instead.
     ///
-    /// The one exception is a batch that a compaction has marked: an engine may commit its first deletions ahead
-    /// of the rest, even if that then fails.
+    /// The one exception is a batch that a compaction has marked: an engine may commit its first deletions
+    /// ahead of the rest, even if that then fails.
     ///
     /// # Errors
-    /// [`Error::Full`](crate::Error::Full) when there is no space: nothing was written, and the engine stays usable for
-    /// reads and for commits that free space. After any other error the engine must not be written again.
+    /// [`Error::Full`](crate::Error::Full) when there is no space: nothing was written, and the engine stays
+    /// usable for reads and for commits that free space. After any other error the engine must not be written
+    /// again.
     fn commit(&self, batch: &Batch, durability: Durability) -> Result<()>;
 
     /// Makes all earlier commits survive a power cut. It changes no record.
     ///
-    /// The default commits a synced batch that writes a key and deletes it again, because many libraries skip a
-    /// transaction that writes nothing. Override it if there is a cheaper way, and forward it in a wrapper.
+    /// The default commits a synced batch that writes a key and deletes it again, because many libraries skip
+    /// a transaction that writes nothing. Override it if there is a cheaper way, and forward it in a wrapper.
     ///
     /// # Errors
     /// As [`Engine::commit`].
@@ -137,8 +139,8 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
-    /// Whether the engine's file is a backup, whose checksum the first commit would destroy. `oxetcd-db` then commits
-    /// nothing before its program writes.
+    /// Whether the engine's file is a backup, whose checksum the first commit would destroy. `oxetcd-db` then
+    /// commits nothing before its program writes.
     fn is_backup(&self) -> bool {
         false
     }

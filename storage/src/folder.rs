@@ -122,17 +122,19 @@ pub fn pending_path(target: &Path) -> PathBuf {
     path.into()
 }
 
-/// Renames the finished `copy` to the [`pending_path`] of `target`, unless that is taken. Returns the path that it has afterwards.
+/// Renames the finished `copy` to the [`pending_path`] of `target`, unless that is taken. Returns the path
+/// that it has afterwards.
 pub fn keep_pending(copy: &Path, target: &Path) -> PathBuf {
     let pending = pending_path(target);
     let is_renamed = pending.symlink_metadata().is_err() && fs::rename(copy, &pending).is_ok();
     if is_renamed { pending } else { copy.to_owned() }
 }
 
-/// Whether a rename that has failed with `error` may have deleted its `target`, even if that is still visible.
+/// Whether a rename that has failed with `error` may have deleted its `target`, even if that is still
+/// visible.
 ///
-/// An SMB server refuses a rename over an open file with `EACCES`. The client then deletes the target, which takes
-/// effect only when the file is closed.
+/// An SMB server refuses a rename over an open file with `EACCES`. The client then deletes the target, which
+/// takes effect only when the file is closed.
 pub fn may_have_deleted(target: &Path, error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::EACCES) || oxetcd_space::is_on_smb(target)
 }

@@ -14,7 +14,8 @@ use std::{
 
 const PRIVATE_DIR_MODE: u32 = 0o700;
 
-/// Converts an I/O error at `path`. A full disk, an exhausted quota and the file size limit become [`Error::Full`].
+/// Converts an I/O error at `path`. A full disk, an exhausted quota and the file size limit become
+/// [`Error::Full`].
 pub fn from_io(error: &io::Error, path: &Path) -> Error {
     let message = format!("{}: {error}", path.display());
     if is_full(error) { Error::Full(message) } else { Error::Io(io::Error::new(error.kind(), message)) }
@@ -24,7 +25,8 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
-/// The result of a call on a path; `None` if nothing is there. Unlike [`Path::exists`], it keeps other errors.
+/// The result of a call on a path; `None` if nothing is there. Unlike [`Path::exists`], it keeps other
+/// errors.
 ///
 /// # Errors
 /// Those of the call.
@@ -58,7 +60,8 @@ fn create_durably(path: &Path) -> io::Result<()> {
     })
 }
 
-/// An exclusive lock on an engine's directory, through its file `lock`. Dropping it also runs [`inherit_owner`].
+/// An exclusive lock on an engine's directory, through its file `lock`. Dropping it also runs
+/// [`inherit_owner`].
 #[derive(Debug)]
 pub struct LockedDir {
     path: PathBuf,
@@ -95,28 +98,30 @@ impl LockedDir {
 impl Drop for LockedDir {
     fn drop(&mut self) {
         let _ = inherit_owner(&self.path);
-        // Closing the file would not release the lock while a child between `fork` and `exec` shares the descriptor.
+        // Closing the file would not release the lock while a child between `fork` and `exec` shares the
+        // descriptor.
         let _ = flock(&self.lock, FlockOperation::Unlock);
     }
 }
 
-/// The bytes that may still be written to the file system of `path`; `None` if that is unknown. An engine whose library
-/// cannot recover from a full disk can use it to refuse a batch with [`Error::Full`] in time.
+/// The bytes that may still be written to the file system of `path`; `None` if that is unknown. An engine
+/// whose library cannot recover from a full disk can use it to refuse a batch with [`Error::Full`] in time.
 pub fn free_bytes(path: &Path) -> Option<u64> {
     oxetcd_space::free_bytes(path)
 }
 
-/// Allocates disk space for the bytes `from..end` of `file`, without changing its length. No other thread may change that
-/// length meanwhile.
+/// Allocates disk space for the bytes `from..end` of `file`, without changing its length. No other thread may
+/// change that length meanwhile.
 ///
 /// # Errors
-/// When there is not enough space; a partial allocation is released. A file system without preallocation is not an error.
+/// When there is not enough space; a partial allocation is released. A file system without preallocation is
+/// not an error.
 pub fn reserve_space(file: &File, from: u64, end: u64) -> io::Result<()> {
     oxetcd_space::reserve(file, from, end).or_else(|error| if is_full(&error) { Err(error) } else { Ok(()) })
 }
 
-/// Evicts a range of `file` from the page cache, so that the next read goes to the disk. A `length` of 0 reaches to the
-/// end. Mapped and dirty pages stay.
+/// Evicts a range of `file` from the page cache, so that the next read goes to the disk. A `length` of 0
+/// reaches to the end. Mapped and dirty pages stay.
 ///
 /// # Errors
 /// When the file system does not support it.
@@ -127,7 +132,8 @@ pub fn drop_page_cache(file: &File, offset: u64, length: u64) -> io::Result<()> 
     Ok(())
 }
 
-/// Starts to read a range of `file` into the page cache, if the system supports that. It does not wait for the data.
+/// Starts to read a range of `file` into the page cache, if the system supports that. It does not wait for
+/// the data.
 #[doc(hidden)]
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub fn read_ahead(file: &File, offset: u64, length: u64) {

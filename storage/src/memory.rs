@@ -1,8 +1,9 @@
-//! The in-memory engine: one sorted map per table. It is the reference for the other engines, the engine of simulations
-//! and tests, and an option for caches (`--backend memory`), where a restart replays the write-ahead log.
+//! The in-memory engine: one sorted map per table. It is the reference for the other engines, the engine of
+//! simulations and tests, and an option for caches (`--backend memory`), where a restart replays the
+//! write-ahead log.
 //!
-//! A commit modifies copy-on-write clones of the maps and then swaps them in, so readers and checkpoints keep their
-//! state and never wait for a batch.
+//! A commit modifies copy-on-write clones of the maps and then swaps them in, so readers and checkpoints keep
+//! their state and never wait for a batch.
 
 use crate::{
     Batch, Checkpoint, Durability, Engine, Error, Result, Size, Table, Visit, sorted_map::SortedMap,

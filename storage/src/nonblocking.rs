@@ -1,8 +1,8 @@
 //! Reads that give up instead of waiting for the disk, for threads that serve many clients.
 //!
-//! A caller wraps its read in [`without_blocking`], and repeats it on another thread if that returns `None`. An engine takes part
-//! by reading its files through [`FileReads`]. The mode belongs to the thread, so [`Engine`](crate::Engine) needs no second set of
-//! methods, and other engines just block.
+//! A caller wraps its read in [`without_blocking`], and repeats it on another thread if that returns `None`.
+//! An engine takes part by reading its files through [`FileReads`]. The mode belongs to the thread, so
+//! [`Engine`](crate::Engine) needs no second set of methods, and other engines just block.
 //!
 //! On Linux, a read with `RWF_NOWAIT` fails if the data is not in the page cache. Some file systems (NFS,
 //! ZFS, FUSE) and other operating systems lack that. Treating every read there as a miss would slow cached
@@ -45,8 +45,8 @@ impl Drop for Restore {
     }
 }
 
-/// Runs `read` in non-blocking mode. Returns `None` if a file read would have waited for the disk, even if `read`
-/// handled that error. `read` must not write.
+/// Runs `read` in non-blocking mode. Returns `None` if a file read would have waited for the disk, even if
+/// `read` handled that error. `read` must not write.
 pub fn without_blocking<T>(read: impl FnOnce() -> T) -> Option<T> {
     let _restore = Restore(MODE.replace(Mode::Nonblocking));
     let result = read();
@@ -91,7 +91,8 @@ fn miss() -> io::Error {
     rustix::io::Errno::AGAIN.into()
 }
 
-/// Reads from the page cache only. Returns whether that filled `buffer`; `None` if the system has no such reads.
+/// Reads from the page cache only. Returns whether that filled `buffer`; `None` if the system has no such
+/// reads.
 #[cfg(target_os = "linux")]
 fn read_cached(file: &File, buffer: &mut [u8], offset: u64) -> Option<bool> {
     use rustix::io::{Errno, ReadWriteFlags, preadv2};

@@ -38,8 +38,8 @@ impl Ownership {
     /// Durably sets them on `file`. If the group cannot be set, the file's actual group gets no access.
     ///
     /// # Errors
-    /// The first failure. All three are attempted: only root may change the owner, but any member of a group may
-    /// choose that group.
+    /// The first failure. All three are attempted: only root may change the owner, but any member of a group
+    /// may choose that group.
     pub fn apply(self, file: &File) -> io::Result<()> {
         let now = Ownership::of(&file.metadata()?);
         if now == self {
@@ -54,7 +54,8 @@ impl Ownership {
         file.sync_all().and(group).and(mode).and(owner)
     }
 
-    /// As [`Ownership::apply`], by path. A file with several hard links is skipped: it may belong to another tree.
+    /// As [`Ownership::apply`], by path. A file with several hard links is skipped: it may belong to another
+    /// tree.
     ///
     /// # Errors
     /// As [`Ownership::apply`], and when `path` is a symbolic link or cannot be opened.
@@ -66,13 +67,14 @@ impl Ownership {
     }
 }
 
-/// A name or path without its digits. Engines number their files, so it is the same for a file and its successor.
+/// A name or path without its digits. Engines number their files, so it is the same for a file and its
+/// successor.
 pub fn without_digits(name: impl AsRef<OsStr>) -> Vec<u8> {
     name.as_ref().as_bytes().iter().copied().filter(|byte| !byte.is_ascii_digit()).collect()
 }
 
-/// Durably gives `file` the owner, group and mode of `original`, as far as this user may. If the group cannot be set,
-/// the group bits are cleared.
+/// Durably gives `file` the owner, group and mode of `original`, as far as this user may. If the group cannot
+/// be set, the group bits are cleared.
 ///
 /// # Errors
 /// I/O errors.
@@ -80,8 +82,9 @@ pub fn copy_ownership(original: &Metadata, file: &File) -> io::Result<()> {
     if_permitted(Ownership::of(original).apply(file))
 }
 
-/// As [`copy_ownership`], from `original` to `path` and between the entries below them. Entries correspond if their
-/// names differ only in digits, such as a generation number. Links are left alone, and lock files keep their mode.
+/// As [`copy_ownership`], from `original` to `path` and between the entries below them. Entries correspond if
+/// their names differ only in digits, such as a generation number. Links are left alone, and lock files keep
+/// their mode.
 ///
 /// # Errors
 /// I/O errors. A missing `original` is ignored.
@@ -109,7 +112,8 @@ pub fn copy_tree_ownership(original: &Path, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives the files that root has created below `dir` to the owner of `dir`, who could not open them otherwise.
+/// Gives the files that root has created below `dir` to the owner of `dir`, who could not open them
+/// otherwise.
 ///
 /// # Errors
 /// I/O errors.
@@ -131,13 +135,14 @@ pub fn inherit_owner(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The metadata of a directory or regular file; `None` for a symbolic or hard link, which may lead out of the tree.
+/// The metadata of a directory or regular file; `None` for a symbolic or hard link, which may lead out of the
+/// tree.
 fn own_entry(path: &Path) -> Option<Metadata> {
     path.symlink_metadata().ok().filter(|found| found.is_dir() || found.is_file() && found.nlink() == 1)
 }
 
-/// Ignores refusals (by privilege, by a user namespace that does not map the id, by a file system without owners), and
-/// files that an open engine has removed in the meantime.
+/// Ignores refusals (by privilege, by a user namespace that does not map the id, by a file system without
+/// owners), and files that an open engine has removed in the meantime.
 fn if_permitted(result: io::Result<()>) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, NotFound, PermissionDenied, Unsupported};
     match result {

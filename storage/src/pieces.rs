@@ -1,9 +1,9 @@
 //! Commits a compaction's deletions in pieces, so that a compaction can free space on a disk that is full.
 //!
 //! A copy-on-write tree copies each page that it deletes from, and frees the old page only after the commit.
-//! Engines keep a small reserve of space for that, which a large batch of scattered deletions exceeds. Smaller
-//! pieces fit, because each piece reuses the pages that the previous one has freed. An engine may also divide
-//! such a batch by itself, if the copied pages would take too much memory.
+//! Engines keep a small reserve of space for that, which a large batch of scattered deletions exceeds.
+//! Smaller pieces fit, because each piece reuses the pages that the previous one has freed. An engine may
+//! also divide such a batch by itself, if the copied pages would take too much memory.
 
 use crate::{Batch, Error, Op, Result, Table};
 
@@ -12,13 +12,14 @@ pub fn is_compacted(op: &Op) -> bool {
     op.table == Table::Key && op.value.is_none()
 }
 
-/// Passes `batch` to `commit`. While that reports a full engine, the older half of a compaction's deletions is committed ahead of the rest.
-/// All other changes stay together, in the last piece.
+/// Passes `batch` to `commit`. While that reports a full engine, the older half of a compaction's deletions
+/// is committed ahead of the rest. All other changes stay together, in the last piece.
 ///
 /// A crash between two pieces is harmless if:
 ///
 /// * the engine already has the marker that schedules the compaction, so that the next start resumes it;
-/// * `batch` is in key order, as those of the write buffer are, so that no tombstone is deleted before its key's puts.
+/// * `batch` is in key order, as those of the write buffer are, so that no tombstone is deleted before its
+///   key's puts.
 ///
 /// # Errors
 /// Those of `commit`. Some of the deletions may be committed then.

@@ -3,15 +3,17 @@
 use crate::{Error, Result};
 use std::{cell::Cell, io, ops::ControlFlow};
 
-/// Visitor of [`Remote::scan_metadata`]: gets a key, its record without the value, and the whole record's length.
+/// Visitor of [`Remote::scan_metadata`]: gets a key, its record without the value, and the whole record's
+/// length.
 pub type VisitMetadata<'a> = dyn FnMut(&[u8], &[u8], usize) -> ControlFlow<()> + 'a;
 
-/// The additional interface of an [`Engine`](crate::Engine) that does not keep [`Table::Key`](crate::Table::Key)
-/// locally.
+/// The additional interface of an [`Engine`](crate::Engine) that does not keep
+/// [`Table::Key`](crate::Table::Key) locally.
 ///
-/// Its reads of that table may fail with [`Error::is_unavailable`], except within [`retrying`]. Other members share its
-/// records, so it has three rules for writes, which `oxetcd-mvcc` follows: records are added in order of revision, each
-/// is committed before it is deleted, and a commit that finishes a compaction holds no deletion of a later one.
+/// Its reads of that table may fail with [`Error::is_unavailable`], except within [`retrying`]. Other members
+/// share its records, so it has three rules for writes, which `oxetcd-mvcc` follows: records are added in
+/// order of revision, each is committed before it is deleted, and a commit that finishes a compaction holds
+/// no deletion of a later one.
 pub trait Remote: Send + Sync {
     /// Visits all records in order, and reads no values.
     ///
@@ -19,14 +21,15 @@ pub trait Remote: Send + Sync {
     /// As [`Engine::get`](crate::Engine::get).
     fn scan_metadata(&self, visit: &mut VisitMetadata<'_>) -> Result<()>;
 
-    /// Caches the records of `keys` in few round trips, or as many of the first ones as fit. Ignores missing ones.
+    /// Caches the records of `keys` in few round trips, or as many of the first ones as fit. Ignores missing
+    /// ones.
     ///
     /// # Errors
     /// As [`Engine::get`](crate::Engine::get).
     fn prefetch(&self, keys: &[&[u8]]) -> Result<()>;
 
-    /// Reports the total length of records, other than tombstones, that a compaction deletes. They are no longer in use,
-    /// although other members may keep them stored.
+    /// Reports the total length of records, other than tombstones, that a compaction deletes. They are no
+    /// longer in use, although other members may keep them stored.
     #[doc(hidden)]
     fn compacted(&self, bytes: u64) {
         let _ = bytes;
@@ -38,8 +41,9 @@ thread_local! {
     static RETRYING: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Runs `work`, whose reads of a [`Remote`] engine wait through an outage, and fail only once the engine is closed.
-/// Reads within a [`Step`](crate::Step) always do so, because applying an entry must not fail on one member alone.
+/// Runs `work`, whose reads of a [`Remote`] engine wait through an outage, and fail only once the engine is
+/// closed. Reads within a [`Step`](crate::Step) always do so, because applying an entry must not fail on one
+/// member alone.
 pub fn retrying<T>(work: impl FnOnce() -> T) -> T {
     let _guard = Retrying::begin();
     work()

@@ -1,7 +1,8 @@
 //! A copy-on-write sorted map, used by the memory engine and the write buffer.
 //!
-//! Entries lie in leaves of a few dozen, and the leaves in a list. Clones share both; a write copies only the list of
-//! pointers and the affected leaf. So a reader holds a lock only to clone the map, and then reads without one.
+//! Entries lie in leaves of a few dozen, and the leaves in a list. Clones share both; a write copies only the
+//! list of pointers and the affected leaf. So a reader holds a lock only to clone the map, and then reads
+//! without one.
 
 use bytes::Bytes;
 use std::sync::Arc;
@@ -132,7 +133,8 @@ mod tests {
     }
 
     proptest! {
-            /// Ordered and random inserts and removals match a `BTreeMap`; clones are unaffected by later changes.
+            /// Ordered and random inserts and removals match a `BTreeMap`; clones are unaffected by later
+            /// changes.
             #[test]
             fn matches_btree_map(
                 ordered in 0..300_u16,

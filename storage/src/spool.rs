@@ -1,7 +1,7 @@
 //! A temporary file for data that does not fit in memory.
 //!
-//! The file has no name, so it disappears when it is dropped or the process crashes. Only the process that wrote the
-//! file reads it, so the encoding of records is no stored format.
+//! The file has no name, so it disappears when it is dropped or the process crashes. Only the process that
+//! wrote the file reads it, so the encoding of records is no stored format.
 
 use std::{
     fs::File,
@@ -44,8 +44,8 @@ impl Spool {
         self.read_offset = 0;
     }
 
-    /// Checks that the disk has room for `bytes`, and beyond them for the database and a few WAL segments, whose
-    /// failed writes would stop a member.
+    /// Checks that the disk has room for `bytes`, and beyond them for the database and a few WAL segments,
+    /// whose failed writes would stop a member.
     ///
     /// # Errors
     /// `StorageFull` if it has not. Unknown free space passes.
@@ -61,7 +61,8 @@ impl Spool {
     /// Waits until the disk has the written bytes.
     ///
     /// # Errors
-    /// When the write-back has failed, after which the file could read as other data. Only a sync reports that.
+    /// When the write-back has failed, after which the file could read as other data. Only a sync reports
+    /// that.
     pub fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
     }

@@ -1,11 +1,12 @@
 //! Gradual deletion of large files.
 //!
-//! Deleting a gigabyte at once keeps the file system's journal busy, and stalls syncs of other files, above all the
-//! write-ahead log, by 70 to 160 ms. So an obsolete file is unlinked first, and then truncated in small steps with
-//! pauses, on a background thread. The kernel frees whatever is left when the process exits.
+//! Deleting a gigabyte at once keeps the file system's journal busy, and stalls syncs of other files, above
+//! all the write-ahead log, by 70 to 160 ms. So an obsolete file is unlinked first, and then truncated in
+//! small steps with pauses, on a background thread. The kernel frees whatever is left when the process exits.
 //!
-//! Another program, such as a backup, may still be reading the file. So it is truncated only under a write lease, which
-//! proves that nobody else has it open or mapped. Otherwise it is just closed, and freed at its last close.
+//! Another program, such as a backup, may still be reading the file. So it is truncated only under a write
+//! lease, which proves that nobody else has it open or mapped. Otherwise it is just closed, and freed at its
+//! last close.
 
 use crate::file_lease;
 use oxetcd_limits::{CodePath, Limit};
@@ -48,8 +49,8 @@ impl UnlinkedFile {
         Ok(UnlinkedFile(file))
     }
 
-    /// Unlinks all files below the directory at `path` and removes the directory, ignoring errors. Only a few stay open;
-    /// the others are freed at once.
+    /// Unlinks all files below the directory at `path` and removes the directory, ignoring errors. Only a few
+    /// stay open; the others are freed at once.
     pub fn unlink_all(path: &Path) -> Vec<UnlinkedFile> {
         let mut unlinked = Vec::new();
         unlink_tree(path, &mut unlinked, &mut 0);
@@ -94,8 +95,8 @@ impl Drop for UnlinkedFile {
     }
 }
 
-/// Truncates the file step by step, until the lease is broken. The last step is left to the close: a program whose
-/// `open` began before the unlink would take an empty file for a new database.
+/// Truncates the file step by step, until the lease is broken. The last step is left to the close: a program
+/// whose `open` began before the unlink would take an empty file for a new database.
 fn shorten(file: &File) {
     let mut len = file.metadata().map_or(0, |metadata| metadata.len());
     let step_bytes = Limit::UnlinkedStepBytes.cap(STEP_BYTES);

@@ -1,9 +1,9 @@
 //! The bound on the events that all streams together hold in memory.
 //!
-//! An event counts once, however many watchers share it, from its publication or its read until its last reply is
-//! dropped. Once half the limit is in use, each stream may hold only a share of what is left. A stream that has sent
-//! everything always gets another reply, so stuck clients cannot starve the others. The limit is therefore exceeded by
-//! at most [`MIN_SHARE_BYTES`] and one revision per stream.
+//! An event counts once, however many watchers share it, from its publication or its read until its last
+//! reply is dropped. Once half the limit is in use, each stream may hold only a share of what is left. A
+//! stream that has sent everything always gets another reply, so stuck clients cannot starve the others. The
+//! limit is therefore exceeded by at most [`MIN_SHARE_BYTES`] and one revision per stream.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,7 +1,7 @@
 //! Serves lagging watchers from the history.
 //!
-//! The work is done in *rounds*. A round takes all waiting watchers, its [participants](Participant), and reads
-//! for them up to the revision at which it began. A *pass* reads consecutive chunks of the history, and
+//! The work is done in *rounds*. A round takes all waiting watchers, its [participants](Participant), and
+//! reads for them up to the revision at which it began. A *pass* reads consecutive chunks of the history, and
 //! delivers each chunk to every participant that needs it. A range whose events the store can find in its key
 //! index gets passes of its own. All other participants share scans, which have up to three [starts](Start).
 //!
@@ -44,8 +44,8 @@ enum Start {
 }
 
 impl Hub {
-    /// Serves watchers that are behind, in at most `max_rounds` rounds. A round reads a few bounded chunks of the history
-    /// (up to 1,000 revisions or about 1 MiB each), and more if many watchers wait.
+    /// Serves watchers that are behind, in at most `max_rounds` rounds. A round reads a few bounded chunks of
+    /// the history (up to 1,000 revisions or about 1 MiB each), and more if many watchers wait.
     ///
     /// Call it from one thread whenever the hub's waker was called, and again at once while it returns
     /// [`CatchUp::More`]. It may read from disk; the hub's lock is not held during the read.
@@ -53,8 +53,8 @@ impl Hub {
         self.catch_up_with_pauses(max_rounds, &|_| {})
     }
 
-    /// As [`Hub::catch_up`]. After each read that leaves the hub [overdrawn](Hub::is_overdrawn) it calls `pause` with the bytes
-    /// read, and with no lock held.
+    /// As [`Hub::catch_up`]. After each read that leaves the hub [overdrawn](Hub::is_overdrawn) it calls
+    /// `pause` with the bytes read, and with no lock held.
     pub fn catch_up_with_pauses(&self, max_rounds: usize, pause: &dyn Fn(usize)) -> CatchUp {
         for _ in 0..max_rounds {
             let mut participants = self.gather();
@@ -83,8 +83,8 @@ impl Hub {
                 Err(_) => return CatchUp::Failed,
             }
         }
-        // Bypass `locked`, which would call the waker: moving watchers has set the wake-up flag, but the catch-up
-        // thread is already running.
+        // Bypass `locked`, which would call the waker: moving watchers has set the wake-up flag, but the
+        // catch-up thread is already running.
         let mut state = self.state().lock();
         state.take_wake();
         if state.ready_len() > 0 { CatchUp::More } else { CatchUp::Idle }
@@ -104,7 +104,8 @@ impl Hub {
         participants
     }
 
-    /// Begins to record the new events of the participants. Returns the last revision that they must read from the history.
+    /// Begins to record the new events of the participants. Returns the last revision that they must read
+    /// from the history.
     fn open_gap(&self, participants: &[Participant]) -> i64 {
         let gap = Gap::new(participants.iter().map(|participant| &participant.range), self.read_limit());
         self.locked(|state| {
@@ -159,7 +160,8 @@ impl Hub {
         self.serve(&mut rest, to, Access::Scan, pause)
     }
 
-    /// Runs up to one pass from each [`Start`]. If the index cannot serve the participants, marks them for a scan.
+    /// Runs up to one pass from each [`Start`]. If the index cannot serve the participants, marks them for a
+    /// scan.
     fn serve(
         &self,
         participants: &mut [&mut Participant],
@@ -222,7 +224,8 @@ impl Hub {
                 outcome = read.transpose().map(|_| false);
                 break;
             };
-            // The clamp keeps a history that breaks its contract from stalling the pass or overshooting the round.
+            // The clamp keeps a history that breaks its contract from stalling the pass or overshooting the
+            // round.
             from = next.clamp(from + 1, to + 1);
             for step in matcher.finish(participants, self.budget()).chunks(LOCK_STEP) {
                 self.locked(|state| {
@@ -245,7 +248,8 @@ impl Hub {
         if let Err(error) = &outcome
             && error.is_lost()
         {
-            // A participant that starts later may be past the loss. It gets a read of its own in a later pass.
+            // A participant that starts later may be past the loss. It gets a read of its own in a later
+            // pass.
             for participant in participants.iter_mut().filter(|participant| participant.next <= from) {
                 self.locked(|state| state.end(participant, error.to_string()));
             }

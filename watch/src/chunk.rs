@@ -156,7 +156,8 @@ impl EventSet {
         (start..self.len()).map(|at| self.get(at))
     }
 
-    /// Whether the hub has room for `bytes` of previous values. Once looked up, they stay until the slowest watcher has sent the events.
+    /// Whether the hub has room for `bytes` of previous values. Once looked up, they stay until the slowest
+    /// watcher has sent the events.
     #[doc(hidden)]
     pub fn can_keep_previous(&self, bytes: usize) -> bool {
         bytes <= self.chunk.budget.spare_bytes()
@@ -201,7 +202,8 @@ pub struct MissingPrevious<'a> {
 }
 
 impl<'a> MissingPrevious<'a> {
-    /// Lists the missing values of `sets` in order, each with the position of its set. An event that several sets share comes once.
+    /// Lists the missing values of `sets` in order, each with the position of its set. An event that several
+    /// sets share comes once.
     pub fn among(sets: &'a [EventSet]) -> impl Iterator<Item = (usize, Self)> {
         let mut seen = HashSet::new();
         let all = sets.iter().enumerate().flat_map(|(number, set)| {

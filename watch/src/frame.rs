@@ -1,8 +1,8 @@
 //! Replies as bytes: `WatchResponse` messages, written straight from the events' own encoding.
 //!
-//! A reply is one message, unless it is too large and its watcher allows fragments. It is then split between events,
-//! and all messages but the last have `fragment` set. A [`Frame`] is one such message, whose length is known before it
-//! is written, as a gRPC codec requires.
+//! A reply is one message, unless it is too large and its watcher allows fragments. It is then split between
+//! events, and all messages but the last have `fragment` set. A [`Frame`] is one such message, whose length
+//! is known before it is written, as a gRPC codec requires.
 //!
 //! The hub bounds a reply by its events alone, and their previous values may be far larger. A reply with
 //! previous values is therefore also split between revisions, into complete responses.
@@ -80,16 +80,17 @@ pub struct Frames {
 impl WatchReply {
     /// The messages that carry this reply: one, or several of less than `limit_bytes` each (where a single
     /// event is not bigger) if the watcher asked for fragments. etcd's limit is the request size limit plus
-    /// 512 KiB. [Read previous values](WatchReply::into_parts) first; with those, a message also ends between revisions at about 1 MiB.
+    /// 512 KiB. [Read previous values](WatchReply::into_parts) first; with those, a message also ends between
+    /// revisions at about 1 MiB.
     pub fn into_frames(self, header: Header, limit_bytes: usize) -> Frames {
         Frames { header, reply: Some(self), next_event: 0, limit_bytes }
     }
 }
 
 impl Frames {
-    /// Returns the next message and the encoded length of its events, for a caller that reads previous values later.
-    /// `previous_len` gives the length of each event's previous value. Write the message with [`Frame::encode_fields`],
-    /// and then [`Frame::encode_event`] for each event.
+    /// Returns the next message and the encoded length of its events, for a caller that reads previous values
+    /// later. `previous_len` gives the length of each event's previous value. Write the message with
+    /// [`Frame::encode_fields`], and then [`Frame::encode_event`] for each event.
     #[doc(hidden)]
     pub fn next_measured(
         &mut self,
@@ -246,8 +247,8 @@ impl FrameWriter {
         self.step > 2 * self.frame.event_count()
     }
 
-    /// Appends the next piece to `out`, which must be growable. A large record is returned instead of being copied: it
-    /// follows what was appended.
+    /// Appends the next piece to `out`, which must be growable. A large record is returned instead of being
+    /// copied: it follows what was appended.
     pub fn write_next(&mut self, out: &mut impl BufMut) -> Option<Bytes> {
         if self.is_done() {
             return None;

@@ -1,10 +1,12 @@
 //! The events that are published during a round of catching up.
 //!
-//! A round reads the history up to the revision at which it began. Under continuous writes the hub is further by the end of
-//! every round, so reading alone would never make a watcher synced. The hub therefore keeps the new events of the round's
-//! ranges, and delivers them under the same hold of the lock that returns their watcher to the index.
+//! A round reads the history up to the revision at which it began. Under continuous writes the hub is further
+//! by the end of every round, so reading alone would never make a watcher synced. The hub therefore keeps the
+//! new events of the round's ranges, and delivers them under the same hold of the lock that returns their
+//! watcher to the index.
 //!
-//! A range with too many new events keeps only the revision of the first. Its watchers read the events in the next round.
+//! A range with too many new events keeps only the revision of the first. Its watchers read the events in the
+//! next round.
 
 use crate::{
     ReadLimit,
@@ -82,7 +84,8 @@ impl Gap {
         });
     }
 
-    /// What a watcher of `range` lacks if it has all events before `start`. `None` if the range is not recorded.
+    /// What a watcher of `range` lacks if it has all events before `start`. `None` if the range is not
+    /// recorded.
     pub(crate) fn missed(
         &mut self,
         range: &KeyRange,

@@ -42,8 +42,8 @@ impl HistoryError {
 
 /// The store's committed history: [`MemoryHistory`](crate::MemoryHistory), or your own.
 ///
-/// The two revision getters are called with the hub's lock held: they must be quick (an atomic load) and must not call
-/// the hub. The other methods are called without it and may read from disk.
+/// The two revision getters are called with the hub's lock held: they must be quick (an atomic load) and must
+/// not call the hub. The other methods are called without it and may read from disk.
 pub trait History: Send + Sync {
     /// The latest applied revision. It may be ahead of the last one published to the hub, never behind.
     fn current_revision(&self) -> i64;
@@ -52,13 +52,14 @@ pub trait History: Send + Sync {
     /// cannot. 0 or less before the first compaction.
     fn compacted_revision(&self) -> i64;
 
-    /// Passes the events of `range` with `from_rev <= revision <= to_rev` to `visit`, in revision order, and returns
-    /// the first revision not read: `to_rev + 1` when all were. It reads at least one revision, may stop between any
-    /// two, and must stop once `limit` is reached. It may include events outside `range`; the hub drops them.
+    /// Passes the events of `range` with `from_rev <= revision <= to_rev` to `visit`, in revision order, and
+    /// returns the first revision not read: `to_rev + 1` when all were. It reads at least one revision, may
+    /// stop between any two, and must stop once `limit` is reached. It may include events outside `range`;
+    /// the hub drops them.
     ///
     /// # Errors
-    /// [`HistoryError::Compacted`] when `from_rev` is below the compacted revision *after* the read; the visited events
-    /// are then discarded. [`HistoryError::Unavailable`] when reading fails.
+    /// [`HistoryError::Compacted`] when `from_rev` is below the compacted revision *after* the read; the
+    /// visited events are then discarded. [`HistoryError::Unavailable`] when reading fails.
     fn events(
         &self,
         range: &KeyRange,
@@ -68,8 +69,9 @@ pub trait History: Send + Sync {
         visit: &mut dyn FnMut(Event),
     ) -> Result<i64, HistoryError>;
 
-    /// As [`History::events`], if the store can find the events of `range` without scanning those of other keys.
-    /// Otherwise it returns `None` and visits nothing, and the hub shares one scan among all such watchers.
+    /// As [`History::events`], if the store can find the events of `range` without scanning those of other
+    /// keys. Otherwise it returns `None` and visits nothing, and the hub shares one scan among all such
+    /// watchers.
     fn indexed_events(
         &self,
         _range: &KeyRange,
@@ -85,8 +87,8 @@ pub trait History: Send + Sync {
     /// it is compacted.
     fn previous(&self, key: &[u8], mod_rev: i64) -> Option<Bytes>;
 
-    /// As [`History::previous`]. The crate calls only this one: implement it if reading can fail, so that a failure does not
-    /// pass for an absent value.
+    /// As [`History::previous`]. The crate calls only this one: implement it if reading can fail, so that a
+    /// failure does not pass for an absent value.
     ///
     /// # Errors
     /// [`HistoryError::Unavailable`] when reading fails.

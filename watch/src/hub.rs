@@ -29,7 +29,8 @@ pub struct Stats {
     pub events_sent: u64,
 }
 
-/// Fan-out of committed events to watchers. Share it in an [`Arc`]; all methods may be called from any thread.
+/// Fan-out of committed events to watchers. Share it in an [`Arc`]; all methods may be called from any
+/// thread.
 ///
 /// # Examples
 /// ```
@@ -65,11 +66,12 @@ impl Hub {
         Arc::new(Hub { state, history, budget, waker: Box::new(waker) })
     }
 
-    /// Bounds the memory of the events that all streams hold together; 256 MiB by default. It may be changed at any time.
+    /// Bounds the memory of the events that all streams hold together; 256 MiB by default. It may be changed
+    /// at any time.
     ///
-    /// Near the limit, watchers of streams with unsent replies fall behind and catch up from the history later. A stream
-    /// that has sent everything is always served, so each may exceed the limit by 16 KiB and one revision. This relies on
-    /// [`Sink::backlog_bytes`](crate::Sink::backlog_bytes).
+    /// Near the limit, watchers of streams with unsent replies fall behind and catch up from the history
+    /// later. A stream that has sent everything is always served, so each may exceed the limit by 16 KiB and
+    /// one revision. This relies on [`Sink::backlog_bytes`](crate::Sink::backlog_bytes).
     pub fn set_memory_limit(&self, limit_bytes: usize) {
         self.budget.set_limit(limit_bytes);
     }
@@ -86,9 +88,9 @@ impl Hub {
 
     /// Pushes the events of newly applied transactions to the watchers that match.
     ///
-    /// Transactions must come in revision order, from one thread, and already be readable in the history. Their clients
-    /// may get their responses before or after. It never waits for a watcher: its only cost is matching and queueing
-    /// the events.
+    /// Transactions must come in revision order, from one thread, and already be readable in the history.
+    /// Their clients may get their responses before or after. It never waits for a watcher: its only cost is
+    /// matching and queueing the events.
     pub fn publish(&self, batches: impl IntoIterator<Item = EventBatch>) {
         for batch in batches {
             self.locked(|state| {
@@ -98,8 +100,9 @@ impl Hub {
         }
     }
 
-    /// Advances to the history's current revision without the events in between having been published, as after a
-    /// snapshot from the leader. Synced watchers catch up on what they missed; none gets an event twice.
+    /// Advances to the history's current revision without the events in between having been published, as
+    /// after a snapshot from the leader. Synced watchers catch up on what they missed; none gets an event
+    /// twice.
     pub fn reset(&self) {
         let current = self.history.current_revision();
         self.locked(|state| {

@@ -1,7 +1,7 @@
 //! The index from a key to its watchers.
 //!
-//! Watchers of the same range form one group, so a thousand watchers of one key are found by one lookup and share one
-//! set of events. Single-key groups are in a hash map, all others in an [`IntervalTree`].
+//! Watchers of the same range form one group, so a thousand watchers of one key are found by one lookup and
+//! share one set of events. Single-key groups are in a hash map, all others in an [`IntervalTree`].
 
 use crate::tree::{End, IntervalTree};
 use bytes::Bytes;

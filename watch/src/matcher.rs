@@ -51,8 +51,8 @@ impl Matcher {
         }
     }
 
-    /// Ends a read, and returns the events of each participant that has any, by its position in `participants`. Members with the
-    /// same range, start and filter share one set.
+    /// Ends a read, and returns the events of each participant that has any, by its position in
+    /// `participants`. Members with the same range, start and filter share one set.
     pub(crate) fn finish(
         &mut self,
         participants: &[&mut Participant],

@@ -10,7 +10,8 @@ use std::{
     sync::atomic::{AtomicI64, Ordering},
 };
 
-/// A [`History`] in memory. It begins at revision 1, and keeps every event until it is [compacted](MemoryHistory::compact).
+/// A [`History`] in memory. It begins at revision 1, and keeps every event until it is
+/// [compacted](MemoryHistory::compact).
 ///
 /// Each write returns its events. Pass them to [`Hub::publish`](crate::Hub::publish) in the same order.
 ///
@@ -96,8 +97,8 @@ impl MemoryHistory {
         Some(EventBatch { revision, events })
     }
 
-    /// Frees the events before `revision`, or before the current revision if that is lower. Watchers that still need
-    /// them end with [`ReplyBody::Compacted`](crate::ReplyBody::Compacted).
+    /// Frees the events before `revision`, or before the current revision if that is lower. Watchers that
+    /// still need them end with [`ReplyBody::Compacted`](crate::ReplyBody::Compacted).
     pub fn compact(&self, revision: i64) {
         let Events { log, by_key } = &mut *self.events.write();
         let revision = revision.min(self.current_revision());

@@ -1,12 +1,14 @@
 //! Reads the previous values of a reply in parts of bounded size.
 //!
-//! The hub bounds a reply by its events alone, and a short deletion may have replaced a large value. Each part has its own
-//! previous values. If those were kept with the shared events, a stuck watcher would hold all that the others have read.
+//! The hub bounds a reply by its events alone, and a short deletion may have replaced a large value. Each
+//! part has its own previous values. If those were kept with the shared events, a stuck watcher would hold
+//! all that the others have read.
 
 use crate::{EventSet, History, HistoryError, ReplyBody, WatchReply};
 use bytes::Bytes;
 
-/// A part ends with the revision that reaches this size. A revision of this size is split, if the watcher allows fragments.
+/// A part ends with the revision that reaches this size. A revision of this size is split, if the watcher
+/// allows fragments.
 const PART_BYTES: usize = 1 << 20;
 
 /// The unread parts of a reply; see [`WatchReply::into_parts`].
@@ -18,7 +20,8 @@ pub struct Parts {
 }
 
 impl WatchReply {
-    /// Splits the reply into replies of about 1 MiB that have their previous values. A reply that lacks none is its only part.
+    /// Splits the reply into replies of about 1 MiB that have their previous values. A reply that lacks none
+    /// is its only part.
     ///
     /// A revision is split only if it is that large by itself, and the watcher asked for fragments.
     pub fn into_parts(self) -> Parts {

@@ -1,7 +1,8 @@
-//! Progress replies: on request for a whole stream, and periodically for the watchers that have asked for them.
+//! Progress replies: on request for a whole stream, and periodically for the watchers that have asked for
+//! them.
 //!
-//! A progress reply promises that all events up to its revision were sent, and clients resume after it. So it is
-//! sent only for watchers that are synced, and through the same queue as their events.
+//! A progress reply promises that all events up to its revision were sent, and clients resume after it. So it
+//! is sent only for watchers that are synced, and through the same queue as their events.
 
 use crate::{
     ReplyBody, WatchReply,
@@ -39,7 +40,8 @@ impl State {
         self.deferred_progress = waiting;
     }
 
-    /// Sends one reply for all watchers of `stream`, if it has some and all are current. Returns whether it was sent.
+    /// Sends one reply for all watchers of `stream`, if it has some and all are current. Returns whether it
+    /// was sent.
     fn send_stream_progress(&mut self, stream: usize) -> bool {
         let State { streams, watchers, current, .. } = self;
         let keys = &streams[stream].watchers;
@@ -55,7 +57,8 @@ impl State {
         is_sent
     }
 
-    /// Moves the resume points of the watchers of `stream` past its last progress reply, if they existed then.
+    /// Moves the resume points of the watchers of `stream` past its last progress reply, if they existed
+    /// then.
     pub(crate) fn update_resume_points(&mut self, stream: usize) {
         let sent = self.streams[stream].progress;
         for key in self.streams[stream].watchers.values() {
@@ -66,7 +69,8 @@ impl State {
         }
     }
 
-    /// Sends progress to the current watchers of `stream` that have asked for it, and got nothing since the last tick.
+    /// Sends progress to the current watchers of `stream` that have asked for it, and got nothing since the
+    /// last tick.
     pub(crate) fn tick(&mut self, stream: usize) {
         let State { streams, watchers, current, .. } = self;
         for (id, key) in &streams[stream].watchers {

@@ -11,8 +11,8 @@ use std::sync::Arc;
 impl State {
     /// Gives one transaction's events to the synced watchers that match.
     ///
-    /// An already published revision is ignored, so publishing twice duplicates nothing. After a gap all watchers catch
-    /// up from the history, so a missed call loses nothing.
+    /// An already published revision is ignored, so publishing twice duplicates nothing. After a gap all
+    /// watchers catch up from the history, so a missed call loses nothing.
     pub(crate) fn publish(&mut self, batch: EventBatch) {
         let EventBatch { revision, events } = batch;
         if revision <= self.current {

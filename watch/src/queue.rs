@@ -1,10 +1,10 @@
 //! A ready-made sink: a bounded queue between the hub and one async task.
 //!
-//! It needs no runtime: the reader is woken through a [`std::task::Waker`]. Replies are taken in batches, so a busy
-//! stream costs one lock and one wake-up for many replies.
+//! It needs no runtime: the reader is woken through a [`std::task::Waker`]. Replies are taken in batches, so
+//! a busy stream costs one lock and one wake-up for many replies.
 //!
-//! A queue that has filled up stays full until half of it is taken. Its watchers then catch up together, instead of a few
-//! after each take.
+//! A queue that has filled up stays full until half of it is taken. Its watchers then catch up together,
+//! instead of a few after each take.
 
 use crate::{Sink, SinkError, WatchReply};
 use parking_lot::Mutex;
@@ -95,8 +95,8 @@ impl ReplyQueue {
         self.len() == 0
     }
 
-    /// Whether the queue is at its limit. A server should read no further requests from its client until it has
-    /// drained, since responses to requests are queued even beyond the limit.
+    /// Whether the queue is at its limit. A server should read no further requests from its client until it
+    /// has drained, since responses to requests are queued even beyond the limit.
     pub fn is_full(&self) -> bool {
         self.free(&self.inner.lock()) == 0
     }

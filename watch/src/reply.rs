@@ -64,11 +64,12 @@ impl WatchReply {
         FIXED_BYTES + self.events().map_or(0, EventSet::size_bytes)
     }
 
-    /// Looks up all wanted previous values at once, and keeps them until the slowest watcher of these events has sent them. They
-    /// may be far larger than the events: unless you know their size, use [`WatchReply::into_parts`].
+    /// Looks up all wanted previous values at once, and keeps them until the slowest watcher of these events
+    /// has sent them. They may be far larger than the events: unless you know their size, use
+    /// [`WatchReply::into_parts`].
     ///
-    /// `read` gets the events whose previous values are missing, and returns those in the same order. Watchers of the same events
-    /// that call it concurrently each read them.
+    /// `read` gets the events whose previous values are missing, and returns those in the same order.
+    /// Watchers of the same events that call it concurrently each read them.
     ///
     /// # Errors
     /// The errors of `read`.

@@ -1,7 +1,8 @@
 //! Whether a stream can be ended without harm, so that its client resumes the watchers on another stream.
 //!
-//! etcd's Go client resumes a watcher after its last event or progress notification. Without either it resumes at the start
-//! revision, and without that *at* the revision of its creation, whose events the watcher was not meant to get.
+//! etcd's Go client resumes a watcher after its last event or progress notification. Without either it
+//! resumes at the start revision, and without that *at* the revision of its creation, whose events the
+//! watcher was not meant to get.
 
 use crate::{
     History, HistoryError, ReadLimit, ReplyBody, Stream, WatchReply,
@@ -18,16 +19,17 @@ pub enum Resumption {
     Safe,
     /// The outcome depends on the history: call [`Stream::check_creations`].
     Unchecked,
-    /// A watcher is still catching up, or would end as compacted, or would get an event from before its creation.
+    /// A watcher is still catching up, or would end as compacted, or would get an event from before its
+    /// creation.
     Unsafe,
 }
 
 impl Watcher {
     /// Whether the watcher gets a progress notification before its stream ends.
     ///
-    /// The watcher must have asked for notifications, because other programs expect an event in each response.
-    /// The notification must also move its resume point: older clients resume *at* a notification's revision,
-    /// and could get an event of that revision twice.
+    /// The watcher must have asked for notifications, because other programs expect an event in each
+    /// response. The notification must also move its resume point: older clients resume *at* a notification's
+    /// revision, and could get an event of that revision twice.
     fn gets_final_progress(&self, current: i64) -> bool {
         self.options.progress && self.is_current(current) && self.resume.revision <= current
     }
@@ -60,8 +62,8 @@ impl Stream {
         })
     }
 
-    /// Reads the revisions at which the [unchecked](Resumption::Unchecked) watchers were created. It may read from disk. A watcher
-    /// whose revision cannot be read stays unchecked.
+    /// Reads the revisions at which the [unchecked](Resumption::Unchecked) watchers were created. It may read
+    /// from disk. A watcher whose revision cannot be read stays unchecked.
     #[doc(hidden)]
     pub fn check_creations(&self) {
         let mut unchecked: Vec<Creation> = self.hub.locked(|state| {
@@ -85,7 +87,8 @@ impl Stream {
         }
     }
 
-    /// Sends a last progress notification to the watchers that have asked for notifications, before the stream is ended.
+    /// Sends a last progress notification to the watchers that have asked for notifications, before the
+    /// stream is ended.
     #[doc(hidden)]
     pub fn prepare_resumption(&self) {
         self.hub.locked(|state| {
@@ -115,8 +118,8 @@ impl Creation {
     }
 }
 
-/// Reads the revision at which all watchers of `group` were created, and returns for each watcher whether that
-/// revision has an event for it.
+/// Reads the revision at which all watchers of `group` were created, and returns for each watcher whether
+/// that revision has an event for it.
 fn has_events(history: &dyn History, group: &[Creation]) -> Result<Vec<bool>, HistoryError> {
     let revision = group[0].resume.revision;
     let mut found = vec![false; group.len()];

@@ -1,7 +1,7 @@
 //! The watchers that one round of catching up serves.
 //!
-//! The round works on copies, without the hub's lock. A watcher's own state changes only when it is given events, and
-//! when the round releases it.
+//! The round works on copies, without the hub's lock. A watcher's own state changes only when it is given
+//! events, and when the round releases it.
 
 use crate::{
     ReplyBody, WatchReply,
@@ -65,8 +65,8 @@ impl State {
         }
     }
 
-    /// Whether the participant's watcher still waits for this round. The ticket tells it from a new watcher in
-    /// the same slot, which must not get the old one's events.
+    /// Whether the participant's watcher still waits for this round. The ticket tells it from a new watcher
+    /// in the same slot, which must not get the old one's events.
     fn is_reading(&self, participant: &Participant) -> bool {
         let status = self.watchers.get(participant.key).map(|watcher| watcher.status);
         participant.stage != Stage::Gone && status == Some(Status::Reading(participant.ticket))
@@ -81,7 +81,8 @@ impl State {
         }
     }
 
-    /// Gives a participant its events of a read that ended before revision `next`. `header_rev` is for the reply's header.
+    /// Gives a participant its events of a read that ended before revision `next`. `header_rev` is for the
+    /// reply's header.
     pub(crate) fn deliver(
         &mut self,
         participant: &mut Participant,
@@ -98,7 +99,8 @@ impl State {
             self.events_sent += events.len() as u64;
             return participant.advance(next);
         }
-        // The sink refused the events. Resume at the first of them, so that the earlier history is not read again.
+        // The sink refused the events. Resume at the first of them, so that the earlier history is not read
+        // again.
         watcher.next = events.get(0).0.revision.main;
         watcher.needs_scan = participant.needs_scan;
         self.block(participant.key);

@@ -27,15 +27,18 @@ pub trait Sink: Send + Sync {
     /// [`SinkError::Full`] only while [`Sink::room`] is 0; [`SinkError::Closed`] permanently.
     fn try_send(&self, reply: WatchReply) -> Result<(), SinkError>;
 
-    /// Queues a reply to a request (created, canceled), even beyond the limit. There is at most one per request and one
-    /// per watcher, so a server that stops reading requests while the queue is full bounds these too.
+    /// Queues a reply to a request (created, canceled), even beyond the limit. There is at most one per
+    /// request and one per watcher, so a server that stops reading requests while the queue is full bounds
+    /// these too.
     fn send_control(&self, reply: WatchReply);
 
-    /// About how many more replies [`Sink::try_send`] would take now; 0 only if it takes none, as a closed sink does.
+    /// About how many more replies [`Sink::try_send`] would take now; 0 only if it takes none, as a closed
+    /// sink does.
     fn room(&self) -> usize;
 
-    /// The size of the replies that it has accepted and not yet sent, for [`Hub::set_memory_limit`](crate::Hub::set_memory_limit).
-    /// The reader must call [`Stream::drained`](crate::Stream::drained) after it has dropped to 0.
+    /// The size of the replies that it has accepted and not yet sent, for
+    /// [`Hub::set_memory_limit`](crate::Hub::set_memory_limit). The reader must call
+    /// [`Stream::drained`](crate::Stream::drained) after it has dropped to 0.
     fn backlog_bytes(&self) -> usize {
         0
     }

@@ -7,9 +7,9 @@
 //! * A *ready* watcher is behind, has room in its sink, and waits for the catch-up thread.
 //! * A *reading* watcher takes part in a round of catching up. Afterwards it is in one of the other states.
 //!
-//! Invariant: a watcher is blocked only while its stream's `has_blocked` flag is set, and only if the sink was
-//! seen to be full after the flag was set. The stream's reader first takes replies and then checks the flag, so
-//! at least one side sees the other, and no wake-up is lost.
+//! Invariant: a watcher is blocked only while its stream's `has_blocked` flag is set, and only if the sink
+//! was seen to be full after the flag was set. The stream's reader first takes replies and then checks the
+//! flag, so at least one side sees the other, and no wake-up is lost.
 
 use crate::{
     ReplyBody, Sink, WatchReply,
@@ -33,8 +33,8 @@ pub(crate) struct StreamState {
     pub(crate) has_blocked: Arc<AtomicBool>,
     /// The key of each watcher in [`State::watchers`], by the id that the client knows.
     pub(crate) watchers: BTreeMap<i64, usize>,
-    /// Ids of watchers ended by compaction. They stay in use until the client cancels them, and that cancel gets a
-    /// reply: etcd does the same, and its client relies on it.
+    /// Ids of watchers ended by compaction. They stay in use until the client cancels them, and that cancel
+    /// gets a reply: etcd does the same, and its client relies on it.
     pub(crate) compacted_ids: BTreeSet<i64>,
     pub(crate) next_id: i64,
     pub(crate) progress: SentProgress,
@@ -44,8 +44,8 @@ pub(crate) struct StreamState {
     queued: usize,
 }
 
-/// The progress replies that were sent for a whole stream. Each moves the resume points of all its watchers, but these are
-/// updated only when they are needed, so that a reply costs no second pass over the watchers.
+/// The progress replies that were sent for a whole stream. Each moves the resume points of all its watchers,
+/// but these are updated only when they are needed, so that a reply costs no second pass over the watchers.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SentProgress {
     pub(crate) replies: u64,
@@ -55,8 +55,8 @@ pub(crate) struct SentProgress {
 
 /// The progress requests of one stream that wait for the hub to reach the store's revision.
 ///
-/// The store is ahead between a write and its publication. A reply at the hub's revision could then be older than a watcher's
-/// creation, or than what its client has read.
+/// The store is ahead between a write and its publication. A reply at the hub's revision could then be older
+/// than a watcher's creation, or than what its client has read.
 #[derive(Default)]
 pub(crate) struct DeferredProgress {
     pub(crate) revision: i64,
@@ -190,7 +190,8 @@ impl State {
         }
     }
 
-    /// Frees the slot in the sink that a ready or reading watcher had reserved, and passes it to a blocked one.
+    /// Frees the slot in the sink that a ready or reading watcher had reserved, and passes it to a blocked
+    /// one.
     fn release_slot(&mut self, stream: usize) {
         self.streams[stream].queued -= 1;
         if !self.streams[stream].blocked.is_empty() {
@@ -203,8 +204,9 @@ impl State {
         if self.watchers[key].next > self.current { self.mark_synced(key) } else { self.enqueue(key) }
     }
 
-    /// As [`State::sync_or_enqueue`], for a watcher that a round has served. If it is still behind, it queues after the
-    /// blocked watchers of its stream. Otherwise it would keep its slot in the sink from them for as long as it lags.
+    /// As [`State::sync_or_enqueue`], for a watcher that a round has served. If it is still behind, it queues
+    /// after the blocked watchers of its stream. Otherwise it would keep its slot in the sink from them for
+    /// as long as it lags.
     pub(crate) fn sync_or_requeue_fairly(&mut self, key: usize) {
         let watcher = &self.watchers[key];
         if watcher.next <= self.current && !self.streams[watcher.stream].blocked.is_empty() {
@@ -246,8 +248,8 @@ impl State {
         self.unblock(stream);
     }
 
-    /// Moves as many blocked watchers to the ready queue as the sink has capacity for. The flag stays set if some
-    /// remain.
+    /// Moves as many blocked watchers to the ready queue as the sink has capacity for. The flag stays set if
+    /// some remain.
     pub(crate) fn unblock(&mut self, stream: usize) {
         loop {
             let state = &mut self.streams[stream];
@@ -268,7 +270,8 @@ impl State {
         self.ready.first_key_value().map(|(ticket, key)| (*ticket, *key))
     }
 
-    /// Moves a ready watcher to the reading state. Returns `false` if it was synced, blocked or canceled instead.
+    /// Moves a ready watcher to the reading state. Returns `false` if it was synced, blocked or canceled
+    /// instead.
     pub(crate) fn start_reading(&mut self, key: usize) -> bool {
         let watcher = &mut self.watchers[key];
         let Status::Ready(ticket) = watcher.status else { return false };
@@ -294,7 +297,8 @@ impl State {
         }
     }
 
-    /// Advances to revision `current` without the events in between, which synced watchers must read from the history.
+    /// Advances to revision `current` without the events in between, which synced watchers must read from the
+    /// history.
     pub(crate) fn jump(&mut self, current: i64) {
         // The gap would lack the skipped events.
         self.gap = None;
@@ -304,8 +308,8 @@ impl State {
         let keys: Vec<usize> = self.watchers.iter().filter(|(_, w)| synced(w)).map(|(key, _)| key).collect();
         for key in keys {
             let watcher = &mut self.watchers[key];
-            // Never lowered: a watcher with a future start revision keeps it (etcd issue 20221), and none gets an event
-            // twice (etcd issue 15271).
+            // Never lowered: a watcher with a future start revision keeps it (etcd issue 20221), and none
+            // gets an event twice (etcd issue 15271).
             watcher.next = watcher.next.max(seen.saturating_add(1));
             if watcher.next <= self.current {
                 self.enqueue(key);

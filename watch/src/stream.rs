@@ -56,16 +56,18 @@ impl Hub {
 }
 
 impl Stream {
-    /// Creates a watcher and replies with [`ReplyBody::Created`], or with [`ReplyBody::Refused`] and the reason.
-    /// Returns the watcher's id.
+    /// Creates a watcher and replies with [`ReplyBody::Created`], or with [`ReplyBody::Refused`] and the
+    /// reason. Returns the watcher's id.
     ///
-    /// With a compacted start revision the watcher is still created, and at once ended by [`ReplyBody::Compacted`].
+    /// With a compacted start revision the watcher is still created, and at once ended by
+    /// [`ReplyBody::Compacted`].
     pub fn create_watcher(&self, request: &WatchCreateRequest) -> Option<i64> {
         self.create_watcher_if(request, |_| Ok::<(), Infallible>(()))
     }
 
-    /// As [`Stream::create_watcher`], if `permit` allows the client to read the range. Its error's text is sent as the
-    /// reason; etcd's is `rpc error: code = PermissionDenied desc = etcdserver: permission denied`.
+    /// As [`Stream::create_watcher`], if `permit` allows the client to read the range. Its error's text is
+    /// sent as the reason; etcd's is `rpc error: code = PermissionDenied desc = etcdserver: permission
+    /// denied`.
     pub fn create_watcher_if<E: Display>(
         &self,
         request: &WatchCreateRequest,
@@ -92,7 +94,8 @@ impl Stream {
     /// Adds a watcher; `None` if its id is in use.
     fn admit(&self, state: &mut State, wanted_id: i64, options: WatchOptions) -> Option<i64> {
         let id = self.choose_id(state, wanted_id)?;
-        // Read once: the store advances without this lock, and clients resume after the revision in the reply.
+        // Read once: the store advances without this lock, and clients resume after the revision in the
+        // reply.
         let revision = self.store_revision(state);
         self.sink.send_control(WatchReply::new(id, revision, ReplyBody::Created));
         let key = state.add(self.key, id, options, revision);
@@ -128,8 +131,8 @@ impl Stream {
         self.remove_watcher(id, ReplyBody::Canceled)
     }
 
-    /// Cancels a watcher whose client has lost permission, and replies with [`ReplyBody::Ended`]. An unknown id gets no
-    /// reply.
+    /// Cancels a watcher whose client has lost permission, and replies with [`ReplyBody::Ended`]. An unknown
+    /// id gets no reply.
     pub fn end(&self, id: i64, reason: impl Into<Cow<'static, str>>) -> bool {
         self.remove_watcher(id, ReplyBody::Ended(reason.into()))
     }
@@ -147,21 +150,21 @@ impl Stream {
         })
     }
 
-    /// Handles a progress request: sends one [`ReplyBody::Progress`] with id -1 if the stream has watchers and all are
-    /// synced. Otherwise sends nothing, as in etcd: the pending events will show the progress. If the history is ahead of the
-    /// hub, this happens when its revision is published.
+    /// Handles a progress request: sends one [`ReplyBody::Progress`] with id -1 if the stream has watchers
+    /// and all are synced. Otherwise sends nothing, as in etcd: the pending events will show the progress. If
+    /// the history is ahead of the hub, this happens when its revision is published.
     pub fn request_progress(&self) {
         self.hub.locked(|state| state.request_progress(self.key, self.store_revision(state)));
     }
 
-    /// Sends progress to the stream's synced watchers that requested it and got nothing since the last tick. The server
-    /// calls it once per [`progress_period`].
+    /// Sends progress to the stream's synced watchers that requested it and got nothing since the last tick.
+    /// The server calls it once per [`progress_period`].
     pub fn tick(&self) {
         self.hub.locked(|state| state.tick(self.key));
     }
 
-    /// Reports that replies were taken from the sink. Call it after every take, also one that found nothing; it is nearly
-    /// free unless a watcher is blocked.
+    /// Reports that replies were taken from the sink. Call it after every take, also one that found nothing;
+    /// it is nearly free unless a watcher is blocked.
     pub fn drained(&self) {
         if self.blocked.load(Ordering::SeqCst) {
             self.hub.locked(|state| state.unblock(self.key));

@@ -1,8 +1,8 @@
 //! An interval tree: finds the ranges that contain a key.
 //!
-//! A treap ordered by start and end, balanced by random priorities, in which each node also stores the greatest end in
-//! its subtree. A lookup descends left while some interval there can reach the key, and right only while the starts are
-//! not past it, so it costs about O(log n) plus the intervals found.
+//! A treap ordered by start and end, balanced by random priorities, in which each node also stores the
+//! greatest end in its subtree. A lookup descends left while some interval there can reach the key, and right
+//! only while the starts are not past it, so it costs about O(log n) plus the intervals found.
 
 use bytes::Bytes;
 use slab::Slab;

@@ -45,7 +45,8 @@ pub(crate) struct ResumePoint {
 }
 
 impl ResumePoint {
-    /// The resume point of a watcher with the start revision `start` that is created at the store's `revision`.
+    /// The resume point of a watcher with the start revision `start` that is created at the store's
+    /// `revision`.
     pub(crate) fn new(start: i64, revision: i64) -> Self {
         match start {
             0 => ResumePoint { revision, repeats_event: None },
@@ -66,11 +67,11 @@ pub(crate) struct Watcher {
     /// The id that the client knows.
     pub(crate) id: i64,
     pub(crate) options: WatchOptions,
-    /// The first revision not yet delivered. A synced watcher has received all published revisions, so for it this is
-    /// only a lower bound, which holds back a watcher with a future start revision.
+    /// The first revision not yet delivered. A synced watcher has received all published revisions, so for it
+    /// this is only a lower bound, which holds back a watcher with a future start revision.
     pub(crate) next: i64,
-    /// Where the client would resume the watcher after all queued replies. Progress replies for the whole stream
-    /// count only after `State::update_resume_points`.
+    /// Where the client would resume the watcher after all queued replies. Progress replies for the whole
+    /// stream count only after `State::update_resume_points`.
     pub(crate) resume: ResumePoint,
     /// The number of progress replies for the whole stream that preceded the watcher's creation.
     pub(crate) earlier_progress_replies: u64,
@@ -82,7 +83,8 @@ pub(crate) struct Watcher {
 }
 
 impl Watcher {
-    /// Queues `events` in the sink, then advances the watcher to revision `next`. On an error the watcher is unchanged.
+    /// Queues `events` in the sink, then advances the watcher to revision `next`. On an error the watcher is
+    /// unchanged.
     pub(crate) fn offer(
         &mut self,
         events: &EventSet,
@@ -114,8 +116,8 @@ impl Watcher {
         Ok(())
     }
 
-    /// Whether the watcher has seen everything up to `current`, and `current` is not before its start revision. Only then is a
-    /// progress reply at `current` correct (etcd issue 20221).
+    /// Whether the watcher has seen everything up to `current`, and `current` is not before its start
+    /// revision. Only then is a progress reply at `current` correct (etcd issue 20221).
     pub(crate) fn is_current(&self, current: i64) -> bool {
         let begun = self.options.start == 0 || current >= self.options.start;
         matches!(self.status, Status::Synced(_)) && begun && self.next <= current.saturating_add(1)

@@ -5,11 +5,12 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use std::{collections::BTreeMap, env, path::PathBuf, process::Command};
 
-/// Set by `ci` for its steps to the result of [`test_executables`]. They then run those without Cargo, which would wait for
-/// the lock on the target directory while a compiler at idle priority holds it.
+/// Set by `ci` for its steps to the result of [`test_executables`]. They then run those without Cargo, which
+/// would wait for the lock on the target directory while a compiler at idle priority holds it.
 pub(crate) const PREBUILT: &str = "OXETCD_CI_TESTS";
 
-/// The feature has no package prefix: `oxetcd-server/` would name the dev-dependency of that crate on itself, and do nothing.
+/// The feature has no package prefix: `oxetcd-server/` would name the dev-dependency of that crate on itself,
+/// and do nothing.
 pub(crate) const PROGRAMS: [&str; 6] =
     ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli", "--features=strip-trace"];
 
@@ -42,7 +43,8 @@ fn with_profile(profile: &str) -> Result<PathBuf> {
     Ok(paths::target().join(profile))
 }
 
-/// Like [`dist`], for another target. Zig compiles the C code and links; it also strips, which the host's `strip` cannot.
+/// Like [`dist`], for another target. Zig compiles the C code and links; it also strips, which the host's
+/// `strip` cannot.
 pub(crate) fn cross(triple: &str) -> Result<PathBuf> {
     let mut build = command::cargo(&["zigbuild", "--profile", "dist", "--target", triple]);
     build.args(PROGRAMS).env("CARGO_PROFILE_DIST_STRIP", "symbols").env("CARGO_PROFILE_DIST_DEBUG", "false");
@@ -51,8 +53,8 @@ pub(crate) fn cross(triple: &str) -> Result<PathBuf> {
     Ok(paths::target().join(triple).join("dist"))
 }
 
-/// Builds the debug binaries that the tests use. Selecting an integration test of a package builds its programs, and
-/// `--workspace` keeps the features of `cargo test --workspace`, so nothing is compiled twice.
+/// Builds the debug binaries that the tests use. Selecting an integration test of a package builds its
+/// programs, and `--workspace` keeps the features of `cargo test --workspace`, so nothing is compiled twice.
 pub(crate) fn debug() -> Result<PathBuf> {
     if env::var_os(PREBUILT).is_none() {
         let tests = ["test", "--workspace", "--quiet", "--no-run", "--test", "data_dir", "--test", "cli"];
@@ -61,7 +63,8 @@ pub(crate) fn debug() -> Result<PathBuf> {
     Ok(paths::target().join("debug"))
 }
 
-/// Builds all tests, and returns as JSON the executables and package directories of the integration tests, by name.
+/// Builds all tests, and returns as JSON the executables and package directories of the integration tests, by
+/// name.
 pub(crate) fn test_executables() -> Result<String> {
     let build = ["test", "--workspace", "--no-run", "--message-format=json-render-diagnostics"];
     let mut tests = BTreeMap::<String, Vec<(PathBuf, PathBuf)>>::new();

@@ -1,6 +1,7 @@
 //! The steps of `cargo xtask ci` that only call another tool, and `cargo xtask fix`.
 //!
-//! Tests are always run with `--workspace`: selecting one crate would change features, and compile dependencies again.
+//! Tests are always run with `--workspace`: selecting one crate would change features, and compile
+//! dependencies again.
 
 use crate::{build, command, paths, selected_tests::Tests, venv};
 use anyhow::{Result, ensure};
@@ -77,7 +78,8 @@ pub(crate) fn reduced_builds() -> Result<()> {
     command::run(libraries.args(["-p", "oxetcd-client", "-p", "oxetcd-lease"]))
 }
 
-/// Runs the simulations on more seeds than the test suite does. Whole members are slow, and get 10,000 only in the weekly job.
+/// Runs the simulations on more seeds than the test suite does. Whole members are slow, and get 10,000 only
+/// in the weekly job.
 pub(crate) fn simulation() -> Result<()> {
     for (program, seeds) in [("replica", "10000"), ("sim", "2000")] {
         let test = ["test", "--workspace", "--test", program, "seeds", "--", "--nocapture"];
@@ -91,8 +93,9 @@ pub(crate) fn benches() -> Result<()> {
     command::run(&mut command::cargo(&["test", "--workspace", "--no-fail-fast", "--bench", "*"]))
 }
 
-/// Fifty clients contend for one lock and one election: a minute in which clients fail, and another in which connections
-/// and members fail too. `cargo test` runs the latter for a few seconds. Then users contend through the Lock and Election services.
+/// Fifty clients contend for one lock and one election: a minute in which clients fail, and another in which
+/// connections and members fail too. `cargo test` runs the latter for a few seconds. Then users contend
+/// through the Lock and Election services.
 pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
     let with_users_s = seconds.div_ceil(4);
     let test = if postgres { "contend::on_postgres" } else { "contend::contend" };
@@ -110,7 +113,8 @@ pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
     Ok(())
 }
 
-/// Tests the engine that the default build leaves out, on the library in `ROCKSDB_LIB_DIR`. It replaces the debug binaries.
+/// Tests the engine that the default build leaves out, on the library in `ROCKSDB_LIB_DIR`. It replaces the
+/// debug binaries.
 pub(crate) fn rocksdb() -> Result<()> {
     let Some(library) = env::var_os("ROCKSDB_LIB_DIR") else {
         oxetcd_testkit::skip("ROCKSDB_LIB_DIR is not set: see docs/engines.md");

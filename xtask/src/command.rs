@@ -10,7 +10,8 @@ use std::{
 pub(crate) fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(arguments).current_dir(crate::paths::root());
-    // `cargo run` describes xtask in these. ring's build script watches them, and would be rebuilt with all its dependents.
+    // `cargo run` describes xtask in these. ring's build script watches them, and would be rebuilt with all
+    // its dependents.
     for (name, _) in env::vars_os() {
         if name
             .to_str()
@@ -22,8 +23,8 @@ pub(crate) fn cargo(arguments: &[&str]) -> Command {
     command
 }
 
-/// Wraps `command` so that it and its children get only CPU time that nothing else wants. Keeps its arguments,
-/// environment variables and directory.
+/// Wraps `command` so that it and its children get only CPU time that nothing else wants. Keeps its
+/// arguments, environment variables and directory.
 pub(crate) fn at_idle_priority(command: Command) -> Command {
     // With `nice` alone, a thread may finish its time slice while a server waits.
     let has_chrt = output_of(Command::new("chrt").args(["--idle", "0", "true"])).is_ok();

@@ -1,4 +1,5 @@
-//! The load generators' connections. Like etcd's Go client and ours, they send concurrent requests in one system call.
+//! The load generators' connections. Like etcd's Go client and ours, they send concurrent requests in one
+//! system call.
 
 use anyhow::{Context, Result};
 use futures::future::BoxFuture;

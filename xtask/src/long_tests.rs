@@ -1,7 +1,8 @@
-//! The tasks that only run tests of other crates: for longer than `cargo test` does, or with a tool that it lacks.
+//! The tasks that only run tests of other crates: for longer than `cargo test` does, or with a tool that it
+//! lacks.
 //!
-//! Options reach the tests as environment variables. Cargo always gets `--workspace`, which reuses the build of
-//! the tests; selecting one crate would change features, and compile dependencies again.
+//! Options reach the tests as environment variables. Cargo always gets `--workspace`, which reuses the build
+//! of the tests; selecting one crate would change features, and compile dependencies again.
 
 use crate::{build, command, official, paths, selected_tests::Tests};
 use anyhow::{Context, Result, ensure};
@@ -52,7 +53,8 @@ pub(crate) struct Cuts {
 }
 
 impl Cuts {
-    /// Runs `server/tests/power`. Fails if strace is missing; with `--cuts`, the test reports missing loop devices.
+    /// Runs `server/tests/power`. Fails if strace is missing; with `--cuts`, the test reports missing loop
+    /// devices.
     pub(crate) fn run(&self) -> Result<()> {
         let engine = self.engine.as_deref().unwrap_or_default();
         let mut test = command::cargo(&["test", "--workspace", "--test", "server"]);
@@ -102,7 +104,8 @@ impl Life {
         )
     }
 
-    /// Runs that test once beside the current release, and the tests of mixed clusters that need that release.
+    /// Runs that test once beside the current release, and the tests of mixed clusters that need that
+    /// release.
     pub(crate) fn run_briefly() -> Result<()> {
         let official = official::current()?;
         let mut test = build::test("server")?;

@@ -51,7 +51,8 @@ enum Task {
     Verify,
     /// Apply clippy's suggestions, and format.
     Fix,
-    /// Check the rules of the architecture: dependencies, cores, import cycles, deprecations and safety rules.
+    /// Check the rules of the architecture: dependencies, cores, import cycles, deprecations and safety
+    /// rules.
     Tidy,
     /// Generate the committed code of the `.proto` files.
     Protos,
@@ -103,7 +104,8 @@ enum Task {
 
     /// Benchmark servers with the same load, and print the results side by side.
     Bench(bench::Options),
-    /// Compare the storage engines and etcd on Kubernetes objects, and write the figures into docs/engines.md.
+    /// Compare the storage engines and etcd on Kubernetes objects, and write the figures into
+    /// docs/engines.md.
     BenchEngines(bench::engines::Options),
     /// Time restarts, a compaction and a new member on a large store, beside the official etcd.
     BenchLarge(bench::large::Options),

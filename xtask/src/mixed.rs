@@ -1,9 +1,9 @@
 //! `cargo xtask mixed`: members of the official etcd and ours in one cluster.
 //!
-//! The tests are `server/tests/cluster/mixed.rs`, and `server/tests/data_dir/mixed.rs`, in which the two alternate on
-//! one data directory. This task supplies the official program, which `cargo test --workspace` lacks. [`snapshots`] is
-//! a separate test that needs all three binaries of both; so is [`v2_keys`], which needs a server with the v2 API, and
-//! [`past`], which needs several releases.
+//! The tests are `server/tests/cluster/mixed.rs`, and `server/tests/data_dir/mixed.rs`, in which the two
+//! alternate on one data directory. This task supplies the official program, which `cargo test --workspace`
+//! lacks. [`snapshots`] is a separate test that needs all three binaries of both; so is [`v2_keys`], which
+//! needs a server with the v2 API, and [`past`], which needs several releases.
 
 mod past;
 mod snapshots;
@@ -25,8 +25,9 @@ pub(crate) struct Options {
     /// The server that replaces the official members; ours by default.
     #[arg(long)]
     server: Option<PathBuf>,
-    /// Run only the tests whose name contains this (`snapshots` and `v2-keys` are quick; `migrations` is the part of `past` that
-    /// migrates old clusters and rolls them back, and `dry-runs` stops each after `etcd check-move` and its first member).
+    /// Run only the tests whose name contains this (`snapshots` and `v2-keys` are quick; `migrations` is the
+    /// part of `past` that migrates old clusters and rolls them back, and `dry-runs` stops each after
+    /// `etcd check-move` and its first member).
     #[arg(long, default_value = "mixed")]
     only: String,
     /// Number of kills while the official server and ours alternate on one data directory.
@@ -41,10 +42,12 @@ pub(crate) struct Options {
     /// Clusters with a history that run at the same time.
     #[arg(long, default_value_t = 3)]
     jobs: usize,
-    /// Directory of `etcd` and `etcdctl` 3.4, such as those of Debian 12's packages, for histories that begin with that release.
+    /// Directory of `etcd` and `etcdctl` 3.4, such as those of Debian 12's packages, for histories that begin
+    /// with that release.
     #[arg(long)]
     oldest: Option<PathBuf>,
-    /// A late release of 3.5 for those clusters to be upgraded or downgraded to; built with Go. Empty for none.
+    /// A late release of 3.5 for those clusters to be upgraded or downgraded to; built with Go. Empty for
+    /// none.
     #[arg(long, default_value = "3.5.33")]
     late_3_5: Option<String>,
     /// Start new clusters (`--only founding`) in two orders instead of twelve.

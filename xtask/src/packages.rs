@@ -1,8 +1,9 @@
 //! `cargo xtask packages`: tests the crates as they would be published.
 //!
-//! All crates are packaged and unpacked into a workspace outside the checkout, where `examples/` and the code of every
-//! README run against them. That workspace shares target directory, lock file, profiles and third-party features with the
-//! tests, so only our crates compile. The price: a feature that one crate forgets and another asks for is not noticed.
+//! All crates are packaged and unpacked into a workspace outside the checkout, where `examples/` and the code
+//! of every README run against them. That workspace shares target directory, lock file, profiles and
+//! third-party features with the tests, so only our crates compile. The price: a feature that one crate
+//! forgets and another asks for is not noticed.
 
 use crate::{command, paths};
 use anyhow::{Result, ensure};
@@ -69,7 +70,8 @@ fn write_workspace(metadata: &Metadata, dir: &Path) -> Result<()> {
         let archive = metadata.target_directory.join(format!("package/{name}-{version}.crate"));
         let directory = dir.join(name);
         fs::create_dir(&directory)?;
-        // `-m`: the archives have a fixed modification time, with which cargo would consider an earlier build fresh.
+        // `-m`: the archives have a fixed modification time, with which cargo would consider an earlier build
+        // fresh.
         command::output_of(
             Command::new("tar").args(["--strip-components=1", "-xzmf"]).arg(archive).current_dir(&directory),
         )?;

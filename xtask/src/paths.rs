@@ -8,8 +8,8 @@ pub(crate) fn root() -> PathBuf {
     here.parent().map_or(here.clone(), PathBuf::from)
 }
 
-/// The cache directory, outside the checkout, for the official binaries and heavy engines' builds: `OXETCD_CACHE`, or
-/// `oxetcd` in the user's cache directory.
+/// The cache directory, outside the checkout, for the official binaries and heavy engines' builds:
+/// `OXETCD_CACHE`, or `oxetcd` in the user's cache directory.
 pub(crate) fn cache() -> PathBuf {
     if let Some(dir) = env::var_os("OXETCD_CACHE") {
         return PathBuf::from(dir);

@@ -1,4 +1,5 @@
-//! `cargo xtask rig`: follows the manual on nodes with real systemd, Docker and kubeadm. The scripts in `xtask/rig` do the work.
+//! `cargo xtask rig`: follows the manual on nodes with real systemd, Docker and kubeadm. The scripts in
+//! `xtask/rig` do the work.
 
 use crate::{command, official, paths};
 use anyhow::{Context, Result};

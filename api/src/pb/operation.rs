@@ -1,8 +1,8 @@
 //! Transaction operations, which may contain nested transactions.
 //!
-//! The generated decoder recurses for each nested message and fails at a depth of 100, but etcd accepts deeper
-//! transactions and writes them to the shared log. So these two messages are implemented by hand, and decode nested
-//! transactions iteratively, up to [`limits::TXN_LEVELS`].
+//! The generated decoder recurses for each nested message and fails at a depth of 100, but etcd accepts
+//! deeper transactions and writes them to the shared log. So these two messages are implemented by hand, and
+//! decode nested transactions iteratively, up to [`limits::TXN_LEVELS`].
 
 use crate::{
     etcdserverpb::{
@@ -218,7 +218,8 @@ fn decode<T: Txn>(txn: T, encoded: Bytes) -> Result<T, DecodeError> {
                 level.open = Some((tag, operation, rest));
                 continue;
             }
-            // `outer` lacks three levels: the outermost transaction, the current one, and the one about to be decoded.
+            // `outer` lacks three levels: the outermost transaction, the current one, and the one about to be
+            // decoded.
             if outer.len() + 3 > limits::TXN_LEVELS {
                 return Err(error("transactions are nested too deeply"));
             }

@@ -1,8 +1,8 @@
 //! Property-based testing with [proptest] (feature `proptest`).
 //!
 //! [`strategy`] generates keys, ranges and transactions, and [`wide`] mixes unusual ones in.
-//! [`check_steps`] runs random sequences of steps, and shrinks a sequence that fails. All exported test suites
-//! and `oxetcd-sim` run on it, so they report a [`Failure`] in the same way.
+//! [`check_steps`] runs random sequences of steps, and shrinks a sequence that fails. All exported test
+//! suites and `oxetcd-sim` run on it, so they report a [`Failure`] in the same way.
 //!
 //! ```
 //! use oxetcd_api::testing::{check_steps, proptest::collection::vec, same, strategy};

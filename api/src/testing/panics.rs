@@ -25,7 +25,8 @@ pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     })
 }
 
-/// As [`catch`], but does not print the panic. Shrinking would otherwise bury its report under thousands of them.
+/// As [`catch`], but does not print the panic. Shrinking would otherwise bury its report under thousands of
+/// them.
 ///
 /// The first call wraps the process's panic hook. Panics of other threads still reach the previous hook.
 pub(super) fn catch_silently<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
@@ -44,8 +45,8 @@ pub(super) fn catch_silently<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     outcome
 }
 
-/// Runs a `check` that fails by panicking. If it does, prints the `rule` that it checks, and `advice` on what to do
-/// next, below the panic's own message.
+/// Runs a `check` that fails by panicking. If it does, prints the `rule` that it checks, and `advice` on what
+/// to do next, below the panic's own message.
 ///
 /// # Panics
 /// If `check` does. The payload is a `String` with the whole report.

@@ -92,12 +92,12 @@ impl Debug for Failure {
 
 impl std::error::Error for Failure {}
 
-/// Calls `run` with random sequences of steps, and shrinks the first sequence that fails. `run` must begin from a
-/// fresh state each time.
+/// Calls `run` with random sequences of steps, and shrinks the first sequence that fails. `run` must begin
+/// from a fresh state each time.
 ///
-/// The default `config` has 256 sequences and a random seed; `PROPTEST_CASES` and `PROPTEST_RNG_SEED` change that.
-/// With `Config::with_source_file(file!())`, or a `failure_persistence` of your own, a failure is saved in a
-/// regression file, and later runs try the saved sequences first.
+/// The default `config` has 256 sequences and a random seed; `PROPTEST_CASES` and `PROPTEST_RNG_SEED` change
+/// that. With `Config::with_source_file(file!())`, or a `failure_persistence` of your own, a failure is saved
+/// in a regression file, and later runs try the saved sequences first.
 ///
 /// Only the first panic of `run` is printed, not those during shrinking.
 ///
@@ -143,8 +143,9 @@ pub fn check_steps<S: Clone + Debug>(
         Err(TestError::Abort(reason)) => (reason.to_string(), Vec::new()),
     };
 
-    // proptest removes steps only before it simplifies them, which often makes more of them needless. This loop
-    // goes round the sequence until no step can be removed, within the same limits as proptest's shrinking.
+    // proptest removes steps only before it simplifies them, which often makes more of them needless. This
+    // loop goes round the sequence until no step can be removed, within the same limits as proptest's
+    // shrinking.
     let time_limit = Duration::from_millis(config.max_shrink_time.into());
     let is_late =
         || !time_limit.is_zero() && first_failure_at.get().is_some_and(|at| at.elapsed() > time_limit);
@@ -176,12 +177,14 @@ pub fn check_steps<S: Clone + Debug>(
     Err(Failure { steps: steps.iter().map(|step| format!("{step:?}")).collect(), reason, replay })
 }
 
-/// Replaces those of proptest's defaults that do not suit [`check_steps`], and keeps all that the user has chosen.
+/// Replaces those of proptest's defaults that do not suit [`check_steps`], and keeps all that the user has
+/// chosen.
 fn with_defaults(mut config: Config) -> Config {
     if config.max_shrink_iters == u32::MAX {
         config.max_shrink_iters = SHRINK_RUNS;
     }
-    // The default regression file is named after the source file. Without that name, proptest only prints a warning.
+    // The default regression file is named after the source file. Without that name, proptest only prints a
+    // warning.
     if config.source_file.is_none() {
         let default = FileFailurePersistence::default();
         config.failure_persistence.take_if(|persistence| FailurePersistence::eq(&default, &**persistence));

@@ -95,7 +95,8 @@ pub fn compare() -> impl Strategy<Value = pb::Compare> {
     })
 }
 
-/// A transaction of up to three levels, whose reads are at `revisions`. It may write a key twice, which etcd refuses.
+/// A transaction of up to three levels, whose reads are at `revisions`. It may write a key twice, which etcd
+/// refuses.
 pub fn txn(revisions: impl Strategy<Value = i64> + 'static) -> impl Strategy<Value = pb::TxnRequest> {
     let leaf = prop_oneof![
         put().prop_map(Request::RequestPut),

@@ -1,7 +1,8 @@
-//! The strategies of [`strategy`], with unusual inputs mixed in: binary keys, keys that are prefixes of each other, empty and
-//! large values, and extreme numbers. Later releases may add more.
+//! The strategies of [`strategy`], with unusual inputs mixed in: binary keys, keys that are prefixes of each
+//! other, empty and large values, and extreme numbers. Later releases may add more.
 //!
-//! Unusual inputs come from short lists, so that requests still meet. Each shrinks to a usual one unless the failure needs it.
+//! Unusual inputs come from short lists, so that requests still meet. Each shrinks to a usual one unless the
+//! failure needs it.
 
 use super::strategy;
 use crate::{KeyRange, etcdserverpb as pb};
@@ -13,7 +14,8 @@ use std::sync::LazyLock;
 /// Longer than 64 KiB. Its period is a prime, so that pages or chunks of it differ.
 static LONG: LazyLock<Bytes> = LazyLock::new(|| (b'#'..).take(89).cycle().take(70_000).collect());
 
-/// A key that breaks code which takes keys for text, for C strings or for patterns, or their length for a byte.
+/// A key that breaks code which takes keys for text, for C strings or for patterns, or their length for a
+/// byte.
 pub fn unusual_key() -> impl Strategy<Value = Bytes> {
     let short: [&[u8]; 10] =
         [b"a/", b"a/b", b"A", b"a%", b"a\0", b"a\xff", b"\0", b"\x80", b"\xff", b"\xff\xff"];

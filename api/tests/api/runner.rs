@@ -9,7 +9,8 @@ use oxetcd_api::testing::{
 };
 use std::{fs, path::Path};
 
-/// Fails for any sequence with a large step. The reason names that step, so different seeds give different reports.
+/// Fails for any sequence with a large step. The reason names that step, so different seeds give different
+/// reports.
 fn check(config: Config) -> Result<(), Failure> {
     check_steps(config, vec(0..1_000_000_u32, 10..20), |steps| {
         steps.iter().try_for_each(|step| holds(&format!("{step} is small"), *step < 990_000))

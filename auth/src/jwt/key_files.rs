@@ -1,5 +1,5 @@
-//! Decodes PEM key files. As in etcd, the first block is used, and its type is detected from its content, not its
-//! label.
+//! Decodes PEM key files. As in etcd, the first block is used, and its type is detected from its content, not
+//! its label.
 
 use super::JwtError;
 use p521::pkcs8::{
@@ -26,7 +26,8 @@ pub(super) fn der(file: &[u8]) -> Result<Vec<u8>, JwtError> {
     Ok(block.into_contents())
 }
 
-/// Removes blank lines, except directly after a header. The PEM parser treats all text before a blank line as headers.
+/// Removes blank lines, except directly after a header. The PEM parser treats all text before a blank line as
+/// headers.
 fn without_blank_lines(file: &[u8]) -> Vec<u8> {
     let mut kept = Vec::with_capacity(file.len());
     let mut follows_header = false;

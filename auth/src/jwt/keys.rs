@@ -113,8 +113,8 @@ fn needs(scheme: Scheme) -> &'static str {
     }
 }
 
-/// Derives the key pair from a private key. RustCrypto parses the EC keys, because ring refuses those that omit the
-/// public half.
+/// Derives the key pair from a private key. RustCrypto parses the EC keys, because ring refuses those that
+/// omit the public half.
 fn pair(scheme: Scheme, der: &[u8]) -> Option<(Signer, Verifier)> {
     let ecdsa = |signing, verifying, secret: &[u8], point: &[u8]| {
         let pair =

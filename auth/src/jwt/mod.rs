@@ -1,11 +1,11 @@
-//! JSON web tokens: the member that handles a login signs the user name and the auth revision, and any member with the
-//! key can verify them.
+//! JSON web tokens: the member that handles a login signs the user name and the auth revision, and any member
+//! with the key can verify them.
 //!
-//! Tokens are stateless and cannot be revoked. Instead, their revision makes them invalid for key access as soon as
-//! users or roles change.
+//! Tokens are stateless and cannot be revoked. Instead, their revision makes them invalid for key access as
+//! soon as users or roles change.
 //!
-//! JWT libraries for Rust accept fewer keys than etcd's (no P-521, few RSA sizes), so the three parts of a token are put
-//! together here. ring signs and verifies where it can, RustCrypto elsewhere.
+//! JWT libraries for Rust accept fewer keys than etcd's (no P-521, few RSA sizes), so the three parts of a
+//! token are put together here. ring signs and verifies where it can, RustCrypto elsewhere.
 
 mod key_files;
 mod keys;
@@ -60,7 +60,8 @@ impl Jwt {
         Ok(format!("{signed}.{}", BASE64.encode(signature)))
     }
 
-    /// The caller that `token` identifies at `now_s`; `None` if it is forged, expired or uses another algorithm.
+    /// The caller that `token` identifies at `now_s`; `None` if it is forged, expired or uses another
+    /// algorithm.
     pub fn verify(&self, token: &str, now_s: u64) -> Option<Caller> {
         let Claims { caller, begins_s, expires_s } = self.verified.get_or(token, || self.claims(token))?;
         let now_s = now_s as f64;

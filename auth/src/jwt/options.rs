@@ -65,7 +65,8 @@ impl FromStr for JwtMethod {
 pub struct JwtOptions {
     /// How they are signed.
     pub method: JwtMethod,
-    /// Public key as PEM: PKIX, PKCS#1 or a certificate. Optional beside a private key, which it must then match.
+    /// Public key as PEM: PKIX, PKCS#1 or a certificate. Optional beside a private key, which it must then
+    /// match.
     pub public_key: Option<Vec<u8>>,
     /// Private key as PEM: PKCS#8, PKCS#1 or SEC 1. The secret itself for the HS methods.
     pub private_key: Option<Vec<u8>>,

@@ -1,4 +1,5 @@
-//! RSA signatures of tokens. ring is faster, but takes few key sizes and one length of PSS salt; RustCrypto does the rest.
+//! RSA signatures of tokens. ring is faster, but takes few key sizes and one length of PSS salt; RustCrypto
+//! does the rest.
 
 use super::options::{Digest, Padding};
 use ring::{rand::SystemRandom, signature};

@@ -1,7 +1,7 @@
 //! Remembers the claims of tokens whose signatures were verified, which costs more than most requests.
 //!
-//! Only what follows from a token and the keys is remembered. Times and permissions are checked at every use, and new keys
-//! begin with an empty cache. Forged tokens are never stored, so they cannot evict any.
+//! Only what follows from a token and the keys is remembered. Times and permissions are checked at every use,
+//! and new keys begin with an empty cache. Forged tokens are never stored, so they cannot evict any.
 
 use crate::Caller;
 use parking_lot::Mutex;

@@ -5,8 +5,8 @@ use super::{
     find::{find_command, flags_of},
 };
 
-/// Completions for the last of `words`, each with its description. If there are none, the shell may complete file
-/// names.
+/// Completions for the last of `words`, each with its description. If there are none, the shell may complete
+/// file names.
 pub fn complete(root: &'static Command, words: &[Vec<u8>]) -> Vec<(String, &'static str)> {
     let Some((typed, before)) = words.split_last() else { return Vec::new() };
     let Ok(found) = find_command(root, before) else { return Vec::new() };

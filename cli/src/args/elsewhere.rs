@@ -12,7 +12,8 @@ const EQUIVALENTS: [(&[&str], &str); 6] = [
     (&["etcdctl restore", "etcdutl restore"], "etcdutl snapshot restore"),
 ];
 
-/// The commands that only one program has. Reading the command trees instead would link each program into the other.
+/// The commands that only one program has. Reading the command trees instead would link each program into the
+/// other.
 const OWNERS: [(&str, &str); 3] = [
     ("etcd", "check-config check-move gateway grpc-proxy"),
     ("etcdutl", "archive convert hashkv migrate migrate-v2 recover"),

@@ -1,4 +1,5 @@
-//! Prints errors: for scripts as etcd's tools do, and for a person with a hint instead of log lines and the list of flags.
+//! Prints errors: for scripts as etcd's tools do, and for a person with a hint instead of log lines and the
+//! list of flags.
 
 use super::{
     Command, Kind, UsageError, elsewhere,
@@ -30,7 +31,8 @@ pub(crate) fn with_usage(path: &[&'static Command], message: &str, advice: Optio
     }
 }
 
-/// Tells a person why a group of commands has only printed its help, which cobra does for an unknown subcommand.
+/// Tells a person why a group of commands has only printed its help, which cobra does for an unknown
+/// subcommand.
 pub(super) fn unknown_subcommand(path: &[&'static Command], word: &str) {
     let group = full_name(path);
     let names = path[path.len() - 1].commands.iter().map(|command| command.name);
@@ -52,7 +54,8 @@ pub(super) fn failure(path: &[&'static Command], failure: Failure) {
     if !hint::is_enabled() || message.contains("\nHint: ") {
         return;
     }
-    // Commands that ask each member report only a timeout, whose cause was in the log lines that a person does not get.
+    // Commands that ask each member report only a timeout, whose cause was in the log lines that a person
+    // does not get.
     let unreachable =
         connectivity::failures().filter(|causes| !last_call.is_empty() && !message.contains(causes));
     if let Some(causes) = unreachable {

@@ -38,7 +38,8 @@ fn completion_request(first: &[u8]) -> Option<bool> {
     }
 }
 
-/// Prints completions in cobra's format, which etcd's completion scripts read. The last line is cobra's directive.
+/// Prints completions in cobra's format, which etcd's completion scripts read. The last line is cobra's
+/// directive.
 fn offer(words: &[(String, &str)], about: bool, out: &Output) {
     for (word, help) in words {
         if about {

@@ -9,7 +9,8 @@ fn main() -> ExitCode {
     log::to_stderr();
     let args = std::env::args_os().skip(1).map(OsStringExt::into_vec).collect();
     hide::passwords();
-    // The command runs on this thread, and blocks it on its output. The worker meanwhile serves connections and signals.
+    // The command runs on this thread, and blocks it on its output. The worker meanwhile serves connections
+    // and signals.
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {

@@ -21,12 +21,13 @@ pub(crate) enum Targets<'a> {
     /// The command addresses particular members, so `--endpoints` overrides the SRV records, and TLS flags do
     /// not hide the `http` records.
     Each,
-    /// As `Each`, but if this flag is set the command lists the members, and the records override `--endpoints`.
+    /// As `Each`, but if this flag is set the command lists the members, and the records override
+    /// `--endpoints`.
     EachOrCluster(&'a Flag),
 }
 
-/// The discovered endpoints if a domain is given and has any, else `--endpoints`. With TLS flags, `https` records
-/// hide the `http` ones. [`Targets`] has the exceptions.
+/// The discovered endpoints if a domain is given and has any, else `--endpoints`. With TLS flags, `https`
+/// records hide the `http` ones. [`Targets`] has the exceptions.
 ///
 /// # Errors
 /// When the domain cannot be looked up.
@@ -68,7 +69,8 @@ pub(crate) fn discover(
     Ok(without_insecure(found, allow_insecure))
 }
 
-/// The TLS server name to verify: the domain with `--insecure-discovery=false`, as hosts from DNS are not trusted.
+/// The TLS server name to verify: the domain with `--insecure-discovery=false`, as hosts from DNS are not
+/// trusted.
 pub(super) fn server_name(matches: &Matches) -> Option<String> {
     let domain = matches.text(&global::DISCOVERY_SRV);
     (!domain.is_empty() && !matches.bool(&global::INSECURE_DISCOVERY)).then_some(domain)

@@ -1,7 +1,7 @@
 //! Flags given in the environment.
 //!
-//! `ETCDCTL_SOME_FLAG` is read for every flag that a command inherits. Setting both the variable and the flag is an
-//! error, because it is ambiguous. Unknown variables cause a warning; invalid values are ignored.
+//! `ETCDCTL_SOME_FLAG` is read for every flag that a command inherits. Setting both the variable and the flag
+//! is an error, because it is ambiguous. Unknown variables cause a warning; invalid values are ignored.
 
 use crate::args::{Command, Failure, Flag, Matches};
 use crate::{exit, hide::HIDDEN};
@@ -50,8 +50,8 @@ pub(super) fn apply(
             // Already used to select the API version.
             None if name == "ETCDCTL_API" => {}
             _ => {
-                // Any value may be a password, so it is hidden. An empty value is shown, because it explains why
-                // the variable of a known flag is ignored.
+                // Any value may be a password, so it is hidden. An empty value is shown, because it explains
+                // why the variable of a known flag is ignored.
                 let variable = format!("{name}={}", if value.is_empty() { "" } else { HIDDEN });
                 tracing::warn!(environment_variable = variable, "unrecognized environment variable");
             }

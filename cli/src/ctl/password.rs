@@ -19,8 +19,8 @@ pub(crate) enum Prompt<'a> {
     BesideInput,
 }
 
-/// Returns a user and a password: `password` unless it is empty, else the two parts of `user:password`, else `user` and
-/// a password that is prompted for.
+/// Returns a user and a password: `password` unless it is empty, else the two parts of `user:password`, else
+/// `user` and a password that is prompted for.
 pub(crate) fn resolve(
     user: String,
     password: String,

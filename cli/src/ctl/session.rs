@@ -59,8 +59,8 @@ impl Session {
         Session::read(invocation, Some(Prompt::Stdio(&out)), targets)
     }
 
-    /// [`Session::begin`] for commands that etcd lacks: no prompt goes to standard output, and no log line precedes an
-    /// error.
+    /// [`Session::begin`] for commands that etcd lacks: no prompt goes to standard output, and no log line
+    /// precedes an error.
     pub(crate) fn begin_extension(invocation: &mut Invocation) -> Result<Self, Failure> {
         log::hide_failed_calls();
         Session::read(invocation, Some(Prompt::BesideOutput), Targets::Any)
@@ -192,8 +192,9 @@ impl Session {
         Ok(self.connect().await?.with_connect_timeout(self.command_timeout))
     }
 
-    /// A client for a command that makes many calls, each with the command timeout. Unless flags set limits, only the server
-    /// limits requests, and responses that would take much memory fail, so that the caller asks for less.
+    /// A client for a command that makes many calls, each with the command timeout. Unless flags set limits,
+    /// only the server limits requests, and responses that would take much memory fail, so that the caller
+    /// asks for less.
     pub(crate) async fn connect_for_batches(&self) -> Result<Client, Failure> {
         let mut config = self.config.clone();
         let default = Config::new(self.endpoints.clone());
@@ -213,8 +214,8 @@ impl Session {
         if is_default { BATCH_RESPONSE_BYTES } else { self.config.max_receive_bytes }
     }
 
-    /// Keeps only the endpoint that answers first, if any does. Serializable reads of one revision need that, because
-    /// another member may not have it.
+    /// Keeps only the endpoint that answers first, if any does. Serializable reads of one revision need that,
+    /// because another member may not have it.
     pub(crate) async fn pin_to_one_member(&mut self) {
         if self.config.endpoints.len() < 2 {
             return;

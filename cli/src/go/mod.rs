@@ -1,7 +1,7 @@
 //! The text formats of Go's standard library that etcd's tools print and accept.
 //!
-//! Scripts depend on them: durations such as `1m30s`, quoted strings, numbers with a base prefix, and their exact error
-//! messages.
+//! Scripts depend on them: durations such as `1m30s`, quoted strings, numbers with a base prefix, and their
+//! exact error messages.
 
 pub mod scan;
 pub mod size;

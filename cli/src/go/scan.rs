@@ -13,7 +13,8 @@ pub enum SplitError {
     InvalidQuoted(Vec<u8>),
 }
 
-/// Parses `"key") op "value"`. Returns what was read before the first mismatch, and whether the whole pattern matched.
+/// Parses `"key") op "value"`. Returns what was read before the first mismatch, and whether the whole pattern
+/// matched.
 pub fn scan_comparison(text: &[u8]) -> (Scanned, bool) {
     let (scanned, rest) = scan_comparison_prefix(text);
     (scanned, rest.is_some())

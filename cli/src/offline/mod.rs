@@ -58,8 +58,8 @@ pub(crate) enum ReadError {
     Diverged { finding: PathBuf },
 }
 
-/// Refuses data that their member has found corrupt. They must not seed a new cluster, and a rewritten database could no longer be
-/// checked against its index cache.
+/// Refuses data that their member has found corrupt. They must not seed a new cluster, and a rewritten
+/// database could no longer be checked against its index cache.
 pub(crate) fn refuse_corrupt(snap_dir: &Path) -> Result<(), ReadError> {
     refuse_cache_mismatch(snap_dir)?;
     let finding = Finding::Outvoted.path(snap_dir);

@@ -144,8 +144,8 @@ fn warn_if_cluster_shrinks(snapshot: &Path) {
     }
 }
 
-/// If `snapshot` is a member's `db`, refuses corrupt data, and warns if the data are in an engine's directory. After a crash that
-/// file is missing, or outdated if an earlier release left it.
+/// If `snapshot` is a member's `db`, refuses corrupt data, and warns if the data are in an engine's
+/// directory. After a crash that file is missing, or outdated if an earlier release left it.
 fn check_member_database(snapshot: &Path) -> Result<(), Failure> {
     let database = path::absolute(snapshot).ok().filter(|path| path.ends_with("db"));
     let Some(snap_dir) = database.as_deref().and_then(Path::parent) else { return Ok(()) };

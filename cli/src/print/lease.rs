@@ -1,7 +1,7 @@
 //! Leases.
 //!
-//! etcd's tools show these responses through structs of their own with the header's fields inside, so the JSON is flat,
-//! and the protobuf form is the header alone.
+//! etcd's tools show these responses through structs of their own with the header's fields inside, so the
+//! JSON is flat, and the protobuf form is the header alone.
 
 use super::{Answer, Json, Page, ToJson, Unsupported, json_and_protobuf, kv::padded_hex, line};
 use crate::go::quote::quote;

@@ -1,7 +1,7 @@
 //! Printing of every kind of response, in every output format.
 //!
-//! Each response implements [`Answer`] in the file of its API; an unsupported format fails with etcd's message. This
-//! module has what they share: the formats and the [`Page`] that they write to.
+//! Each response implements [`Answer`] in the file of its API; an unsupported format fails with etcd's
+//! message. This module has what they share: the formats and the [`Page`] that they write to.
 
 mod alarm;
 mod auth;
@@ -157,8 +157,8 @@ macro_rules! line {
 }
 pub(crate) use line;
 
-/// Defines [`Answer::json`] and [`Answer::protobuf`] for a response that these formats show as the server sent it.
-/// The response is `self`, or the field of `self` that is given.
+/// Defines [`Answer::json`] and [`Answer::protobuf`] for a response that these formats show as the server
+/// sent it. The response is `self`, or the field of `self` that is given.
 macro_rules! json_and_protobuf {
     ($($field:ident)?) => {
         fn json(&self, json: &mut Json<'_, '_>) -> Result<(), Unsupported> {

@@ -23,7 +23,8 @@ pub struct Output(Rc<RefCell<Sink>>);
 #[derive(Debug)]
 enum Sink {
     Stdout(BufWriter<Blocking<Stdout>>),
-    /// Standard output of a lease's holder. What is written between two flushes is kept or dropped as a whole.
+    /// Standard output of a lease's holder. What is written between two flushes is kept or dropped as a
+    /// whole.
     Lossy {
         message: Vec<u8>,
         writer: LossyWriter,
@@ -96,8 +97,8 @@ impl Output {
         }
     }
 
-    /// From now on, drops what standard output and standard error do not take, instead of waiting or exiting. For
-    /// holders of leases, which must end by themselves when the pipe is [closed](Output::closed).
+    /// From now on, drops what standard output and standard error do not take, instead of waiting or exiting.
+    /// For holders of leases, which must end by themselves when the pipe is [closed](Output::closed).
     pub(crate) fn make_lossy(&self) -> Result<(), Failure> {
         self.flush();
         let mut sink = self.0.borrow_mut();

@@ -40,8 +40,8 @@ impl Table {
         }
     }
 
-    /// Draws the table: titles in capitals and centred, cells right-aligned. If it is wider than the terminal, each row
-    /// becomes a list.
+    /// Draws the table: titles in capitals and centred, cells right-aligned. If it is wider than the
+    /// terminal, each row becomes a list.
     pub fn draw(&self, page: &mut Page<'_>) {
         self.draw_in(&UNICODE, page);
     }

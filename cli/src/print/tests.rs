@@ -1,5 +1,6 @@
-//! Golden test: every kind of response in every format, against `golden.txt`. The file was compared with the output of
-//! etcd's own etcdctl for the same responses; `OXETCD_BLESS=1 cargo test -p oxetcd-cli` writes it anew.
+//! Golden test: every kind of response in every format, against `golden.txt`. The file was compared with the
+//! output of etcd's own etcdctl for the same responses; `OXETCD_BLESS=1 cargo test -p oxetcd-cli` writes it
+//! anew.
 
 use super::*;
 use oxetcd_api::{

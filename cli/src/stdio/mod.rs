@@ -1,8 +1,8 @@
 //! Writes to the standard streams, whose readers may be slow, gone or out of space.
 //!
-//! Standard output waits for its reader, and a failed write ends the command. Standard error waits too, but its failures
-//! are ignored, where `eprintln!` would panic. A command that holds a lease must not wait for either, so it puts both
-//! behind a [`LossyWriter`].
+//! Standard output waits for its reader, and a failed write ends the command. Standard error waits too, but
+//! its failures are ignored, where `eprintln!` would panic. A command that holds a lease must not wait for
+//! either, so it puts both behind a [`LossyWriter`].
 
 mod lossy;
 

@@ -2,7 +2,8 @@
 
 use super::{InputError, Problem, SETTLE, encoding::Decoder, rounding::Rounding};
 
-/// Advice for a file of mixed encodings. `--base64` applies to a whole file, so it would also decode the plain lines.
+/// Advice for a file of mixed encodings. `--base64` applies to a whole file, so it would also decode the
+/// plain lines.
 const APART: &str = "import those lines on their own, and";
 
 #[derive(Debug, Default)]
@@ -13,7 +14,8 @@ pub(crate) struct Contents {
     /// The total number of keys that the exports' closing lines declare.
     pub(super) announced: Option<i64>,
     pub(super) flagged_keys: u64,
-    /// Whether a key of `get -w json` in the open list, or else outside all lists, has a value. `None` before the first key.
+    /// Whether a key of `get -w json` in the open list, or else outside all lists, has a value. `None` before
+    /// the first key.
     pub(super) has_value: Option<bool>,
     pub(super) has_list_without_values: bool,
     pub(super) is_from_windows: bool,
@@ -30,8 +32,8 @@ impl Contents {
         self.has_list_without_values || self.has_value == Some(false)
     }
 
-    /// Ends a list, such as the `kvs` of one response: records whether it lacked values, and resets `has_value` to
-    /// `outer`.
+    /// Ends a list, such as the `kvs` of one response: records whether it lacked values, and resets
+    /// `has_value` to `outer`.
     pub(super) fn end_list(&mut self, outer: Option<bool>) {
         self.has_list_without_values = self.lacks_values();
         self.has_value = outer;
@@ -58,7 +60,8 @@ impl Contents {
         let keys = self.keys;
         let flagged = self.flagged_keys;
         let edited = self.announced.filter(|announced| u64::try_from(*announced) != Ok(keys));
-        // An export with the right count vouches for its text, which may well be base64, in any order of its lines.
+        // An export with the right count vouches for its text, which may well be base64, in any order of its
+        // lines.
         let is_vouched = self.headers > 0 && self.announced.is_some() && edited.is_none();
         let left_encoded = match (self.decoder.left_encoded(), &self.decoder.encoded_key) {
             _ if is_vouched => None,

@@ -1,7 +1,7 @@
 //! Whether the fields `key` and `value` are text or base64.
 //!
-//! A file's format decides that, or else `--base64`; the content never does. But jq can change either without the other, so the
-//! content is tallied, to tell the user when a file contradicts its format.
+//! A file's format decides that, or else `--base64`; the content never does. But jq can change either without
+//! the other, so the content is tallied, to tell the user when a file contradicts its format.
 
 use super::{Problem, as_text, garbling::Garbling};
 use base64::{
@@ -97,7 +97,8 @@ impl Decoder {
         })
     }
 
-    /// A string that was read as base64 like the rest of its field, but that someone has probably typed in as text.
+    /// A string that was read as base64 like the rest of its field, but that someone has probably typed in as
+    /// text.
     pub(super) fn typed_in(&self) -> Option<&str> {
         // Among many binary values, a few are plain by chance.
         let tallies = [&self.keys.base64, &self.values.base64].into_iter();
@@ -201,8 +202,8 @@ fn is_plain(text: &str) -> bool {
     !text.contains("//") && text.bytes().skip(1).all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'/'))
 }
 
-/// Whether `text` is cased like words: no lower case at all, or at most a quarter capitals. In base64, about two in
-/// five characters are capitals, and as many are lower case.
+/// Whether `text` is cased like words: no lower case at all, or at most a quarter capitals. In base64, about
+/// two in five characters are capitals, and as many are lower case.
 fn has_case_of_words(text: &str) -> bool {
     !text.bytes().any(|byte| byte.is_ascii_lowercase())
         || 4 * text.bytes().filter(u8::is_ascii_uppercase).count() <= text.len()

@@ -109,7 +109,8 @@ impl Fields {
         self.finish().map(|()| entry)
     }
 
-    /// Whether this is what jq has left of a key of `get -w json`, given the encoding that the user has stated.
+    /// Whether this is what jq has left of a key of `get -w json`, given the encoding that the user has
+    /// stated.
     fn is_trimmed_etcd_key(&self, stated: Base64) -> bool {
         let is_pair = self.0.iter().all(|(name, value)| name == "key" || name == "value" || value.is_null());
         let has_decimal_lease = self.0.iter().any(|(name, value)| name == "lease" && value.is_number());
@@ -231,7 +232,8 @@ impl Fields {
         }
     }
 
-    /// The JSON gateway writes integers as strings, and data frames as floats, of which only small ones are exact.
+    /// The JSON gateway writes integers as strings, and data frames as floats, of which only small ones are
+    /// exact.
     fn integer(&mut self, field: &'static str) -> Result<Option<i64>, Problem> {
         let whole = |float: f64| (float.fract() == 0.0 && float.abs() < 1e15).then_some(float as i64);
         let parse = |value: Value| {

@@ -1,8 +1,9 @@
 //! Notices UTF-8 that a program has read in a code page, and saved again. PowerShell's `>` does that.
 //!
-//! The rules need no table, so they hold for every code page. In a single-byte one, each run of characters beyond ASCII begins
-//! with one that stands for a lead byte, and its second and last stand for continuation bytes. A character that is seen in both
-//! roles shows that the text is sound, and a few words of real text have one. A double-byte code page gives no such proof.
+//! The rules need no table, so they hold for every code page. In a single-byte one, each run of characters
+//! beyond ASCII begins with one that stands for a lead byte, and its second and last stand for continuation
+//! bytes. A character that is seen in both roles shows that the text is sound, and a few words of real text
+//! have one. A double-byte code page gives no such proof.
 
 use std::collections::HashSet;
 

@@ -34,7 +34,8 @@ const SETTLE: &str = "say which are base64 with --base64=none, keys, values or b
 /// The longest TTL that etcd grants.
 pub(crate) const MAX_TTL_S: i64 = 9_000_000_000;
 
-/// Reads a file as `import --base64=...` does, and formats its error or warnings. This is the entry point for fuzzing.
+/// Reads a file as `import --base64=...` does, and formats its error or warnings. This is the entry point for
+/// fuzzing.
 pub fn is_importable(file: &[u8], base64: Option<&str>, max_value_bytes: usize) -> bool {
     let options = Options { base64: base64.and_then(Base64::named), max_value_bytes };
     read(file, options, &mut |_, _| Ok(()))

@@ -1,6 +1,7 @@
 //! Reads the keys of a file: an export, or the JSON of `etcdctl get` or `consul kv export`.
 //!
-//! A file is a sequence of JSON values, laid out in any way. Arrays and the `kvs` of a response are read element by element.
+//! A file is a sequence of JSON values, laid out in any way. Arrays and the `kvs` of a response are read
+//! element by element.
 
 use super::{
     Base64, Contents, InputError, Problem, Record,

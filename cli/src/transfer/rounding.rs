@@ -52,7 +52,8 @@ fn integer(value: &Value) -> Option<i128> {
     value.as_number().map_or_else(|| value.as_str()?.parse().ok(), serde_json::Number::as_i128)
 }
 
-/// Whether a double is printed like this, in full or with the fewest digits. `None` if the number is too small to tell.
+/// Whether a double is printed like this, in full or with the fewest digits. `None` if the number is too
+/// small to tell.
 fn looks_rounded(number: i128) -> Option<bool> {
     let float = number as f64;
     (float.abs() >= INEXACT).then(|| float as i128 == number || float.to_string() == number.to_string())

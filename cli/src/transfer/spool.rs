@@ -1,5 +1,5 @@
-//! The checked records of an input, in a temporary file. They can be read repeatedly even if the input is a pipe, and
-//! cannot change between checking and writing.
+//! The checked records of an input, in a temporary file. They can be read repeatedly even if the input is a
+//! pipe, and cannot change between checking and writing.
 
 use super::{InputError, Problem, Record};
 use bytes::Bytes;
@@ -50,7 +50,8 @@ impl Spool {
 
     /// Fails if a key occurs twice. Takes eight bytes of memory per key, unless the keys are sorted.
     pub(crate) fn check_unique(&mut self) -> Result<(), InputError> {
-        /// How many repeated hashes are checked for duplicate keys: enough that not all can be mere collisions.
+        /// How many repeated hashes are checked for duplicate keys: enough that not all can be mere
+        /// collisions.
         const MAX_SUSPECTS: usize = 1000;
         if self.is_ascending {
             return Ok(());

@@ -94,7 +94,8 @@ impl Read for Text<'_> {
     }
 }
 
-/// Transcodes one character per call, so that an error surfaces on its own line. Libraries replace invalid input instead.
+/// Transcodes one character per call, so that an error surfaces on its own line. Libraries replace invalid
+/// input instead.
 struct Utf16<R> {
     input: io::Bytes<BufReader<R>>,
     unit: fn([u8; 2]) -> u16,

@@ -39,7 +39,8 @@ impl<'a> Writer<'a> {
         Writer { out, prefix, count: 0, bar }
     }
 
-    /// Writes a key. `ttl_s` is used if it has a lease; it is not positive if that has ended, and `None` if unknown.
+    /// Writes a key. `ttl_s` is used if it has a lease; it is not positive if that has ended, and `None` if
+    /// unknown.
     pub(crate) fn key(&mut self, kv: &KeyValue, ttl_s: Option<i64>) {
         self.out.write(b"{");
         field(self.out, "key", &kv.key);

@@ -55,7 +55,8 @@ fn usage(invocation: &Invocation, message: &str) -> Failure {
     Failure::silent(exit::ERROR)
 }
 
-/// The message of `error`. It points to `--wal-dir` if that was not given, and `data_dir` has a database but no WAL.
+/// The message of `error`. It points to `--wal-dir` if that was not given, and `data_dir` has a database but
+/// no WAL.
 fn with_wal_advice(error: impl Display, data_dir: &Path, wal_dir: Option<&Path>) -> String {
     let has_files = |dir| data_dir.join(dir).read_dir().is_ok_and(|mut files| files.next().is_some());
     if wal_dir.is_none() && has_files("member/snap") && !has_files("member/wal") {

@@ -1,4 +1,5 @@
-//! `recover --dry-run`: after quorum loss, shows which member to recover from and which entries that would lose.
+//! `recover --dry-run`: after quorum loss, shows which member to recover from and which entries that would
+//! lose.
 
 use super::{failed, usage, wait, with_wal_advice};
 use crate::{

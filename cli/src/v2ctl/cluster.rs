@@ -1,8 +1,8 @@
 //! HTTP requests to a cluster, with failover between members.
 //!
-//! A request goes to one member, and on failure to the next. A non-idempotent request goes on only if it was not sent, so it
-//! starts at a member that has just passed a health check. Before the first request,
-//! the members' client URLs replace the configured endpoints, unless `--no-sync` is set.
+//! A request goes to one member, and on failure to the next. A non-idempotent request goes on only if it was
+//! not sent, so it starts at a member that has just passed a health check. Before the first request, the
+//! members' client URLs replace the configured endpoints, unless `--no-sync` is set.
 
 use super::{
     error::{MemberError, RequestError},
@@ -42,8 +42,9 @@ pub(crate) struct Call {
     pub(super) body: Option<String>,
     /// The request may have been applied even without a response, so it must not be sent twice.
     pub(super) once: bool,
-    /// Makes the call a long poll, which has no timeout, for the first change at or after this index. 0 means the next
-    /// change, and becomes an index once a member has accepted the poll, so that a repeated poll misses nothing.
+    /// Makes the call a long poll, which has no timeout, for the first change at or after this index. 0 means
+    /// the next change, and becomes an index once a member has accepted the poll, so that a repeated poll
+    /// misses nothing.
     pub(super) wait_index: Option<Cell<u64>>,
 }
 
@@ -80,7 +81,8 @@ pub(crate) struct Cluster {
     authorization: Option<String>,
     timeout: Duration,
     total_timeout: Duration,
-    /// The endpoint and connection of the last long poll. A watch that connects for each change falls behind in a burst.
+    /// The endpoint and connection of the last long poll. A watch that connects for each change falls behind
+    /// in a burst.
     idle: RefCell<Option<(String, HttpConnection)>>,
     /// Whether requests are printed.
     debug: bool,
@@ -305,7 +307,8 @@ impl Cluster {
         request.body(Bytes::from(call.body.clone().unwrap_or_default()))
     }
 
-    /// Sends `call` to one member. Unless it is a long poll, sets `is_sent` once the member may have received it.
+    /// Sends `call` to one member. Unless it is a long poll, sets `is_sent` once the member may have received
+    /// it.
     async fn exchange(
         &self,
         endpoint: &str,
@@ -347,7 +350,8 @@ impl Cluster {
         {
             (connection, response)
         } else {
-            // A poll has no timeout, but connecting has: a dead host must not keep the watch from the next member.
+            // A poll has no timeout, but connecting has: a dead host must not keep the watch from the next
+            // member.
             let address = Endpoint::parse(endpoint);
             let opening = HttpConnection::open(&address, self.tls.as_ref());
             let limit = if self.total_timeout.is_zero() { Duration::MAX } else { self.total_timeout };

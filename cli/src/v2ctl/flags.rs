@@ -1,8 +1,8 @@
 //! The command line of etcdctl's v2 mode: a reordering pass, then Go's `flag`.
 //!
-//! Scripts depend on its quirks. Global flags precede the command. After it, flags may appear anywhere, because they
-//! are moved to the front before parsing; but that pass does not know which flags take a value, and moves the following
-//! word with any of them. So in `rm key --dir other` the key is `other`.
+//! Scripts depend on its quirks. Global flags precede the command. After it, flags may appear anywhere,
+//! because they are moved to the front before parsing; but that pass does not know which flags take a value,
+//! and moves the following word with any of them. So in `rm key --dir other` the key is `other`.
 
 use crate::{
     args::{Flag, Kind, Matches, Value, ValueError},

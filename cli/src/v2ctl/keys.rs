@@ -179,7 +179,8 @@ impl Keys<'_> {
             match self.call(&call, None).await {
                 // A member that shuts down sends an empty body; poll again.
                 Err(RequestError::EmptyBody) => {}
-                // A quiet key's first index leaves the history. etcd's watch would go on, so this one does too.
+                // A quiet key's first index leaves the history. etcd's watch would go on, so this one does
+                // too.
                 Err(RequestError::Keys(error)) if index == 0 && error.is_index_cleared() && is_pinned() => {
                     errln!("Warning: a change since the last poll may have been missed ({error})");
                     if let Some(index) = &call.wait_index {

@@ -1,7 +1,7 @@
 //! etcdctl with `ETCDCTL_API=2`: etcd 3.5's commands for the v2 key tree.
 //!
-//! It has its own flag parser (`flags`) and output formats (simple, extended, json), and uses HTTP instead of gRPC
-//! (`cluster`). Its output and exit codes are those of etcdctl 3.5, quirks included.
+//! It has its own flag parser (`flags`) and output formats (simple, extended, json), and uses HTTP instead of
+//! gRPC (`cluster`). Its output and exit codes are those of etcdctl 3.5, quirks included.
 
 mod cluster;
 mod commands;

@@ -1,4 +1,5 @@
-//! Changing the engine on a bad day: a quota that is nearly full, a disk without space, and data that is damaged.
+//! Changing the engine on a bad day: a quota that is nearly full, a disk without space, and data that is
+//! damaged.
 
 use super::{
     files::{assert_serves, fails, shell, succeeds},
@@ -7,7 +8,8 @@ use super::{
 use oxetcd_testkit::{poll, skip};
 use std::{fs, time::Duration};
 
-/// Resizes a tmpfs. `mount` would repeat its options, which name a user id that the namespace lacks unless that is root's.
+/// Resizes a tmpfs. `mount` would repeat its options, which name a user id that the namespace lacks unless
+/// that is root's.
 const RESIZE: &str = "mount --options-mode ignore -o remount,size=";
 
 /// A stopped member with 3 MB in values of 2 KB, which take a page each on LMDB.

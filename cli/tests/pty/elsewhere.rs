@@ -1,4 +1,5 @@
-//! Commands that talk to more than the members of `--endpoints`: to another cluster, or to each member by itself.
+//! Commands that talk to more than the members of `--endpoints`: to another cluster, or to each member by
+//! itself.
 //!
 //! covers: etcdctl make-mirror --dest-cacert --dest-insecure-transport
 //! covers: etcdctl cluster-health --forever

@@ -1,5 +1,5 @@
-//! The everyday commands of v3 and v2, once each. These tests stay in the quick tier, as do those of `lock` and `elect`
-//! in [`super::coordination`] and of `txn` and `watch` in [`super::typed`].
+//! The everyday commands of v3 and v2, once each. These tests stay in the quick tier, as do those of `lock`
+//! and `elect` in [`super::coordination`] and of `txn` and `watch` in [`super::typed`].
 
 use super::{
     deadline::OutputInTime as _,

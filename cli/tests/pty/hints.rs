@@ -82,7 +82,8 @@ fn a_command_of_another_program_is_attributed_to_it() {
         assert!(commands.len() >= 4, "{owner}");
         for name in commands {
             let strangers: Vec<_> = programs.iter().filter(|(_, known)| !known.contains(name)).collect();
-            // Two programs have `snapshot`, for example. And `etcd check` abbreviates two commands of its own.
+            // Two programs have `snapshot`, for example. And `etcd check` abbreviates two commands of its
+            // own.
             for (program, _) in strangers.iter().filter(|_| strangers.len() == 2) {
                 let hint = match (*program, *owner) {
                     ("etcd", "etcdctl") if *name == "check" => continue,

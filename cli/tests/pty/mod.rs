@@ -1,7 +1,7 @@
 //! etcdctl as people use it: on a terminal, against a server that is a process of its own.
 //!
-//! No test here sleeps. A client that waits for a lock is detected by its key in the store, and output is detected on
-//! the screen of the pseudo-terminal.
+//! No test here sleeps. A client that waits for a lock is detected by its key in the store, and output is
+//! detected on the screen of the pseudo-terminal.
 
 mod backlogs;
 mod browsing;

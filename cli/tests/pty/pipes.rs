@@ -53,7 +53,8 @@ impl Stream {
         }
         let (reader, mut writer) = io::pipe().unwrap();
         fcntl_setfl(&writer, OFlags::NONBLOCK).unwrap();
-        // A closed pipe is filled too: a child that another test is starting may hold its reader for a moment.
+        // A closed pipe is filled too: a child that another test is starting may hold its reader for a
+        // moment.
         if matches!(self, Stream::Unread | Stream::Closed) {
             while writer.write(&[b'\n'; 4096]).is_ok() {}
         }
@@ -162,7 +163,8 @@ fn server_with_values(count: usize, flags: &[&str]) -> Server {
     server
 }
 
-/// Commands that lose no output: the line, its number of values, and whether it exits with 0 when interrupted.
+/// Commands that lose no output: the line, its number of values, and whether it exits with 0 when
+/// interrupted.
 const PRINTERS: [(&str, usize, bool); 7] = [
     ("watch --prefix k/ --rev=1", 3, false),
     ("watch --prefix k/ --rev=1 -- true", 3, false),

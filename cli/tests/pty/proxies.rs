@@ -1,7 +1,7 @@
 //! etcdctl, members and discovery behind a forward proxy.
 //!
-//! Destinations are ports of 0.0.0.0, which is no loopback address to the proxy rules. Nobody listens on them: only the proxy
-//! knows where they lead.
+//! Destinations are ports of 0.0.0.0, which is no loopback address to the proxy rules. Nobody listens on
+//! them: only the proxy knows where they lead.
 
 use super::{
     deadline::OutputInTime as _,

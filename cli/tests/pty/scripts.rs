@@ -1,9 +1,10 @@
-//! What scripts rely on: the snapshot commands of etcd 3.5, the texts that installers search for, and a silent stderr on success.
+//! What scripts rely on: the snapshot commands of etcd 3.5, the texts that installers search for, and a
+//! silent stderr on success.
 //!
 //! covers: etcdctl snapshot status
-//! covers: etcdctl snapshot restore --backend --bump-revision --data-dir --initial-advertise-peer-urls --initial-cluster
-//! covers: etcdctl snapshot restore --initial-cluster-token --initial-memory-map-size --mark-compacted --name
-//! covers: etcdctl snapshot restore --skip-hash-check --wal-dir
+//! covers: etcdctl snapshot restore --backend --bump-revision --data-dir --initial-advertise-peer-urls
+//! --initial-cluster covers: etcdctl snapshot restore --initial-cluster-token --initial-memory-map-size
+//! --mark-compacted --name covers: etcdctl snapshot restore --skip-hash-check --wal-dir
 
 use super::{
     deadline::OutputInTime as _,
@@ -13,7 +14,8 @@ use oxetcd_testkit::relay::{Pipe, Relay};
 use std::{net::TcpListener, process::Command, sync::Arc};
 use tokio::sync::Notify;
 
-/// Runs etcdctl in the server's directory, in an installer's environment. Returns exit code, stdout and stderr.
+/// Runs etcdctl in the server's directory, in an installer's environment. Returns exit code, stdout and
+/// stderr.
 fn ctl(server: &Server, line: &str) -> (Option<i32>, String, String) {
     let mut command = Command::new(ETCDCTL);
     command
@@ -95,7 +97,8 @@ fn kubespray_finds_the_texts_that_it_searches_for() {
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b""[..]));
 }
 
-/// Relays to `endpoint`, but only once two connections have come: etcdctl opens the second when its login is slow.
+/// Relays to `endpoint`, but only once two connections have come: etcdctl opens the second when its login is
+/// slow.
 fn slow_relay(endpoint: &str) -> Relay {
     let second_is_connected = Arc::new(Notify::new());
     let mut connections = 0;

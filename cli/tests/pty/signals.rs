@@ -5,7 +5,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Gives SIGINT its default action in all later children.
 ///
-/// `exec` keeps an ignored signal ignored, but resets a handled one. So a handler without effect is installed here.
+/// `exec` keeps an ignored signal ignored, but resets a handled one. So a handler without effect is installed
+/// here.
 pub(crate) fn restore_interrupt() {
     static RESTORED: Once = Once::new();
     RESTORED.call_once(|| {

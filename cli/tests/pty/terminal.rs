@@ -37,7 +37,8 @@ impl Terminal {
         Terminal::run(ETCDCTL, &args, server.dir.path(), environment)
     }
 
-    /// Any program, in this directory and with these variables added to its environment. `TERM` is not inherited.
+    /// Any program, in this directory and with these variables added to its environment. `TERM` is not
+    /// inherited.
     pub(crate) fn run(program: &str, args: &[&str], directory: &Path, environment: &[(&str, &str)]) -> Self {
         super::signals::restore_interrupt();
         let (pty, pts) = open().expect("a pseudo-terminal can be had");

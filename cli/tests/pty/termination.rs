@@ -1,4 +1,5 @@
-//! Termination signals reach the command under a lock, release what etcdctl holds, and never pass for a result.
+//! Termination signals reach the command under a lock, release what etcdctl holds, and never pass for a
+//! result.
 
 use super::{
     server::{ETCDCTL, Server},
@@ -8,8 +9,8 @@ use super::{
 use oxetcd_testkit::{Process, Signal, require_program};
 use std::{fs, net::TcpListener, process::Command};
 
-/// Starts etcdctl without a terminal, as a supervisor does. `env_option` sets the actions of signals, which the tests
-/// would otherwise inherit.
+/// Starts etcdctl without a terminal, as a supervisor does. `env_option` sets the actions of signals, which
+/// the tests would otherwise inherit.
 fn supervised(endpoint: &str, env_option: &str, args: &[&str]) -> Process {
     restore_interrupt();
     let mut command = Command::new("setsid");
@@ -21,7 +22,8 @@ fn can_supervise() -> bool {
     require_program("setsid", &["env", "--default-signal", "true"])
 }
 
-/// A script that reports each signal, and exits with 7 once the file `$0` exists. It also ends with its directory.
+/// A script that reports each signal, and exits with 7 once the file `$0` exists. It also ends with its
+/// directory.
 const JOB: &str = r#"for name in TERM INT HUP QUIT; do trap "echo got $name" $name; done
     echo started; while [ -d "${0%/*}" ] && [ ! -e "$0" ]; do sleep 0.05; done; exit 7"#;
 

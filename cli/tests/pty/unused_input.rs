@@ -9,8 +9,8 @@ use std::{
     process::Command,
 };
 
-/// Runs a shell script, in which `ctl` and `v2` are etcdctl, and returns its standard output and standard error. The script
-/// must succeed. Its standard input has `input`, and stays open.
+/// Runs a shell script, in which `ctl` and `v2` are etcdctl, and returns its standard output and standard
+/// error. The script must succeed. Its standard input has `input`, and stays open.
 fn run(server: &Server, script: &str, input: &str) -> (String, String) {
     let (reader, mut writer) = io::pipe().unwrap();
     writer.write_all(input.as_bytes()).unwrap();

@@ -1,10 +1,10 @@
-//! Certificates of a running cluster are replaced, the authority included, while clients read and write; not one of their
-//! requests fails.
+//! Certificates of a running cluster are replaced, the authority included, while clients read and write; not
+//! one of their requests fails.
 //!
-//! The CA is rotated as operators do it: first all members and clients trust both CAs, then all get certificates from
-//! the new one, then all drop the old one. Clients on existing and on new connections keep working throughout. After
-//! each step, while they pause, all peer connections are cut, so that members must repeat their handshakes with the
-//! current files.
+//! The CA is rotated as operators do it: first all members and clients trust both CAs, then all get
+//! certificates from the new one, then all drop the old one. Clients on existing and on new connections keep
+//! working throughout. After each step, while they pause, all peer connections are cut, so that members must
+//! repeat their handshakes with the current files.
 
 mod cluster;
 mod load;

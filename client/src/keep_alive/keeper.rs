@@ -1,8 +1,9 @@
 //! The task that renews leases.
 //!
-//! Each lease is renewed every third of its TTL, counted from the sending of the last renewal. The stream is reopened when
-//! it breaks, or when a renewal gets no response for that long; a late response still counts, see [`OverdueStreams`]. Every
-//! wait goes through [`Keeper::drive`], so that a lease's expiry is reported on time whatever the task is waiting for.
+//! Each lease is renewed every third of its TTL, counted from the sending of the last renewal. The stream is
+//! reopened when it breaks, or when a renewal gets no response for that long; a late response still counts,
+//! see [`OverdueStreams`]. Every wait goes through [`Keeper::drive`], so that a lease's expiry is reported on
+//! time whatever the task is waiting for.
 
 use super::overdue::{OverdueStream, OverdueStreams, Responses};
 use crate::{
@@ -171,7 +172,8 @@ impl Keeper {
         self.overdue.push(OverdueStream { responses, pending: pending.collect(), _requests: requests });
     }
 
-    /// Awaits `work` while handling commands, timers and late responses. Returns `None` if no lease is left or the stream has stalled.
+    /// Awaits `work` while handling commands, timers and late responses. Returns `None` if no lease is left
+    /// or the stream has stalled.
     async fn drive<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
         tokio::pin!(work);
         while !self.leases.is_empty() && !self.stalled {

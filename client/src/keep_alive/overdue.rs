@@ -1,7 +1,8 @@
 //! Streams that were replaced because a renewal was overdue.
 //!
-//! The member of such a stream may be frozen, but it may also be slow, or behind a slow link. Then the new stream is no
-//! faster, and only the late response keeps the lease. So the old stream is read for as long as it may confirm something new.
+//! The member of such a stream may be frozen, but it may also be slow, or behind a slow link. Then the new
+//! stream is no faster, and only the late response keeps the lease. So the old stream is read for as long as
+//! it may confirm something new.
 
 use futures::{StreamExt as _, stream::BoxStream};
 use oxetcd_api::{

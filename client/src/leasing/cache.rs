@@ -1,7 +1,8 @@
 //! The copies of owned keys.
 //!
-//! A revocation can overtake the response of the read that acquired the key, or of the owner's write. So either takes a
-//! ticket before it is sent, an eviction voids the ticket, and only a valid ticket fills the cache.
+//! A revocation can overtake the response of the read that acquired the key, or of the owner's write. So
+//! either takes a ticket before it is sent, an eviction voids the ticket, and only a valid ticket fills the
+//! cache.
 
 use crate::{Client, concurrency::Session};
 use bytes::Bytes;
@@ -63,7 +64,8 @@ pub(super) struct Ticket<'a> {
 }
 
 impl Ticket<'_> {
-    /// Stores the key's state as of a moment when its marker had `marker_revision`, unless the ticket is void.
+    /// Stores the key's state as of a moment when its marker had `marker_revision`, unless the ticket is
+    /// void.
     pub(super) fn fill(self, mut response: RangeResponse, marker_revision: i64) {
         // Lease expiry would delete the key without revoking the ownership.
         if response.encoded_len() > MAX_RESPONSE_BYTES || response.kvs.iter().any(|kv| kv.lease != 0) {
@@ -130,8 +132,8 @@ impl Cache {
         }
     }
 
-    /// Exchanges the copy of an owned key for a ticket and its marker's revision. It waits for one earlier ticket only, so
-    /// that a key with many concurrent writers is released instead of serializing them.
+    /// Exchanges the copy of an owned key for a ticket and its marker's revision. It waits for one earlier
+    /// ticket only, so that a key with many concurrent writers is released instead of serializing them.
     pub(super) async fn take_for_write(&self, key: &Bytes) -> Option<(Ticket<'_>, i64)> {
         let earlier = match self.state().entries.get(key)? {
             Entry::Pending(channel) => Some(channel.clone()),

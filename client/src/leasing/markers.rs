@@ -1,4 +1,5 @@
-//! Changes of many markers, a batch per transaction. Each takes effect only if its marker was not deleted and created again.
+//! Changes of many markers, a batch per transaction. Each takes effect only if its marker was not deleted and
+//! created again.
 
 use super::REVOKE;
 use crate::{Error, ErrorKind, Namespace};

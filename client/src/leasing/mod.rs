@@ -1,11 +1,12 @@
 //! Linearizable reads from memory, by owning the keys that are read.
 //!
-//! A reader owns key `k` by a *marker*, the key `<prefix>k`, which is attached to the reader's lease. A write takes
-//! effect only where there is no marker. If there is one, the writer sets it to `REVOKE`; the owner evicts its copy and
-//! deletes the marker. This is the protocol of Go's `clientv3/leasing`, so both can share keys.
+//! A reader owns key `k` by a *marker*, the key `<prefix>k`, which is attached to the reader's lease. A write
+//! takes effect only where there is no marker. If there is one, the writer sets it to `REVOKE`; the owner
+//! evicts its copy and deletes the marker. This is the protocol of Go's `clientv3/leasing`, so both can share
+//! keys.
 //!
-//! **Every writer of these keys must go through [`Leasing`] with the same prefix**: owners do not notice other writes. A write
-//! to a key whose owner has died waits until that owner's lease has ended.
+//! **Every writer of these keys must go through [`Leasing`] with the same prefix**: owners do not notice
+//! other writes. A write to a key whose owner has died waits until that owner's lease has ended.
 //!
 //! ```no_run
 //! # async fn example(client: oxetcd_client::Client) -> Result<(), oxetcd_client::Error> {
@@ -41,11 +42,12 @@ use std::sync::Arc;
 /// The value of a marker whose owner must release the key.
 const REVOKE: &str = "REVOKE";
 
-/// Keys with a cache that is never stale. Cheap to clone; clones share the cache, and dropping the last one releases
-/// its keys.
+/// Keys with a cache that is never stale. Cheap to clone; clones share the cache, and dropping the last one
+/// releases its keys.
 ///
-/// Only plain reads of single keys without a lease are cached: up to 10,000 keys of up to 64 KiB. The owner's write of a
-/// single key updates its copy; any other write ends the ownership for a few seconds. Any call may be dropped; a dropped write may still be applied.
+/// Only plain reads of single keys without a lease are cached: up to 10,000 keys of up to 64 KiB. The owner's
+/// write of a single key updates its copy; any other write ends the ownership for a few seconds. Any call may
+/// be dropped; a dropped write may still be applied.
 #[derive(Clone, Debug)]
 pub struct Leasing {
     keys: Namespace,
@@ -56,8 +58,9 @@ pub struct Leasing {
 }
 
 impl Leasing {
-    /// The keys of a [`Client`] or a [`Namespace`], with markers below `prefix` and a lease of `ttl_s` seconds. The lease is
-    /// obtained in the background, and again when it has ended; without one, reads go to the members.
+    /// The keys of a [`Client`] or a [`Namespace`], with markers below `prefix` and a lease of `ttl_s`
+    /// seconds. The lease is obtained in the background, and again when it has ended; without one, reads go
+    /// to the members.
     ///
     /// # Errors
     /// For an empty prefix, with which markers would overwrite their keys.
@@ -74,7 +77,8 @@ impl Leasing {
         Ok(Leasing { keys, markers: Prefix::new(prefix), owner, is_owner: true })
     }
 
-    /// The same keys, called with the limits and the token of `client`. Reads with another token or login do not use the cache.
+    /// The same keys, called with the limits and the token of `client`. Reads with another token or login do
+    /// not use the cache.
     #[must_use]
     pub fn with_client(&self, client: Client) -> Self {
         let ours = self.keys.client();
@@ -127,7 +131,8 @@ impl Leasing {
                 .and_then(read.clone())
                 .and_then(PutRequest::new(marker.clone(), "").with_lease(ticket.lease))
         };
-        // A dropped call may have left our own marker. Putting it again fences any dropped write still in flight.
+        // A dropped call may have left our own marker. Putting it again fences any dropped write still in
+        // flight.
         let is_ours = vec![has_lease(marker.clone(), ticket.lease), Compare::value_eq(marker.clone(), "")];
         let txn = acquiring(vec![Compare::absent(marker.clone())])
             .or_else(acquiring(is_ours).or_else(read.clone()));

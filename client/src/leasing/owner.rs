@@ -1,7 +1,7 @@
 //! The task that keeps a lease, and releases keys when writers revoke them.
 //!
-//! It watches all markers, so it also releases those of reads that were dropped or whose responses were lost. After any
-//! failure it empties the cache, revokes the lease and begins again.
+//! It watches all markers, so it also releases those of reads that were dropped or whose responses were lost.
+//! After any failure it empties the cache, revokes the lease and begins again.
 
 use super::{
     REVOKE,

@@ -44,8 +44,8 @@ impl Leasing {
         }
     }
 
-    /// As [`Client::txn`](crate::Client::txn), once no key that either branch writes has an owner. Each such key counts twice
-    /// towards the members' limit of operations.
+    /// As [`Client::txn`](crate::Client::txn), once no key that either branch writes has an owner. Each such
+    /// key counts twice towards the members' limit of operations.
     ///
     /// # Errors
     /// Any error of the calls.
@@ -129,7 +129,8 @@ impl Leasing {
             let header = done.header.filter(|_| !found.is_empty()).ok_or_else(malformed)?;
             markers::revoke(keys, &Vec::from_iter(found.values().filter(|marker| marker.value != REVOKE)))
                 .await?;
-            // The writer releases this cache's own keys: the owner's task lacks credentials if auth was enabled meanwhile.
+            // The writer releases this cache's own keys: the owner's task lacks credentials if auth was
+            // enabled meanwhile.
             let cache = &self.owner.cache;
             let (own, others): (Vec<_>, Vec<_>) =
                 found.values().partition(|marker| cache.is_own(marker.lease));

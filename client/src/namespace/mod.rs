@@ -1,9 +1,11 @@
 //! A view of the keys under one prefix.
 //!
-//! A [`Namespace`] prepends its prefix to every key in a request, and strips it from every key in a response. No key or
-//! range can reach outside it. [`prefix`] does the translation, without I/O; calls and watches go through the client.
+//! A [`Namespace`] prepends its prefix to every key in a request, and strips it from every key in a response.
+//! No key or range can reach outside it. [`prefix`] does the translation, without I/O; calls and watches go
+//! through the client.
 //!
-//! A namespace is also a store for [`concurrency`](crate::concurrency): locks of two namespaces are independent.
+//! A namespace is also a store for [`concurrency`](crate::concurrency): locks of two namespaces are
+//! independent.
 
 mod coordination;
 
@@ -17,8 +19,8 @@ use prefix::Prefix;
 
 /// A client for the keys below a prefix. Cheap to clone. Made by [`Client::namespace`].
 ///
-/// An empty key with a range end begins at the namespace's first key; an empty key alone is refused, as a server does.
-/// Leases are cluster-wide, not namespaced.
+/// An empty key with a range end begins at the namespace's first key; an empty key alone is refused, as a
+/// server does. Leases are cluster-wide, not namespaced.
 #[derive(Clone, Debug)]
 pub struct Namespace {
     client: Client,

@@ -1,7 +1,7 @@
 //! Translates keys between a namespace and the store.
 //!
-//! Requests get the prefix on every key and range end; responses have it stripped. An unbounded range end becomes the
-//! first key after the prefix.
+//! Requests get the prefix on every key and range end; responses have it stripped. An unbounded range end
+//! becomes the first key after the prefix.
 
 use crate::{Error, ErrorKind};
 use bytes::{Bytes, BytesMut};
@@ -55,8 +55,8 @@ impl Prefix {
         successor.freeze()
     }
 
-    /// Translates a key and its range end. An empty key without a range end is invalid, and must not become the prefix
-    /// itself.
+    /// Translates a key and its range end. An empty key without a range end is invalid, and must not become
+    /// the prefix itself.
     fn interval(&self, key: &mut Bytes, end: &mut Bytes) -> Result<(), Error> {
         if key.is_empty() && end.is_empty() {
             return Err(Error::of_kind(ErrorKind::EmptyKey));

@@ -1,7 +1,7 @@
 //! Shared watch and keep-alive streams.
 //!
-//! A member limits the streams per connection, and each has a cost, so watches and renewals are multiplexed. One task
-//! serves each stream, and exits when its last user is dropped.
+//! A member limits the streams per connection, and each has a cost, so watches and renewals are multiplexed.
+//! One task serves each stream, and exits when its last user is dropped.
 
 mod pending;
 pub(crate) mod queue;

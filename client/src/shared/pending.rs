@@ -1,7 +1,8 @@
 //! Unconfirmed watches without a start revision.
 //!
-//! [`Client::watch`](crate::Client::watch) returns before a member has registered the watch, so a write made right
-//! after it could be missed. Calls that read or write keys therefore wait until all earlier watches are confirmed.
+//! [`Client::watch`](crate::Client::watch) returns before a member has registered the watch, so a write made
+//! right after it could be missed. Calls that read or write keys therefore wait until all earlier watches are
+//! confirmed.
 
 use super::watch::Confirmation;
 use std::{

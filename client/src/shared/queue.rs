@@ -1,7 +1,7 @@
 //! The updates that a watch yields, and the queue of those that are unread.
 //!
-//! The producer never blocks, so a stalled reader does not block the shared stream. A full queue pauses the watch on
-//! the server until the reader catches up. No event is lost, because the watch resumes from history.
+//! The producer never blocks, so a stalled reader does not block the shared stream. A full queue pauses the
+//! watch on the server until the reader catches up. No event is lost, because the watch resumes from history.
 
 use crate::Error;
 use oxetcd_api::etcdserverpb::WatchResponse;
@@ -117,7 +117,8 @@ pub struct WatchUpdate {
 impl WatchUpdate {
     /// Whether this is a progress notification: all events up to its header's revision have been delivered.
     ///
-    /// Old servers, such as etcd 3.5.1, may answer a progress *request* before some of those events, which then follow.
+    /// Old servers, such as etcd 3.5.1, may answer a progress *request* before some of those events, which
+    /// then follow.
     pub fn is_progress(&self) -> bool {
         let response = &self.response;
         let revision = response.header.map_or(0, |header| header.revision);

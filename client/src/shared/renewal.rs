@@ -28,7 +28,7 @@ pub(crate) struct Holder {
 #[derive(Clone, Debug)]
 pub(crate) struct Confirmed {
     pub(crate) response: LeaseKeepAliveResponse,
-    /// The lease is valid at least until then. Measured from when the renewal was sent; the server starts counting
-    /// later, so this never exceeds its deadline.
+    /// The lease is valid at least until then. Measured from when the renewal was sent; the server starts
+    /// counting later, so this never exceeds its deadline.
     pub(crate) valid_until: Instant,
 }

@@ -1,7 +1,8 @@
 //! Round-robin balancing over the reachable members.
 //!
-//! The first call dials all members. The rotation starts at a random one, so that many short-lived clients do not all
-//! use the same member. A call takes the next ready connection, or waits for one as long as its caller allows.
+//! The first call dials all members. The rotation starts at a random one, so that many short-lived clients do
+//! not all use the same member. A call takes the next ready connection, or waits for one as long as its
+//! caller allows.
 
 use super::{
     Endpoint,
@@ -136,8 +137,8 @@ impl Balancer {
         }
     }
 
-    /// Waits for a connection to a member that is not excluded. Returns `None` if some are excluded and the others are
-    /// unreachable. Cancel-safe.
+    /// Waits for a connection to a member that is not excluded. Returns `None` if some are excluded and the
+    /// others are unreachable. Cancel-safe.
     pub(crate) async fn pick_except(&self, excluded: &Excluded) -> Option<Picked> {
         self.wait(excluded, excluded.is_empty()).await
     }

@@ -1,6 +1,7 @@
 //! Opens sockets, and hands them to TLS if the endpoint requires it.
 //!
-//! TCP goes through the proxy that the environment names. TLS itself is behind [`TlsConnector`], so this crate works with any library and needs none.
+//! TCP goes through the proxy that the environment names. TLS itself is behind [`TlsConnector`], so this
+//! crate works with any library and needs none.
 
 use super::{
     endpoint::{Address, Endpoint, TlsNeed},
@@ -13,7 +14,8 @@ use oxetcd_transport::client::keep_alive;
 use std::{fmt, io, path::Path, sync::Arc, time::Duration};
 use tokio::net::TcpStream;
 
-/// Connects to an endpoint. A TCP connection fails if the other host accepts none of the waiting bytes for `ack_timeout`.
+/// Connects to an endpoint. A TCP connection fails if the other host accepts none of the waiting bytes for
+/// `ack_timeout`.
 pub(crate) async fn connect(
     traffic: Traffic,
     endpoint: &Endpoint,

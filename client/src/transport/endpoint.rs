@@ -34,8 +34,8 @@ pub(crate) enum TlsNeed {
 }
 
 impl Endpoint {
-    /// Parses an endpoint. This never fails: anything unrecognised is treated as `host:port`, and fails when it is
-    /// dialled.
+    /// Parses an endpoint. This never fails: anything unrecognised is treated as `host:port`, and fails when
+    /// it is dialled.
     pub fn parse(text: &str) -> Self {
         let parts = Parts::split(text);
         let is_unix = |scheme: &str| ["unix", "unixs"].iter().any(|unix| scheme.eq_ignore_ascii_case(unix));
@@ -80,7 +80,8 @@ impl Endpoint {
         }
     }
 
-    /// Removes the unencrypted endpoints from `found`, which members or DNS have named, if any of `given` is encrypted.
+    /// Removes the unencrypted endpoints from `found`, which members or DNS have named, if any of `given` is
+    /// encrypted.
     #[doc(hidden)]
     pub fn keep_encryption(given: &[String], mut found: Vec<String>, has_tls: bool) -> Vec<String> {
         let is_encrypted = |text: &String| Endpoint::parse(text).is_encrypted(has_tls);

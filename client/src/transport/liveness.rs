@@ -1,9 +1,9 @@
 //! Decides when a connection is dead, and not just slow.
 //!
-//! hyper sends the pings, but its fixed timeout would close slow links, where a ping waits behind requests and its response
-//! behind other responses. Here every received byte is a sign of life. A request in the network's buffers gives no such sign, so
-//! it gets the time that a very slow link would take. Meanwhile only the kernel can tell a slow link from a dead host, by
-//! TCP's acknowledgements: see [`Pings::ack_timeout`].
+//! hyper sends the pings, but its fixed timeout would close slow links, where a ping waits behind requests
+//! and its response behind other responses. Here every received byte is a sign of life. A request in the
+//! network's buffers gives no such sign, so it gets the time that a very slow link would take. Meanwhile only
+//! the kernel can tell a slow link from a dead host, by TCP's acknowledgements: see [`Pings::ack_timeout`].
 
 use super::frames::{ACK, CLIENT_PREFACE_BYTES, DATA, Frames, HEADERS, PING, RST_STREAM};
 use crate::{Config, config::DEFAULT_KEEP_ALIVE_TIMEOUT};

@@ -1,8 +1,8 @@
 //! Connections to members.
 //!
-//! [`Endpoint`] parses addresses, [`connect`](connector::connect) dials them, [`preface`] waits for the server's first
-//! frame, a [`Slot`](slot::Slot) holds one member's connection, and the [`Balancer`] selects a slot.
-//! The [`watchdog`] ends a connection that has fallen silent, and has its [`socket`] reset.
+//! [`Endpoint`] parses addresses, [`connect`](connector::connect) dials them, [`preface`] waits for the
+//! server's first frame, a [`Slot`](slot::Slot) holds one member's connection, and the [`Balancer`] selects a
+//! slot. The [`watchdog`] ends a connection that has fallen silent, and has its [`socket`] reset.
 
 mod balancer;
 mod connector;

@@ -1,8 +1,9 @@
 //! Waits for a server's first frame.
 //!
-//! An open connection may not work: with TLS 1.3 the client finishes the handshake before the server has verified its
-//! certificate, and a proxy may accept connections without a backend. The proof is the server's first frame, which in
-//! HTTP/2 must be SETTINGS. [`observe`] inspects the bytes read, and reports that frame.
+//! An open connection may not work: with TLS 1.3 the client finishes the handshake before the server has
+//! verified its certificate, and a proxy may accept connections without a backend. The proof is the server's
+//! first frame, which in HTTP/2 must be SETTINGS. [`observe`] inspects the bytes read, and reports that
+//! frame.
 
 use super::{
     error::PrefaceError,

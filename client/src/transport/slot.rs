@@ -1,9 +1,9 @@
 //! One member's connection and its dial state.
 //!
-//! A slot dials in the background and shares the connection. tonic's channel would reconnect inside the next call,
-//! which would then wait for a host that may be down. So each channel has exactly one connection: its connector works
-//! once, and a lost connection fails immediately with a connect error. The slot then dials a new channel while the call
-//! goes to another member.
+//! A slot dials in the background and shares the connection. tonic's channel would reconnect inside the next
+//! call, which would then wait for a host that may be down. So each channel has exactly one connection: its
+//! connector works once, and a lost connection fails immediately with a connect error. The slot then dials a
+//! new channel while the call goes to another member.
 
 use super::{
     Endpoint, ResetOnClose, connector,

@@ -1,7 +1,8 @@
 //! A TCP socket that can be aborted.
 //!
-//! After an ordinary close, the kernel keeps sending the unacknowledged bytes for minutes. A request that the client has
-//! given up could thus arrive after its retry, and after later writes. A reset discards those bytes.
+//! After an ordinary close, the kernel keeps sending the unacknowledged bytes for minutes. A request that the
+//! client has given up could thus arrive after its retry, and after later writes. A reset discards those
+//! bytes.
 
 use std::{
     io::{self, IoSlice},
@@ -17,7 +18,8 @@ use tokio::{
     net::TcpStream,
 };
 
-/// Whether a [`Socket`] is reset when it is closed. It is shared with code that sees the socket only through TLS or HTTP.
+/// Whether a [`Socket`] is reset when it is closed. It is shared with code that sees the socket only through
+/// TLS or HTTP.
 #[derive(Clone, Default)]
 pub(crate) struct ResetOnClose(Arc<AtomicBool>);
 

@@ -21,9 +21,9 @@ impl FileTls {
         ClientTls::new(options, Protocol::Grpc).map(FileTls)
     }
 
-    /// The value of [`Config::tls`](crate::Config::tls) for a program's flags: a connector if `is_required`, if any option
-    /// is set, or if the first endpoint's scheme requires TLS: as in etcd, endpoints without a scheme follow the first. All
-    /// our programs decide here.
+    /// The value of [`Config::tls`](crate::Config::tls) for a program's flags: a connector if `is_required`,
+    /// if any option is set, or if the first endpoint's scheme requires TLS: as in etcd, endpoints without a
+    /// scheme follow the first. All our programs decide here.
     ///
     /// # Errors
     /// As [`FileTls::new`].

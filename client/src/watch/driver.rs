@@ -28,7 +28,8 @@ const MAX_BACKOFF: Duration = Duration::from_millis(100);
 /// The pause after a login has failed for a transient reason. Logins are expensive for a member.
 const LOGIN_BACKOFF: Duration = Duration::from_millis(500);
 
-/// How long a stream waits for the reader of a full queue. Not forever: unread streams use up the connection's window.
+/// How long a stream waits for the reader of a full queue. Not forever: unread streams use up the
+/// connection's window.
 const MAX_STALL: Duration = Duration::from_secs(1);
 
 /// How long a stream that all members have refused waits at one member before it tries the others again,
@@ -138,7 +139,8 @@ impl Driver {
         }
     }
 
-    /// Opens a stream. Servers send the response headers only with their first message, so commands are served meanwhile.
+    /// Opens a stream. Servers send the response headers only with their first message, so commands are
+    /// served meanwhile.
     async fn open(
         &mut self,
         receiver: mpsc::UnboundedReceiver<WatchRequest>,
@@ -173,7 +175,8 @@ impl Driver {
         let is_temporary = refusals.is_last_resort() && self.client.options.deadline().is_none();
         let stay = tokio::time::sleep(LAST_RESORT_TIME);
         tokio::pin!(stay);
-        // The connect timeout applies only to the first connection; established watches wait indefinitely to fail over.
+        // The connect timeout applies only to the first connection; established watches wait indefinitely to
+        // fail over.
         self.client.options.connect_timeout = None;
         loop {
             let stalled_until = self.stalled.map(|(_, until)| until);
@@ -209,8 +212,9 @@ impl Driver {
         }
     }
 
-    /// Returns the error if a watch was rejected for a reason that a new stream can fix: an expired token, since a
-    /// stream keeps the token that it was opened with, or an unavailable member behind etcd's gRPC proxy.
+    /// Returns the error if a watch was rejected for a reason that a new stream can fix: an expired token,
+    /// since a stream keeps the token that it was opened with, or an unavailable member behind etcd's gRPC
+    /// proxy.
     fn retryable_rejection(&self, response: &WatchResponse) -> Option<Error> {
         if !(response.created && response.canceled) {
             return None;

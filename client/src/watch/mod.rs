@@ -1,8 +1,8 @@
 //! Watches that resume after connection failures.
 //!
-//! The watches of a client share one stream to one member. When the stream breaks, a task opens another, to any member,
-//! and recreates every watch from the revision after the last one that was received. What the task sends and delivers
-//! is decided by a state machine without I/O, [`session::Session`].
+//! The watches of a client share one stream to one member. When the stream breaks, a task opens another, to
+//! any member, and recreates every watch from the revision after the last one that was received. What the
+//! task sends and delivers is decided by a state machine without I/O, [`session::Session`].
 
 mod call;
 mod driver;
@@ -44,8 +44,8 @@ pub struct Watcher {
 
 /// One watch. Dropping it cancels it.
 ///
-/// It is also a [`Stream`] of updates. An unread watch blocks no other: once a few megabytes are queued, it is paused
-/// on the server, and resumes without a gap when they have been read.
+/// It is also a [`Stream`] of updates. An unread watch blocks no other: once a few megabytes are queued, it
+/// is paused on the server, and resumes without a gap when they have been read.
 #[derive(Debug)]
 pub struct Watch {
     key: u64,
@@ -57,8 +57,8 @@ pub struct Watch {
 }
 
 impl Client {
-    /// Creates a dedicated watch stream: a [request for progress](Watcher::request_progress) is about its watches only.
-    /// Nothing is sent before the first watch.
+    /// Creates a dedicated watch stream: a [request for progress](Watcher::request_progress) is about its
+    /// watches only. Nothing is sent before the first watch.
     pub fn watcher(&self) -> Watcher {
         self.watcher_on(driver::start(self.clone()))
     }
@@ -68,12 +68,12 @@ impl Client {
         Watcher { commands, prefix: Prefix::default(), pending_watches, has_backpressure: false }
     }
 
-    /// Watches keys, on a stream that the client's watches share. (Those of a client with a time limit have streams of their
-    /// own, which end with it.)
+    /// Watches keys, on a stream that the client's watches share. (Those of a client with a time limit have
+    /// streams of their own, which end with it.)
     ///
-    /// A watch without a start revision sees every change made through this client or its clones after this call: such
-    /// calls wait up to five seconds for the watch to be confirmed. For a full guarantee, and for changes by other
-    /// clients, await [`Watch::created`].
+    /// A watch without a start revision sees every change made through this client or its clones after this
+    /// call: such calls wait up to five seconds for the watch to be confirmed. For a full guarantee, and for
+    /// changes by other clients, await [`Watch::created`].
     ///
     /// ```no_run
     /// # async fn example(client: oxetcd_client::Client) -> Result<(), oxetcd_client::Error> {
@@ -91,8 +91,8 @@ impl Client {
         self.shared_watcher().watch(request)
     }
 
-    /// Requests a progress notification for the watches on this client's shared stream. The server sends one to all of
-    /// them if none is behind, and nothing otherwise; request again in that case.
+    /// Requests a progress notification for the watches on this client's shared stream. The server sends one
+    /// to all of them if none is behind, and nothing otherwise; request again in that case.
     pub fn request_progress(&self) {
         // Without a stream there is no watch to ask about.
         if let Some(commands) = self.stream_kind().and_then(|kind| self.inner.watch_streams.get(&kind)) {
@@ -113,8 +113,8 @@ impl Watcher {
         Watcher { prefix, ..self }
     }
 
-    /// For watches that have one consumer: each queues only 256 KiB, and a full queue holds back the whole stream for up to
-    /// a second before its watch is paused.
+    /// For watches that have one consumer: each queues only 256 KiB, and a full queue holds back the whole
+    /// stream for up to a second before its watch is paused.
     #[must_use]
     pub fn with_backpressure(self) -> Self {
         Watcher { has_backpressure: true, ..self }
@@ -141,8 +141,8 @@ impl Watcher {
 }
 
 impl Watch {
-    /// Waits until a member has confirmed the watch, and returns the response header. A watch without a start revision
-    /// sees every change after that header's revision. Cancel-safe; later calls return immediately.
+    /// Waits until a member has confirmed the watch, and returns the response header. A watch without a start
+    /// revision sees every change after that header's revision. Cancel-safe; later calls return immediately.
     ///
     /// # Errors
     /// When the watch was rejected; [`next`](Watch::next) reports the same error.

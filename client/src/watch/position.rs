@@ -1,15 +1,17 @@
 //! The revision at which a watch resumes.
 //!
-//! Events and a watch's own progress notifications arrive in order, and advance it. The response to a progress request
-//! does not: etcd 3.5.1, for one, sends it at once, ahead of events that are still queued. It counts only when the
-//! revisions that it covers have been compacted, where the watch would otherwise end. So an idle watch survives a compaction.
+//! Events and a watch's own progress notifications arrive in order, and advance it. The response to a
+//! progress request does not: etcd 3.5.1, for one, sends it at once, ahead of events that are still queued.
+//! It counts only when the revisions that it covers have been compacted, where the watch would otherwise end.
+//! So an idle watch survives a compaction.
 
 use oxetcd_api::{etcdserverpb::WatchResponse, mvccpb::Event};
 
 /// How far a watch has come.
 #[derive(Default)]
 pub(super) struct Position {
-    /// The first revision whose events may not have been delivered; 0 until a watch without a start revision is confirmed.
+    /// The first revision whose events may not have been delivered; 0 until a watch without a start revision
+    /// is confirmed.
     next: i64,
     /// The revision of the confirmation, if the watch has no start revision.
     created: Option<i64>,
@@ -46,17 +48,17 @@ impl Position {
     pub(super) fn confirm(&mut self, revision: i64) {
         self.is_confirmed = true;
         if self.next == 0 {
-            // Not the next revision: a server may read its revision after registering the watch, so the first event may
-            // have that revision.
+            // Not the next revision: a server may read its revision after registering the watch, so the first
+            // event may have that revision.
             (self.next, self.created) = (revision, Some(revision));
         }
     }
 
-    /// Rewinds a watch that resumes at a server whose `revision` is below `start_revision`. Returns whether it must be
-    /// created again, at `revision`.
+    /// Rewinds a watch that resumes at a server whose `revision` is below `start_revision`. Returns whether
+    /// it must be created again, at `revision`.
     ///
-    /// A server ignores the progress requests of a whole stream while one of its watches starts in the future. That would
-    /// last until the next write, and after a restore from a snapshot far longer.
+    /// A server ignores the progress requests of a whole stream while one of its watches starts in the
+    /// future. That would last until the next write, and after a restore from a snapshot far longer.
     pub(super) fn rewind(&mut self, start_revision: i64, revision: i64) -> bool {
         let rewinds = self.is_confirmed && (1..start_revision).contains(&revision);
         if rewinds {
@@ -65,8 +67,8 @@ impl Position {
         rewinds
     }
 
-    /// Advances past events or a progress notification of this watch, and removes the events that a rewind has repeated.
-    /// Returns whether anything is left to deliver.
+    /// Advances past events or a progress notification of this watch, and removes the events that a rewind
+    /// has repeated. Returns whether anything is left to deliver.
     pub(super) fn advance(&mut self, response: &mut WatchResponse) -> bool {
         let Some(last) = response.events.last().map(Event::revision) else {
             let revision = response.header.map_or(0, |header| header.revision);
@@ -106,7 +108,8 @@ impl Position {
         self.reports.settled = self.reports.settled.max(std::mem::take(&mut self.reports.tentative));
     }
 
-    /// Moves to `compact_revision` if the watch has no undelivered events before it. Returns whether it has none.
+    /// Moves to `compact_revision` if the watch has no undelivered events before it. Returns whether it has
+    /// none.
     pub(super) fn skip_compacted(&mut self, compact_revision: i64) -> bool {
         self.cancel();
         let is_complete = compact_revision <= self.next.max(self.reports.settled + 1);

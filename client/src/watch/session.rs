@@ -1,7 +1,8 @@
 //! The state machine of a watch stream, without I/O.
 //!
-//! Watches are created one at a time, because a create response does not identify its request. Each watch keeps its
-//! [`Position`], so after a reconnect it resumes exactly where the stream ended: no event is lost or duplicated.
+//! Watches are created one at a time, because a create response does not identify its request. Each watch
+//! keeps its [`Position`], so after a reconnect it resumes exactly where the stream ended: no event is lost
+//! or duplicated.
 
 use super::position::Position;
 use crate::{Error, ErrorKind, WatchUpdate};
@@ -63,7 +64,8 @@ impl Session {
     /// A new watch.
     pub(super) fn create(&mut self, key: u64, mut request: WatchCreateRequest) -> Option<Action> {
         request.watch_id = 0;
-        // Notifications keep an idle watch ahead of compactions, and let a degraded member redirect its stream.
+        // Notifications keep an idle watch ahead of compactions, and let a degraded member redirect its
+        // stream.
         let wants_progress = std::mem::replace(&mut request.progress_notify, true);
         let position = Position::new(request.start_revision);
         self.watches.insert(key, Entry { request, wants_progress, position, id: None, paused: false });
@@ -164,7 +166,8 @@ impl Session {
         let WatchResponse { watch_id, compact_revision, .. } = update.response;
         entry.id = None;
         self.keys.remove(&watch_id);
-        // A server keeps a compacted watcher until it is cancelled, and etcd ignores progress requests meanwhile.
+        // A server keeps a compacted watcher until it is cancelled, and etcd ignores progress requests
+        // meanwhile.
         let cancel = cancel_request(watch_id);
         if compact_revision > entry.request.start_revision && entry.position.skip_compacted(compact_revision)
         {

@@ -227,7 +227,8 @@ fn watch_dropped_during_creation_is_cancelled_once_created() {
     assert_eq!(session.received(created(4, 1)), [cancel_request(4)]);
 }
 
-/// A server reads its revision after creating the watch, so the event of that revision may be the watch's first.
+/// A server reads its revision after creating the watch, so the event of that revision may be the watch's
+/// first.
 #[test]
 fn watch_without_start_revision_resumes_at_created_revision() {
     let mut session = Session::default();
@@ -294,8 +295,8 @@ fn progress_does_not_pull_a_watch_back_before_its_start() {
 }
 
 proptest! {
-    /// Against a server with a history of one event a revision: whatever the moments of disconnection, a watch
-    /// receives each revision from its start on once, in order.
+    /// Against a server with a history of one event a revision: whatever the moments of disconnection, a
+    /// watch receives each revision from its start on once, in order.
     #[test]
     fn no_event_is_lost_or_doubled(
         from in 0i64..5,

@@ -1,11 +1,13 @@
-//! Clients lock, campaign, watch and renew, while clients, connections, proxies and members fail. Half of their calls
-//! may be dropped at any moment, and the session goes on with the next one. A third of the clients call the members, a third
-//! `etcd grpc-proxy`, a third `etcd gateway`. On PostgreSQL, members also pause, lose their connections to it, and see it fail over.
+//! Clients lock, campaign, watch and renew, while clients, connections, proxies and members fail. Half of
+//! their calls may be dropped at any moment, and the session goes on with the next one. A third of the
+//! clients call the members, a third `etcd grpc-proxy`, a third `etcd gateway`. On PostgreSQL, members also
+//! pause, lose their connections to it, and see it fail over.
 //!
-//! Each holder writes its fence, in a transaction that compares. Afterwards the store's history tells for each such write
-//! who was first in line at that revision: no other client may have written. Holders also note by the clock when they held
-//! for certain: no two of these times may overlap. What each watch received must be a piece of the history without a gap. And
-//! when a holder is killed, its lease is followed until it is gone: only a new leader may extend it.
+//! Each holder writes its fence, in a transaction that compares. Afterwards the store's history tells for
+//! each such write who was first in line at that revision: no other client may have written. Holders also
+//! note by the clock when they held for certain: no two of these times may overlap. What each watch received
+//! must be a piece of the history without a gap. And when a holder is killed, its lease is followed until it
+//! is gone: only a new leader may extend it.
 //!
 //! [`users`] has the contest through the Lock and Election services, with authentication.
 //! `docs/test-variables.md` has the settings of both.

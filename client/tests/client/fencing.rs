@@ -1,7 +1,7 @@
 //! A paused holder: its lease expires, another client takes the lock, and then it resumes unaware.
 //!
-//! The example of `examples/fencing.rs` says that a fence helps and nothing else does. Here its own functions are put to
-//! the proof, against a member and a pause that are real.
+//! The example of `examples/fencing.rs` says that a fence helps and nothing else does. Here its own functions
+//! are put to the proof, against a member and a pause that are real.
 
 #[allow(dead_code, reason = "an example has a main function")]
 #[path = "../../examples/fencing.rs"]

@@ -1,4 +1,5 @@
-//! Each message of a lock and of a write is cut off, held back or swallowed in turn, on its way there and on its way back.
+//! Each message of a lock and of a write is cut off, held back or swallowed in turn, on its way there and on
+//! its way back.
 
 use crate::{
     members::{Members, client, soon},

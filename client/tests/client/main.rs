@@ -1,4 +1,5 @@
-//! The client as a whole: against a server that misbehaves on command, and against members that are processes.
+//! The client as a whole: against a server that misbehaves on command, and against members that are
+//! processes.
 
 #![allow(unreachable_pub, reason = "an example is among the modules")]
 

@@ -120,7 +120,8 @@ async fn every_call_keeps_its_timeout() {
     ends(async { client.range_stream(RangeRequest::default()).await?.collect().await }).await;
 }
 
-/// A member that has taken the stream and says nothing more must not cost the lease, as long as there is another one.
+/// A member that has taken the stream and says nothing more must not cost the lease, as long as there is
+/// another one.
 #[tokio::test]
 #[ignore = "full tier"]
 async fn a_lease_is_renewed_elsewhere_when_a_member_is_silent() {

@@ -13,7 +13,8 @@ use tokio::{
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A connected handle that pings after ten seconds, the minimum, and a sender that stalls its connection for a time.
+/// A connected handle that pings after ten seconds, the minimum, and a sender that stalls its connection for
+/// a time.
 async fn connect(member: String) -> (Etcd, mpsc::Sender<Duration>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut config = Config::new([listener.local_addr().unwrap().to_string()]);

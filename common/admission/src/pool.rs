@@ -54,7 +54,8 @@ impl Pool {
         !self.waiters.lock().queue.is_empty()
     }
 
-    /// If the next waiter cannot be served while `stuck` units stay held: how many of them must be freed to serve all waiters.
+    /// If the next waiter cannot be served while `stuck` units stay held: how many of them must be freed to
+    /// serve all waiters.
     pub(crate) fn shortfall(&self, stuck: usize) -> Option<usize> {
         let waiters = self.waiters.lock();
         let is_blocked = !self.fits_beside(stuck, waiters.queue.next_cost()? as usize);
@@ -112,8 +113,8 @@ impl Pool {
         Permit { pool: self.clone(), amount, ticket: Some(ticket) }
     }
 
-    /// Whether `amount` can be granted while `used` units are held. At most half the capacity has to be free, or a
-    /// large request might never be granted.
+    /// Whether `amount` can be granted while `used` units are held. At most half the capacity has to be free,
+    /// or a large request might never be granted.
     fn fits_beside(&self, used: usize, amount: usize) -> bool {
         used + amount.min(self.capacity.div_ceil(2)) <= self.capacity
     }

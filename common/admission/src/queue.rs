@@ -1,10 +1,12 @@
 //! The fair queue. It reads no clock.
 //!
-//! Each client has a lane, which is first in, first out, and a *start*: the virtual time up to which it has been served. The lane
-//! whose first item would finish earliest goes next. So clients get equal service, and a cheap item passes expensive ones.
+//! Each client has a lane, which is first in, first out, and a *start*: the virtual time up to which it has
+//! been served. The lane whose first item would finish earliest goes next. So clients get equal service, and
+//! a cheap item passes expensive ones.
 //!
-//! A client that arrives starts at the current virtual time. That follows the start of the item served last, and also advances
-//! by half an equal share of every cost, so that a stream of new clients cannot starve the others.
+//! A client that arrives starts at the current virtual time. That follows the start of the item served last,
+//! and also advances by half an equal share of every cost, so that a stream of new clients cannot starve the
+//! others.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},

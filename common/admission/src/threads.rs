@@ -60,7 +60,8 @@ impl Turn {
         if running.has_waiters()
             && let Some(_suspended) = suspended.try_acquire(self.ticket.client(), 1)
         {
-            // The read queues again before the assignment drops its old permit, so it may well be the next to run.
+            // The read queues again before the assignment drops its old permit, so it may well be the next to
+            // run.
             self.permit = running.request(1, |_| self.ticket);
             block_on(self.permit.granted());
         }

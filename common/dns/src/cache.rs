@@ -1,7 +1,7 @@
 //! Look-ups that outlive their callers, and the last good answer to each.
 //!
-//! Every call asks the resolver, so a changed record is seen at once. Concurrent calls share one query. It runs on a detached
-//! thread, so neither a caller's timeout ends it nor a runtime's shutdown waits for it.
+//! Every call asks the resolver, so a changed record is seen at once. Concurrent calls share one query. It
+//! runs on a detached thread, so neither a caller's timeout ends it nor a runtime's shutdown waits for it.
 
 use std::{
     collections::BTreeMap,

@@ -12,8 +12,8 @@ pub struct ClientsError {
     pub without: LookupError,
 }
 
-/// The endpoints of a domain's members, `https://` ones first. `name` selects one of several clusters in the domain,
-/// and may be empty.
+/// The endpoints of a domain's members, `https://` ones first. `name` selects one of several clusters in the
+/// domain, and may be empty.
 ///
 /// # Errors
 /// When the lookups of both services fail.

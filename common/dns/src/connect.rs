@@ -1,8 +1,8 @@
 //! Connections to names that have several addresses.
 //!
-//! An address may be unreachable: a broken IPv6 route drops packets silently. So the next address is tried when an
-//! attempt fails or stalls, and the first connection wins (Happy Eyeballs, RFC 8305). Address families alternate,
-//! because usually a whole family is unreachable.
+//! An address may be unreachable: a broken IPv6 route drops packets silently. So the next address is tried
+//! when an attempt fails or stalls, and the first connection wins (Happy Eyeballs, RFC 8305). Address
+//! families alternate, because usually a whole family is unreachable.
 
 use crate::hosts;
 use std::{
@@ -36,8 +36,8 @@ pub async fn connect_from(address: &str, local: Option<IpAddr>) -> io::Result<Tc
     let (host, port) = hosts::split(address)?;
     let mut query = hosts::query(host)?;
     let known = query.answer().await?;
-    // The cached addresses may be stale, and dialling a retired address often hangs. So start over if the resolver
-    // returns a new one.
+    // The cached addresses may be stale, and dialling a retired address often hangs. So start over if the
+    // resolver returns a new one.
     let changed =
         async { query.finished().await.ok().filter(|fresh| fresh.iter().any(|new| !known.contains(new))) };
     tokio::select! {

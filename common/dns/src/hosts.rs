@@ -10,14 +10,15 @@ use std::{
 const HOSTS_FILE: &str = "/etc/hosts";
 /// The texts of `EAI_AGAIN` in the C libraries. The standard library hides the code.
 const TEMPORARY: [&str; 2] = ["temporary failure", "try again"];
-/// `WSAHOST_NOT_FOUND` and `WSANO_DATA`, by which Windows says that a name has no address. No Unix error has these codes.
+/// `WSAHOST_NOT_FOUND` and `WSANO_DATA`, by which Windows says that a name has no address. No Unix error has
+/// these codes.
 const NO_SUCH_HOST: [i32; 2] = [11001, 11004];
 
 /// Socket addresses with port 0, because they carry the zone of a link-local address.
 static HOSTS: Cache<String, Vec<SocketAddr>> = Cache::new();
 
-/// Resolves `host`. The look-up starts at once, and continues if the future is dropped. While the resolver is slow or
-/// silent, the result is the last good one.
+/// Resolves `host`. The look-up starts at once, and continues if the future is dropped. While the resolver is
+/// slow or silent, the result is the last good one.
 ///
 /// # Errors
 /// When the name does not exist, or has never been resolved and the resolver gives up.
@@ -46,8 +47,8 @@ pub(crate) fn query(host: &str) -> io::Result<Query<Vec<SocketAddr>>> {
     }
 }
 
-/// An absolute name keeps its dot, so that no search domain is appended; as in Go, and unlike in the C library, the hosts file
-/// still applies to it.
+/// An absolute name keeps its dot, so that no search domain is appended; as in Go, and unlike in the C
+/// library, the hosts file still applies to it.
 fn ask_system(host: &str) -> Result<Vec<SocketAddr>, Failure> {
     // On Windows the path is not the hosts file, and any user could create it.
     if cfg!(unix) && host.ends_with('.') {

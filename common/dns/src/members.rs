@@ -28,10 +28,11 @@ pub enum MembersError {
     },
 }
 
-/// The members in a service's SRV records, each as `name=scheme://host:port`. The one at an address of `advertised`
-/// (URLs) is named `own`; the others are numbered.
+/// The members in a service's SRV records, each as `name=scheme://host:port`. The one at an address of
+/// `advertised` (URLs) is named `own`; the others are numbered.
 ///
-/// Members whose host does not resolve are skipped, as is this member if its scheme differs from the advertised one.
+/// Members whose host does not resolve are skipped, as is this member if its scheme differs from the
+/// advertised one.
 ///
 /// # Errors
 /// When an advertised address does not resolve, the service is not found, or no member is usable.

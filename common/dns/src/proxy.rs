@@ -6,11 +6,11 @@
 //! | HTTPS | `HTTPS_PROXY` | `CONNECT` |
 //! | HTTP | `HTTP_PROXY` | requests in absolute form |
 //!
-//! `NO_PROXY` lists exceptions. Lower-case names are used if the upper-case ones are empty. The environment is read
-//! once.
+//! `NO_PROXY` lists exceptions. Lower-case names are used if the upper-case ones are empty. The environment
+//! is read once.
 //!
-//! hyper-util's matcher follows curl, whose rules differ (ports, leading dots, loopback, `ALL_PROXY`), and its tunnel fails
-//! when a gRPC server's first frame arrives together with the proxy's response.
+//! hyper-util's matcher follows curl, whose rules differ (ports, leading dots, loopback, `ALL_PROXY`), and
+//! its tunnel fails when a gRPC server's first frame arrives together with the proxy's response.
 
 mod bypass;
 mod handshake;
@@ -51,8 +51,8 @@ enum ProxyError {
 
 impl From<ProxyError> for io::Error {
     fn from(error: ProxyError) -> Self {
-        // Keep only the text: given the cause's kind or source chain, callers would blame the destination, not the
-        // proxy.
+        // Keep only the text: given the cause's kind or source chain, callers would blame the destination,
+        // not the proxy.
         io::Error::other(error.to_string())
     }
 }
@@ -74,7 +74,8 @@ impl Proxies {
         &PROXIES
     }
 
-    /// The settings in the variables that `variable` returns. An invalid proxy URL is logged and, as in Go, not used.
+    /// The settings in the variables that `variable` returns. An invalid proxy URL is logged and, as in Go,
+    /// not used.
     pub fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Proxies {
         let set = |name: &str| variable(name).filter(|value| !value.is_empty());
         let either = |name: &str| set(name).or_else(|| set(&name.to_ascii_lowercase()));
@@ -94,11 +95,12 @@ impl Proxies {
         }
     }
 
-    /// Connects to `address` (`host:port`; HTTP and HTTPS have default ports), directly or through its proxy, which then
-    /// resolves the name. `local` is the address to connect from. The caller limits the time.
+    /// Connects to `address` (`host:port`; HTTP and HTTPS have default ports), directly or through its proxy,
+    /// which then resolves the name. `local` is the address to connect from. The caller limits the time.
     ///
     /// # Errors
-    /// When the destination or the proxy cannot be reached, or the proxy refuses. There is no fallback to a direct connection.
+    /// When the destination or the proxy cannot be reached, or the proxy refuses. There is no fallback to a
+    /// direct connection.
     pub async fn connect(
         &self,
         address: &str,
@@ -126,7 +128,8 @@ impl Proxies {
         tunnelled.map(|()| stream).map_err(|source| ProxyError::Handshake { proxy, source }.into())
     }
 
-    /// Waits until [`Proxies::connect`] needs no resolver: looks up the host of `address`, or that of its proxy.
+    /// Waits until [`Proxies::connect`] needs no resolver: looks up the host of `address`, or that of its
+    /// proxy.
     ///
     /// # Errors
     /// When that name cannot be resolved.
@@ -162,8 +165,8 @@ impl Proxies {
         self.forwarder(address).is_some()
     }
 
-    /// If a proxy [forwards](Proxies::forwards) plain HTTP to `address`, puts `request` into absolute form and adds the proxy's
-    /// credentials.
+    /// If a proxy [forwards](Proxies::forwards) plain HTTP to `address`, puts `request` into absolute form
+    /// and adds the proxy's credentials.
     ///
     /// # Errors
     /// When `address` cannot be part of a URI.

@@ -92,8 +92,8 @@ impl Resolver {
         suffixes.into_iter().filter_map(|suffix| name.clone().append_domain(suffix).ok()).collect()
     }
 
-    /// The SRV records of a name or of its alias. The library's own lookup drops those that come in one response with a
-    /// CNAME, so this reads the responses itself.
+    /// The SRV records of a name or of its alias. The library's own lookup drops those that come in one
+    /// response with a CNAME, so this reads the responses itself.
     async fn records(&self, mut name: Name) -> Result<Vec<Place>, NetError> {
         let servers = self.config.name_servers().to_vec();
         let options = &self.options;

@@ -22,7 +22,8 @@ impl Place {
     }
 }
 
-/// The service's name in DNS: with `-ssl` for the scheme `https`, and `-NAME` if the domain has several clusters.
+/// The service's name in DNS: with `-ssl` for the scheme `https`, and `-NAME` if the domain has several
+/// clusters.
 pub fn service(base: &str, name: &str, scheme: &str) -> String {
     let ssl = if scheme == "https" { "-ssl" } else { "" };
     let dash = if name.is_empty() { "" } else { "-" };

@@ -25,8 +25,9 @@ pub struct NameServer {
 }
 
 impl NameServer {
-    /// Starts serving. Each record is a name such as `_etcd-client._tcp.example.org`, a host and a port; port 0 makes
-    /// the name a CNAME of the host. Names like `1.0.0.127.in-addr.arpa` get PTR records. All other names get NXDOMAIN.
+    /// Starts serving. Each record is a name such as `_etcd-client._tcp.example.org`, a host and a port; port
+    /// 0 makes the name a CNAME of the host. Names like `1.0.0.127.in-addr.arpa` get PTR records. All other
+    /// names get NXDOMAIN.
     ///
     /// # Panics
     /// When there is no free port, or a host is not a valid DNS name.
@@ -34,8 +35,8 @@ impl NameServer {
         NameServer::start_with(records, false)
     }
 
-    /// Starts a recursive server, which returns a CNAME and its target's records in one response, and serves only names
-    /// that begin with `_etcd`.
+    /// Starts a recursive server, which returns a CNAME and its target's records in one response, and serves
+    /// only names that begin with `_etcd`.
     ///
     /// # Panics
     /// As [`NameServer::start`].

@@ -1,4 +1,5 @@
-//! The control interface: `GET /` lists, `PUT /name` sets, `DELETE /name` clears, `GET /name/count` counts hits.
+//! The control interface: `GET /` lists, `PUT /name` sets, `DELETE /name` clears, `GET /name/count` counts
+//! hits.
 //!
 //! It has a thread of its own and no runtime, so it responds while the member sleeps.
 

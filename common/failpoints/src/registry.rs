@@ -101,7 +101,8 @@ pub fn is_set(name: &str) -> bool {
     SETTINGS.lock().contains_key(name)
 }
 
-/// Triggers a failpoint. `panic` ends the process at once with exit code 2, as Go's does, without running destructors.
+/// Triggers a failpoint. `panic` ends the process at once with exit code 2, as Go's does, without running
+/// destructors.
 pub fn hit(name: &str) {
     returned(name);
 }

@@ -17,8 +17,9 @@ pub const UNSIGNED: &str = "a whole number without a sign or a unit";
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 
-/// Turns hints on if standard error is a terminal, and `TERM` is set and not `dumb`. etcd's test suites parse the output
-/// of a terminal without `TERM`. Only a program's `main` calls this, so the libraries do not depend on where they run.
+/// Turns hints on if standard error is a terminal, and `TERM` is set and not `dumb`. etcd's test suites parse
+/// the output of a terminal without `TERM`. Only a program's `main` calls this, so the libraries do not
+/// depend on where they run.
 pub fn enable_on_terminal() {
     let has_type = env::var_os("TERM").is_some_and(|term| !term.is_empty() && term != "dumb");
     IS_ENABLED.store(has_type && io::stderr().is_terminal(), Ordering::Relaxed);
@@ -29,7 +30,8 @@ pub fn is_enabled() -> bool {
     IS_ENABLED.load(Ordering::Relaxed)
 }
 
-/// The name that `typed` most likely stands for: one with a few other letters, or the shortest that contains it.
+/// The name that `typed` most likely stands for: one with a few other letters, or the shortest that contains
+/// it.
 pub fn closest<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let typed = typed.replace('_', "-").to_ascii_lowercase();
     let max_edits = (typed.len() / 2).min(2);

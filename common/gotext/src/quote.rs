@@ -38,12 +38,13 @@ fn escape(out: &mut String, c: char) {
 
 /// Whether a character is a letter, mark, number, punctuation, symbol, or the plain space.
 fn is_print(c: char) -> bool {
-    // The standard library exposes this only through `escape_debug`, which also escapes a leading combining mark: hence
-    // the prefix.
+    // The standard library exposes this only through `escape_debug`, which also escapes a leading combining
+    // mark: hence the prefix.
     c == ' ' || (c.is_ascii_graphic()) || (!c.is_ascii() && format!("a{c}").escape_debug().nth(2).is_none())
 }
 
-/// Parses a quoted string, quotes included: `"…"` with escapes, or `` `…` `` without. `None` if it is malformed.
+/// Parses a quoted string, quotes included: `"…"` with escapes, or `` `…` `` without. `None` if it is
+/// malformed.
 pub fn unquote(text: &[u8]) -> Option<Vec<u8>> {
     match text {
         [b'`', inner @ .., b'`'] => {

@@ -1,7 +1,7 @@
 //! Go's strings are bytes, which need not be UTF-8.
 
-/// `bytes` as Go's JSON encoder shows them: each invalid byte becomes U+FFFD. [`String::from_utf8_lossy`] replaces a truncated
-/// sequence of several bytes by one such character.
+/// `bytes` as Go's JSON encoder shows them: each invalid byte becomes U+FFFD. [`String::from_utf8_lossy`]
+/// replaces a truncated sequence of several bytes by one such character.
 pub fn replace_invalid(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

@@ -1,6 +1,7 @@
 //! The version numbers that members report and store, such as `3.7`, `3.7.1` or `3.6.0-rc.1`.
 //!
-//! These functions ignore the parts that they do not return, so they do not validate a version that a user has typed.
+//! These functions ignore the parts that they do not return, so they do not validate a version that a user
+//! has typed.
 
 /// The major and minor number, on which compatibility depends.
 pub fn major_minor(version: &str) -> Option<(u64, u64)> {

@@ -39,11 +39,13 @@ const PER_VERSION: [(&str, &str); 4] = [
     ("additionalPrinterColumns", "additionalPrinterColumns"),
     ("selectableFields", "selectableFields"),
 ];
-/// Limits on copying the `PER_VERSION` fields into each version. Beyond them, the definition is left as it is stored.
+/// Limits on copying the `PER_VERSION` fields into each version. Beyond them, the definition is left as it is
+/// stored.
 const MAX_VERSIONS: usize = 16;
 const MAX_COPIED_BYTES: usize = 16 << 20;
 
-/// Converts a CustomResourceDefinition to `v1`. It is stored as `v1beta1`, which no API server serves any more.
+/// Converts a CustomResourceDefinition to `v1`. It is stored as `v1beta1`, which no API server serves any
+/// more.
 fn convert_crd(crd: &mut Tree) {
     let versions = crd.items(&["spec", "versions"]).len();
     let shared_bytes: usize =

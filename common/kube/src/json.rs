@@ -11,7 +11,8 @@ pub(crate) fn parse(input: &[u8], depth: usize, budget: &mut Budget) -> Option<T
     parser.end().ok().map(|()| tree)
 }
 
-/// The numbers of a document as they are written, in step with the parser, which passes on only rounded values.
+/// The numbers of a document as they are written, in step with the parser, which passes on only rounded
+/// values.
 struct Numbers<'de>(&'de [u8]);
 
 impl Numbers<'_> {

@@ -68,7 +68,8 @@ impl fmt::Display for Encrypted {
 /// Decodes a value.
 ///
 /// # Errors
-/// When the value begins as Kubernetes' protobuf or CBOR does, but is truncated, malformed or nested too deeply.
+/// When the value begins as Kubernetes' protobuf or CBOR does, but is truncated, malformed or nested too
+/// deeply.
 pub fn decode(value: &[u8]) -> Result<Decoded, Error> {
     if let Some(rest) = value.strip_prefix(ENCRYPTED) {
         return Ok(Decoded::Encrypted(Encrypted::parse(rest)));

@@ -11,7 +11,8 @@ const COPIES: [&str; 3] = [
     "objectset.rio.cattle.io/applied",
 ];
 
-/// A Kubernetes object, in the API version in which it is stored; only a CustomResourceDefinition is converted, to `v1`.
+/// A Kubernetes object, in the API version in which it is stored; only a CustomResourceDefinition is
+/// converted, to `v1`.
 #[derive(Clone, Debug)]
 pub struct Object {
     tree: Tree,

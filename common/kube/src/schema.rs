@@ -1,8 +1,8 @@
 //! The messages of Kubernetes' built-in kinds, read from `schema.txt` at their first use.
 //!
 //! In that file an unindented line names a message, as `API_VERSION.NAME`. Each line below it is a field:
-//! `NUMBER JSON_NAME TYPE [omit|null]`. The name `-` marks an inlined struct. `[]` before the type marks a list, and `{}` a
-//! map with string keys.
+//! `NUMBER JSON_NAME TYPE [omit|null]`. The name `-` marks an inlined struct. `[]` before the type marks a
+//! list, and `{}` a map with string keys.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 

@@ -48,8 +48,8 @@ impl Tree {
         }
     }
 
-    /// Converts a JSON number. With an exponent, YAML 1.1 requires a decimal point and an exponent sign, so both are
-    /// added.
+    /// Converts a JSON number. With an exponent, YAML 1.1 requires a decimal point and an exponent sign, so
+    /// both are added.
     pub(crate) fn decimal(text: &str) -> Tree {
         let Some((digits, exponent)) = text.split_once(['e', 'E']) else { return Tree::number(text) };
         let point = if digits.contains('.') { "" } else { ".0" };
@@ -125,8 +125,8 @@ impl Tree {
     }
 }
 
-/// The bytes that the nodes of one tree may still take, in memory and as indentation. Two bytes of input can be a node,
-/// which without this limit would multiply a request's size by hundreds.
+/// The bytes that the nodes of one tree may still take, in memory and as indentation. Two bytes of input can
+/// be a node, which without this limit would multiply a request's size by hundreds.
 pub(crate) struct Budget(usize);
 
 impl Budget {

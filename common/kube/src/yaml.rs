@@ -1,6 +1,7 @@
 //! Writes a tree in kubectl's layout, so that YAML 1.1 and 1.2 read the same values.
 //!
-//! serde's YAML crates follow 1.2 only: they leave `yes` and `on` unquoted, which kubectl would read as booleans.
+//! serde's YAML crates follow 1.2 only: they leave `yes` and `on` unquoted, which kubectl would read as
+//! booleans.
 
 use crate::tree::Tree;
 use std::fmt::Write as _;
@@ -13,7 +14,8 @@ const KEYWORDS: [&str; 16] = [
     "=",
 ];
 
-/// Whether `text` is safe on a terminal: it has no control characters but tabs and line feeds, and none that reorder text.
+/// Whether `text` is safe on a terminal: it has no control characters but tabs and line feeds, and none that
+/// reorder text.
 pub fn is_printable(text: &str) -> bool {
     text.chars().all(|c| matches!(c, '\t' | '\n') || !needs_escape(c))
 }
@@ -80,8 +82,8 @@ fn pad(out: &mut String, indent: usize) {
     out.extend(std::iter::repeat_n(' ', indent));
 }
 
-/// Whether to write `text` as a block scalar: it has several lines, needs no escapes or indicators, and its indentation
-/// adds at most eight times its length.
+/// Whether to write `text` as a block scalar: it has several lines, needs no escapes or indicators, and its
+/// indentation adds at most eight times its length.
 fn fits_block(text: &str, indent: usize) -> bool {
     text.contains('\n')
         && !text.starts_with([' ', '\t', '\n'])

@@ -9,7 +9,8 @@ use std::{
 
 macro_rules! code_paths {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// Code that runs only beyond a [`Limit`](crate::Limit). `server/tests/cluster/code_paths.rs` fails unless it reaches each.
+        /// Code that runs only beyond a [`Limit`](crate::Limit). `server/tests/cluster/code_paths.rs` fails
+        /// unless it reaches each.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum CodePath {

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 
 macro_rules! limits {
     ($($(#[$doc:meta])* $name:ident = $small:expr,)*) => {
-        /// A threshold that tests can lower. Its name in `OXETCD_LIMITS` is in snake case, such as `turn_bytes`.
+        /// A threshold that tests can lower. Its name in `OXETCD_LIMITS` is in snake case, such as
+        /// `turn_bytes`.
         #[derive(Clone, Copy, Debug)]
         #[non_exhaustive]
         pub enum Limit {
@@ -94,7 +95,8 @@ limits! {
 /// The names of the timers, in the order of their enum.
 const TIMERS: &[&str] = &["PeerHealthyMs", "AutopilotRoundMs", "AutopilotStableMs"];
 
-/// The values of this process, for each [`Limit`] and then each timer. A mistake ends the process, or a test would pass without its limits.
+/// The values of this process, for each [`Limit`] and then each timer. A mistake ends the process, or a test
+/// would pass without its limits.
 pub(crate) static CAPS: LazyLock<Vec<Option<u64>>> = LazyLock::new(|| {
     let text = std::env::var_os("OXETCD_LIMITS").unwrap_or_default();
     settings::parse(&text.to_string_lossy(), SMALL, TIMERS).unwrap_or_else(|settings::BadItem(item)| {

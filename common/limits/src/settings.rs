@@ -6,8 +6,8 @@ use std::num::NonZeroU64;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BadItem<'a>(pub(crate) &'a str);
 
-/// Returns a value for each of `limits`, which are names in camel case with their small values, and then for each of `timers`.
-/// `None` stands for the default.
+/// Returns a value for each of `limits`, which are names in camel case with their small values, and then for
+/// each of `timers`. `None` stands for the default.
 pub(crate) fn parse<'a>(
     text: &'a str,
     limits: &[(&str, u64)],
@@ -41,7 +41,8 @@ pub(crate) fn parse<'a>(
     Ok(caps)
 }
 
-/// Draws up to 16 times the small value, or once in eight times the default. A new limit does not change the draws of the others.
+/// Draws up to 16 times the small value, or once in eight times the default. A new limit does not change the
+/// draws of the others.
 fn draw(seed: u64, name: &str, small: u64) -> Option<u64> {
     let mix = |hash: u64, byte| (hash.rotate_left(29) ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let choice = name.bytes().fold(seed, mix) >> 61;

@@ -53,7 +53,8 @@ impl SyncPace {
         Ok(took)
     }
 
-    /// As [`sync_if_due`](Self::sync_if_due), then sleeps for as long, which leaves half of the device's time to others.
+    /// As [`sync_if_due`](Self::sync_if_due), then sleeps for as long, which leaves half of the device's time
+    /// to others.
     ///
     /// # Errors
     /// The error of `sync`.

@@ -12,7 +12,8 @@ use std::{
     os::fd::AsFd,
 };
 
-/// Asks on the terminal, or on standard error if the password is piped in. Standard output stays free for data.
+/// Asks on the terminal, or on standard error if the password is piped in. Standard output stays free for
+/// data.
 ///
 /// # Errors
 /// As [`converse`].
@@ -25,10 +26,12 @@ pub fn ask_beside_output(prompt: &str) -> io::Result<String> {
     })
 }
 
-/// Shows `prompt` and reads the answer: from `input` without echo if it is a terminal, or else from standard input.
+/// Shows `prompt` and reads the answer: from `input` without echo if it is a terminal, or else from standard
+/// input.
 ///
 /// # Errors
-/// When I/O fails, or the answer is not UTF-8. Ctrl+C sends SIGINT to the process group, and is an error if the process survives that.
+/// When I/O fails, or the answer is not UTF-8. Ctrl+C sends SIGINT to the process group, and is an error if
+/// the process survives that.
 pub fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Result<()>) -> io::Result<String> {
     if !input.as_fd().is_terminal() {
         let line = show(prompt).and_then(|()| read_until(io::stdin(), b"\n"))?;
@@ -56,8 +59,8 @@ pub fn converse(input: impl AsFd, prompt: &str, show: impl Fn(&str) -> io::Resul
     trimmed(typed)
 }
 
-/// Reads up to and including one of `ends`, or to the end of the input. It reads byte by byte, so that what follows is
-/// left for the next reader, which may be another process.
+/// Reads up to and including one of `ends`, or to the end of the input. It reads byte by byte, so that what
+/// follows is left for the next reader, which may be another process.
 fn read_until(input: impl AsFd, ends: &[u8]) -> io::Result<Vec<u8>> {
     let mut typed = Vec::new();
     let mut byte = [0];

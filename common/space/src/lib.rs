@@ -44,7 +44,8 @@ pub fn free_bytes_of(file: &File) -> Option<u64> {
     Free::of(rustix::fs::fstatvfs(file)).map(|free| free.user_bytes)
 }
 
-/// Checks that allocating the bytes `from..end` of `file` would leave room for other files. Allocates nothing.
+/// Checks that allocating the bytes `from..end` of `file` would leave room for other files. Allocates
+/// nothing.
 ///
 /// # Errors
 /// `StorageFull` if it would not. Unknown free space passes.
@@ -60,13 +61,14 @@ pub fn check_spare(file: &File, from: u64, end: u64) -> io::Result<()> {
     }
 }
 
-/// Whether this process may use the blocks that are reserved for root. The root of a rootless container may not, and does not
-/// own `/proc`.
+/// Whether this process may use the blocks that are reserved for root. The root of a rootless container may
+/// not, and does not own `/proc`.
 fn is_host_root() -> bool {
     rustix::process::geteuid().is_root() && Path::new("/proc").metadata().is_ok_and(|proc| proc.uid() == 0)
 }
 
-/// Allocates the bytes `from..end` of `file` without changing its length. No other thread may change that length meanwhile.
+/// Allocates the bytes `from..end` of `file` without changing its length. No other thread may change that
+/// length meanwhile.
 ///
 /// # Errors
 /// When the disk is full, or the system cannot preallocate. The file then has the blocks that it had before.
@@ -80,14 +82,16 @@ pub fn reserve(file: &File, from: u64, end: u64) -> io::Result<()> {
 
 /// Extends `file` with zeros to at least `len` bytes, and allocates them if the system can.
 ///
-/// Only the added bytes are requested: XFS needs free space for the whole request, even for the part that is allocated already.
+/// Only the added bytes are requested: XFS needs free space for the whole request, even for the part that is
+/// allocated already.
 ///
 /// # Errors
 /// When the disk is full, or fails. The file then has the length and the blocks that it had before.
 pub fn extend(file: &File, len: u64) -> io::Result<()> {
     #[cfg(any(target_os = "linux", target_os = "android", target_os = "freebsd"))]
     match allocate(file, rustix::fs::FallocateFlags::empty(), file.metadata()?.len(), len) {
-        // The file stays sparse. Writing to every block, as glibc's `posix_fallocate` does, would take seconds.
+        // The file stays sparse. Writing to every block, as glibc's `posix_fallocate` does, would take
+        // seconds.
         Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {}
         allocated => return Ok(allocated?),
     }
@@ -107,8 +111,8 @@ fn allocate(file: &File, flags: rustix::fs::FallocateFlags, from: u64, end: u64)
     let before = fstat(file)?;
     let Err(error) = allocate_range(from, end) else { return Ok(()) };
     if fstat(file).is_ok_and(|after| after.st_blocks > before.st_blocks) {
-        // ext4 punches no holes beyond a file's length, so only truncation frees those blocks. That also frees the earlier
-        // reserve, which is allocated again. The first error is the one to report.
+        // ext4 punches no holes beyond a file's length, so only truncation frees those blocks. That also
+        // frees the earlier reserve, which is allocated again. The first error is the one to report.
         let len = before.st_size as u64;
         let _ = ftruncate(file, len);
         let keeps_length = !flags.is_empty();

@@ -1,6 +1,7 @@
 //! An HTTP/1.1 client that sends one request a connection.
 //!
-//! The blocking functions dial plain TCP. The async functions use the caller's socket, which may be encrypted.
+//! The blocking functions dial plain TCP. The async functions use the caller's socket, which may be
+//! encrypted.
 
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
@@ -197,16 +198,19 @@ pub fn is_healthy(address: SocketAddr, path: &str) -> bool {
 
 /// Whether the member has a leader and serves reads, whatever its alarms.
 ///
-/// Wait for this after startup or a fault. An alarm survives a restart, and fails a plain `/health` until it is disarmed.
+/// Wait for this after startup or a fault. An alarm survives a restart, and fails a plain `/health` until it
+/// is disarmed.
 #[doc(hidden)]
 pub fn is_serving(address: SocketAddr) -> bool {
     is_healthy(address, "/health?exclude=NOSPACE&exclude=CORRUPT")
 }
 
-/// Whether the member at this client or peer address has its cluster version, and the storage version that follows it.
+/// Whether the member at this client or peer address has its cluster version, and the storage version that
+/// follows it.
 ///
-/// A healthy etcd may have neither. It sets them in the background: usually at once, but four seconds later if its monitor
-/// starts after the first election. oxetcd takes data from that time for a new cluster's, and sets its own version.
+/// A healthy etcd may have neither. It sets them in the background: usually at once, but four seconds later
+/// if its monitor starts after the first election. oxetcd takes data from that time for a new cluster's, and
+/// sets its own version.
 #[doc(hidden)]
 pub fn has_decided_versions(address: SocketAddr) -> bool {
     let Ok(answer) = try_http(address, ("GET", "/version"), &[], "", PROBE_TIMEOUT) else { return false };
@@ -218,7 +222,8 @@ pub fn has_decided_versions(address: SocketAddr) -> bool {
     }
 }
 
-/// Sends a request, and returns the unread response, which may be a stream. Reads fail after `timeout` of silence.
+/// Sends a request, and returns the unread response, which may be a stream. Reads fail after `timeout` of
+/// silence.
 ///
 /// # Errors
 /// On I/O errors.
@@ -288,8 +293,8 @@ fn send(
     socket.write_all(&encode(method, path, &with_default(headers, ("Host", &host)), body.as_bytes()))
 }
 
-/// Encodes a request for a single write: a server that responds to the head alone resets the connection if the body
-/// arrives later.
+/// Encodes a request for a single write: a server that responds to the head alone resets the connection if
+/// the body arrives later.
 fn encode(method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Vec<u8> {
     let mut head = format!("{method} {path} HTTP/1.1\r\n");
     for (name, value) in with_default(headers, ("Connection", "close")) {

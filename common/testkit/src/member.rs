@@ -1,7 +1,7 @@
 //! The one way to start the members of a cluster, ours or those of any etcd release.
 //!
-//! Create each [`Member`], adjust its fields, and call [`start_cluster`]. Async tests call [`set_initial_cluster`] and
-//! [`Member::spawn`] instead, and wait without blocking their relays.
+//! Create each [`Member`], adjust its fields, and call [`start_cluster`]. Async tests call
+//! [`set_initial_cluster`] and [`Member::spawn`] instead, and wait without blocking their relays.
 
 use crate::{
     http::{has_decided_versions, is_serving},
@@ -155,7 +155,8 @@ impl Member {
         Ok(())
     }
 
-    /// Starts it as a cluster of one, and also waits for its versions, which show in its status and snapshots.
+    /// Starts it as a cluster of one, and also waits for its versions, which show in its status and
+    /// snapshots.
     ///
     /// # Errors
     /// As for [`start_cluster`].

@@ -1,7 +1,7 @@
 //! Polling with a deadline.
 //!
-//! Each function checks at once, and then after every `interval`. It gives up when a check fails after `limit` has passed.
-//! A check is never cancelled, so a check that can hang needs a timeout of its own.
+//! Each function checks at once, and then after every `interval`. It gives up when a check fails after
+//! `limit` has passed. A check is never cancelled, so a check that can hang needs a timeout of its own.
 
 use std::{
     thread,

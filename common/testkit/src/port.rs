@@ -1,9 +1,9 @@
 //! Loopback ports that stay free until a server binds them.
 //!
-//! Binding port 0 and closing the socket yields an ephemeral port, which any outgoing connection may take before the
-//! server binds it, or while the server restarts. So ports come from below the ephemeral range, and test processes reserve
-//! them against each other with an abstract Unix socket. That shares the port's network namespace, leaves no file, and is
-//! released when the process exits.
+//! Binding port 0 and closing the socket yields an ephemeral port, which any outgoing connection may take
+//! before the server binds it, or while the server restarts. So ports come from below the ephemeral range,
+//! and test processes reserve them against each other with an abstract Unix socket. That shares the port's
+//! network namespace, leaves no file, and is released when the process exits.
 
 use std::{
     collections::hash_map::RandomState,

@@ -47,8 +47,8 @@ pub enum WaitError {
 
 /// A running or exited child process. Its standard output and standard error go to one log.
 ///
-/// It is killed when this value is dropped, and on Linux also when the calling process dies. A drop during a panic prints
-/// the end of the log.
+/// It is killed when this value is dropped, and on Linux also when the calling process dies. A drop during a
+/// panic prints the end of the log.
 pub struct Process {
     child: Mutex<Child>,
     spawner: Spawner,

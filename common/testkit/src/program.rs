@@ -26,14 +26,16 @@ pub fn is_ours() -> bool {
     env::var_os(SERVER_PROGRAM).is_none()
 }
 
-/// The program `name` (say, `etcd`) of the workspace's package `package`, of the same profile as the calling test.
+/// The program `name` (say, `etcd`) of the workspace's package `package`, of the same profile as the calling
+/// test.
 ///
-/// `cargo test --workspace` has built all programs; `cargo test -p` of a crate that does not depend on `package` has not,
-/// and then it is built here, once.
+/// `cargo test --workspace` has built all programs; `cargo test -p` of a crate that does not depend on
+/// `package` has not, and then it is built here, once.
 ///
 /// # Panics
 ///
-/// If the program is older than its sources or cannot be built, or the caller is no test or program of the workspace.
+/// If the program is older than its sources or cannot be built, or the caller is no test or program of the
+/// workspace.
 pub fn beside(package: &str, name: &str) -> PathBuf {
     let this = env::current_exe().expect("a test is a program");
     let directory = this.parent().expect("a program is in a directory");

@@ -1,7 +1,7 @@
 //! A TCP relay on loopback, for injecting network faults.
 //!
-//! The relay listens, dials its target and cuts connections. The test's `serve` function gets each [`Connection`], and
-//! decides which bytes pass and when. [`Connection::forward`] passes them all.
+//! The relay listens, dials its target and cuts connections. The test's `serve` function gets each
+//! [`Connection`], and decides which bytes pass and when. [`Connection::forward`] passes them all.
 
 use std::{
     io,
@@ -37,7 +37,8 @@ struct Switch {
 }
 
 impl Relay {
-    /// Starts a relay on the current runtime. It closes every connection until [`Relay::set_target`] is called.
+    /// Starts a relay on the current runtime. It closes every connection until [`Relay::set_target`] is
+    /// called.
     ///
     /// `serve` is called in the order in which connections arrive; its futures run concurrently.
     pub fn start<F>(serve: impl FnMut(Connection) -> F + Send + 'static) -> Relay
@@ -88,7 +89,8 @@ impl Relay {
         self.target.send_replace(Some(target.to_string()));
     }
 
-    /// Sets whether the kernel refuses new connections, as it does for a dead process. Open ones are not affected.
+    /// Sets whether the kernel refuses new connections, as it does for a dead process. Open ones are not
+    /// affected.
     pub async fn refuse_dials(&self, refuses: bool) {
         let (done, switched) = oneshot::channel();
         let _ = self.switches.send(Switch { refuses, done });
@@ -154,7 +156,8 @@ impl Acceptor {
                             Some(accepted) = async { Some(listener.as_ref()?.accept().await) } => accepted,
                         };
             let Ok((client, _)) = accepted else { continue };
-            // Subscribe first: a cut that follows a change of target must reach connections to the old target.
+            // Subscribe first: a cut that follows a change of target must reach connections to the old
+            // target.
             let mut cuts = self.cutter.0.subscribe();
             let Some(target) = self.target.borrow().clone() else { continue };
             let serving = serve(Connection { client, target, cutter: self.cutter.clone() });
@@ -169,8 +172,8 @@ impl Acceptor {
     }
 }
 
-/// Makes the kernel refuse connections at once. Closing `listener` would not: a child process that another test has
-/// just forked holds the socket until it executes its program.
+/// Makes the kernel refuse connections at once. Closing `listener` would not: a child process that another
+/// test has just forked holds the socket until it executes its program.
 fn stop_listening(listener: TcpListener) {
     let socket = OwnedFd::from(listener.into_std().expect("the socket is open"));
     // Not every system can shut a listener down. Closing it is then the best that can be done.

@@ -20,7 +20,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// The command for a single member on loopback ports that the kernel picks. `flags` override the defaults.
+    /// The command for a single member on loopback ports that the kernel picks. `flags` override the
+    /// defaults.
     pub fn command(data_dir: &Path, flags: &[&str]) -> Command {
         let mut command = Command::new(server_program());
         command
@@ -160,7 +161,8 @@ struct Startup {
 }
 
 impl Startup {
-    /// `None` until the member is ready. The official server logs that before its client address, ours after it.
+    /// `None` until the member is ready. The official server logs that before its client address, ours after
+    /// it.
     fn parse(log: &str) -> Option<Startup> {
         const CLIENT: &str = "serving client traffic";
         let position = |needle| complete_lines(log).position(|line| line.contains(needle));

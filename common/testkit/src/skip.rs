@@ -21,7 +21,8 @@ pub fn skip(reason: &str) {
     assert!(!is_required, "{REQUIRE_ALL}=1 forbids skipping: {reason}");
 }
 
-/// Reports that the calling test is about another etcd release than the one it was given. CI runs it with each release.
+/// Reports that the calling test is about another etcd release than the one it was given. CI runs it with
+/// each release.
 pub fn not_applicable(reason: &str) {
     report("NOT APPLICABLE", reason);
 }

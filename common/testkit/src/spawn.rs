@@ -10,8 +10,9 @@ use std::{
 
 /// Spawns one command, any number of times.
 ///
-/// Linux sends the parent-death signal when the spawning *thread* exits, and callers may be short-lived threads. So each
-/// command has a thread that lives as long as this handle. It inherits the creator's scheduling policy and CPU affinity.
+/// Linux sends the parent-death signal when the spawning *thread* exits, and callers may be short-lived
+/// threads. So each command has a thread that lives as long as this handle. It inherits the creator's
+/// scheduling policy and CPU affinity.
 pub(crate) struct Spawner(mpsc::Sender<mpsc::Sender<io::Result<Child>>>);
 
 impl Spawner {

@@ -1,10 +1,12 @@
 //! Finds out whether a program is older than its sources, from the records that Cargo keeps of a build.
 //!
-//! Cargo cannot be asked without building, and `cargo test` does not write the list of sources `target/debug/NAME.d`. But each compiled
-//! crate has a directory `.fingerprint/PACKAGE-HASH`, which names its dependencies, and a file `deps/CRATE-HASH.d`, which lists its
-//! own sources. Following these visits exactly the files that were compiled in, whatever the features.
+//! Cargo cannot be asked without building, and `cargo test` does not write the list of sources
+//! `target/debug/NAME.d`. But each compiled crate has a directory `.fingerprint/PACKAGE-HASH`, which names
+//! its dependencies, and a file `deps/CRATE-HASH.d`, which lists its own sources. Following these visits
+//! exactly the files that were compiled in, whatever the features.
 //!
-//! A program without such records, such as a copy, counts as current. The test below notices when Cargo changes their layout.
+//! A program without such records, such as a copy, counts as current. The test below notices when Cargo
+//! changes their layout.
 
 use std::{
     collections::BTreeSet,
@@ -72,7 +74,8 @@ impl<'a> Unit<'a> {
         u64::from_str_radix(&fs::read_to_string(&self.record).ok()?, 16).ok().map(u64::swap_bytes)
     }
 
-    /// The names and fingerprints of our libraries that it uses. Each is recorded as `[ID,"NAME",PUBLIC,FINGERPRINT]`.
+    /// The names and fingerprints of our libraries that it uses. Each is recorded as
+    /// `[ID,"NAME",PUBLIC,FINGERPRINT]`.
     fn dependencies(&self) -> Vec<(String, u64)> {
         let json = fs::read_to_string(self.record.with_extension("json")).unwrap_or_default();
         let parse = |item: &str| match item.split(',').collect::<Vec<_>>()[..] {

@@ -1,7 +1,7 @@
 //! The order of a test's own writes, renames and syncs, as strace sees them.
 //!
-//! No read shows that a sync is missing. The power cuts in `server/tests/power` find those on a member's usual paths; a [`Trace`]
-//! serves libraries and rare paths, in milliseconds.
+//! No read shows that a sync is missing. The power cuts in `server/tests/power` find those on a member's
+//! usual paths; a [`Trace`] serves libraries and rare paths, in milliseconds.
 
 use crate::require_program;
 use std::{collections::HashMap, env, error::Error, fs, path::Path, process::Command, thread};
@@ -18,13 +18,13 @@ pub fn step(name: &str) {
     let _ = fs::read_link(format!("{STEP_PREFIX}{name}"));
 }
 
-/// The events of each step: `create PATH`, `write PATH`, `sync PATH`, `remove PATH`, `stat PATH` and `rename FROM TO`. Paths are
-/// relative to the traced directory, which is `.` itself.
+/// The events of each step: `create PATH`, `write PATH`, `sync PATH`, `remove PATH`, `stat PATH` and
+/// `rename FROM TO`. Paths are relative to the traced directory, which is `.` itself.
 pub struct Trace(HashMap<String, Vec<String>>);
 
 impl Trace {
-    /// Runs the calling test again under strace, where `work` gets an empty directory. Returns `None` in that run, and if the test
-    /// is skipped.
+    /// Runs the calling test again under strace, where `work` gets an empty directory. Returns `None` in that
+    /// run, and if the test is skipped.
     ///
     /// # Panics
     /// If `work` fails.
@@ -117,8 +117,9 @@ impl Trace {
         Trace(steps)
     }
 
-    /// Asserts that `expected` are the last of their kinds in `step`. A pattern may have one `*` for each path. Events that match
-    /// no pattern are ignored, and repetitions count once. So `["write a", "sync a"]` says that no write to `a` is left unsynced.
+    /// Asserts that `expected` are the last of their kinds in `step`. A pattern may have one `*` for each
+    /// path. Events that match no pattern are ignored, and repetitions count once. So `["write a", "sync a"]`
+    /// says that no write to `a` is left unsynced.
     #[track_caller]
     pub fn assert_ends_with(&self, step: &str, expected: &[&str]) {
         let found = self.matching(step, expected);

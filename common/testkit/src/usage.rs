@@ -1,4 +1,5 @@
-//! The resource usage of a process and of the machine, from `/proc`. Other systems than Linux report `Unsupported`.
+//! The resource usage of a process and of the machine, from `/proc`. Other systems than Linux report
+//! `Unsupported`.
 
 use std::{io, time::Duration};
 

@@ -18,8 +18,8 @@ use std::{fmt, io, net::IpAddr, pin::Pin, sync::Arc, time::Duration};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 
-/// How long, and for how many bytes, a rejected connection is drained: closing a socket with unread data resets it, and
-/// the alert that was sent would be lost.
+/// How long, and for how many bytes, a rejected connection is drained: closing a socket with unread data
+/// resets it, and the alert that was sent would be lost.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const DRAIN_BYTES: u64 = 64 << 10;
 
@@ -41,8 +41,8 @@ pub struct ServerTls {
 /// The client's identity according to its certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
-    /// The subject's common name, if it has one and [`TlsOptions::client_cert_auth`] is set. Only then does etcd use it
-    /// as a user name.
+    /// The subject's common name, if it has one and [`TlsOptions::client_cert_auth`] is set. Only then does
+    /// etcd use it as a user name.
     pub common_name: Option<String>,
     /// Whether the client presented a valid certificate.
     pub has_cert: bool,
@@ -95,21 +95,22 @@ impl ServerTls {
         Ok(ServerTls { names_of: None, config, check_address, cn_is_user, offers_alpn: true })
     }
 
-    /// Adds a reverse DNS lookup to [`TlsOptions::check_caller_address`]. Without it, a wildcard certificate such as
-    /// `*.example.org` matches no address.
+    /// Adds a reverse DNS lookup to [`TlsOptions::check_caller_address`]. Without it, a wildcard certificate
+    /// such as `*.example.org` matches no address.
     #[must_use]
     pub fn with_names(self, names_of: NamesOf) -> ServerTls {
         ServerTls { names_of: Some(Arc::new(names_of)), ..self }
     }
 
-    /// An acceptor that shares these certificates and rules, with another [`TlsOptions::check_caller_address`] and without
-    /// [`ServerTls::with_names`].
+    /// An acceptor that shares these certificates and rules, with another
+    /// [`TlsOptions::check_caller_address`] and without [`ServerTls::with_names`].
     #[must_use]
     pub fn with_address_check(&self, check_address: bool) -> ServerTls {
         ServerTls { names_of: None, config: self.config.clone(), check_address, ..*self }
     }
 
-    /// A copy of this acceptor that offers no ALPN protocol, so that clients fall back to HTTP/1.1 if they can.
+    /// A copy of this acceptor that offers no ALPN protocol, so that clients fall back to HTTP/1.1 if they
+    /// can.
     #[must_use]
     #[doc(hidden)]
     pub fn without_alpn(&self) -> ServerTls {
@@ -124,7 +125,8 @@ impl ServerTls {
     /// Performs the handshake, without a timeout. `from` is the client's IP address, if it has one.
     ///
     /// # Errors
-    /// When either side rejects the other's certificate, or the client does not speak a supported TLS version.
+    /// When either side rejects the other's certificate, or the client does not speak a supported TLS
+    /// version.
     pub async fn accept<S>(&self, stream: S, from: Option<IpAddr>) -> Result<Accepted<S>, Rejected>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -276,7 +278,8 @@ async fn verify_address(
     Err(AddressError::Dns { address: from, names: names.dns.clone() })
 }
 
-/// etcd's rule for the reverse name of a peer: unlike in TLS, case matters, and `*` stands for any number of labels.
+/// etcd's rule for the reverse name of a peer: unlike in TLS, case matters, and `*` stands for any number of
+/// labels.
 fn covers(name: &str, reverse: &str) -> bool {
     let reverse = reverse.strip_suffix('.').unwrap_or(reverse);
     if name.starts_with("*.") { reverse.ends_with(&name[1..]) } else { name == reverse }

@@ -54,12 +54,12 @@ impl ClientTls {
         ClientTls { names, ..self }
     }
 
-    /// Performs the handshake with `server` (`host` or `host:port`), without a timeout. In TLS 1.3, a rejection of the
-    /// client certificate may surface only at the first read.
+    /// Performs the handshake with `server` (`host` or `host:port`), without a timeout. In TLS 1.3, a
+    /// rejection of the client certificate may surface only at the first read.
     ///
     /// # Errors
-    /// When either side rejects the other's certificate, or the server does not speak a supported TLS version. The
-    /// messages are Go's.
+    /// When either side rejects the other's certificate, or the server does not speak a supported TLS
+    /// version. The messages are Go's.
     pub async fn connect<S>(&self, stream: S, server: &str) -> io::Result<ClientStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -68,7 +68,8 @@ impl ClientTls {
         let (mut config, validator) = (*self.config.get()).clone();
         let verifier = ServerVerifier { validator, host: host.to_owned(), names: self.names };
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
-        // Used only for SNI. An IP address omits SNI, so it stands in for socket paths that are not DNS names.
+        // Used only for SNI. An IP address omits SNI, so it stands in for socket paths that are not DNS
+        // names.
         let sni = ServerName::try_from(host.to_owned()).unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         let connected = TlsConnector::from(Arc::new(config)).connect(sni, stream).await;
         connected.map(ClientStream).map_err(with_go_message)
@@ -92,8 +93,9 @@ fn host(server: &str) -> &str {
     }
 }
 
-/// Builds the rustls configuration and the certificate validator. The configuration's verifier has an empty host, which
-/// no certificate matches; each connection makes its own verifier from the validator and its host.
+/// Builds the rustls configuration and the certificate validator. The configuration's verifier has an empty
+/// host, which no certificate matches; each connection makes its own verifier from the validator and its
+/// host.
 fn config(
     options: &TlsOptions,
     protocol: Protocol,

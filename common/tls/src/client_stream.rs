@@ -1,7 +1,7 @@
 //! A client connection whose TLS errors have Go's messages.
 //!
-//! In TLS 1.3 the client finishes its handshake before the server has verified its certificate. A rejection therefore
-//! arrives at the first read, and must have the same message as in a handshake.
+//! In TLS 1.3 the client finishes its handshake before the server has verified its certificate. A rejection
+//! therefore arrives at the first read, and must have the same message as in a handshake.
 
 use crate::{
     Expiry, messages,
@@ -20,8 +20,8 @@ use tokio_rustls::client::TlsStream;
 pub struct ClientStream<S>(pub(crate) TlsStream<S>);
 
 impl<S> ClientStream<S> {
-    /// The channel binding `tls-server-end-point` of RFC 5929: the server's certificate, hashed with the digest of its
-    /// signature. `None` if that has no digest.
+    /// The channel binding `tls-server-end-point` of RFC 5929: the server's certificate, hashed with the
+    /// digest of its signature. `None` if that has no digest.
     pub fn server_end_point(&self) -> Option<Vec<u8>> {
         end_point::hash(self.0.get_ref().1.peer_certificates()?.first()?)
     }

@@ -1,6 +1,8 @@
-//! Compares our verifiers with Go's `crypto/x509` on random chains, which the Go program in `judge/` generates.
+//! Compares our verifiers with Go's `crypto/x509` on random chains, which the Go program in `judge/`
+//! generates.
 //!
-//! Both must accept for the same common name, or refuse for the same kind of reason. `cargo xtask chains` runs this.
+//! Both must accept for the same common name, or refuse for the same kind of reason. `cargo xtask chains`
+//! runs this.
 
 use crate::{
     TlsOptions, crypto, messages,
@@ -26,7 +28,8 @@ use std::{
 /// The Go program's fixed time.
 const NOW: UnixTime = UnixTime::since_unix_epoch(Duration::from_secs(2_000_000_000));
 
-/// The kinds of verdict, each with the words that a message must contain in order. The first that fits counts.
+/// The kinds of verdict, each with the words that a message must contain in order. The first that fits
+/// counts.
 const VERDICTS: [(&str, &[&str]); 25] = [
     ("unusable root", &["unusable root"]),
     ("malformed", &["tls: failed to parse"]),

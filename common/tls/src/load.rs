@@ -26,8 +26,8 @@ fn content(path: &Path, problem: impl std::fmt::Display) -> TlsError {
     TlsError::Content { path: path.to_owned(), problem: problem.to_string() }
 }
 
-/// The PEM blocks with one of these `labels`. Others are logged, except for keys and their parameters, which often
-/// share a file with the certificate.
+/// The PEM blocks with one of these `labels`. Others are logged, except for keys and their parameters, which
+/// often share a file with the certificate.
 fn blocks(path: &Path, bytes: &[u8], labels: &[&str]) -> Result<Vec<Block>, TlsError> {
     let mut blocks = pem::blocks(bytes).map_err(|problem| content(path, problem))?;
     blocks.retain(|Block { number, label, .. }| {
@@ -59,7 +59,8 @@ fn parse(path: &Path, block: &Block) -> Result<Certificate, TlsError> {
     })
 }
 
-/// The leaf certificate and the whole chain to present. Only the leaf is parsed; the other side verifies the rest.
+/// The leaf certificate and the whole chain to present. Only the leaf is parsed; the other side verifies the
+/// rest.
 fn chain(path: &Path) -> Result<(Certificate, Vec<CertificateDer<'static>>), TlsError> {
     let blocks = certificates(path, &LABELS[..2])?;
     Ok((parse(path, &blocks[0])?, blocks.into_iter().map(|block| block.der.into()).collect()))
@@ -169,7 +170,8 @@ pub(crate) fn system_authorities() -> Vec<Certificate> {
     last.iter().filter_map(|der| Certificate::parse(der).ok()).collect()
 }
 
-/// Revoked serial numbers from all CRLs in a file. As in etcd, the file is trusted: signatures are not checked.
+/// Revoked serial numbers from all CRLs in a file. As in etcd, the file is trusted: signatures are not
+/// checked.
 ///
 /// # Errors
 /// When the file has no CRL, or a malformed one.

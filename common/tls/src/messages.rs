@@ -11,14 +11,15 @@ const UNTRUSTED: &str = "tls: failed to verify certificate: x509";
 /// Marks a rejection by a rule of our own: no server can have this address.
 const OWN_RULE: Ipv4Addr = Ipv4Addr::BROADCAST;
 
-/// A rejection that is logged as `text` and sent as the alert "bad certificate", as Go does for a failed verification
-/// callback. This is the only rustls error that maps to that alert and can carry a message.
+/// A rejection that is logged as `text` and sent as the alert "bad certificate", as Go does for a failed
+/// verification callback. This is the only rustls error that maps to that alert and can carry a message.
 pub(crate) fn refusal(text: impl Into<String>) -> Error {
     let expected = ServerName::IpAddress(OWN_RULE.into());
     CertificateError::NotValidForNameContext { expected, presented: vec![text.into()] }.into()
 }
 
-/// The error for an untrusted chain. Go sends the alerts for an expired certificate and an unknown CA only to clients.
+/// The error for an untrusted chain. Go sends the alerts for an expired certificate and an unknown CA only to
+/// clients.
 pub(crate) fn untrusted(error: &VerifyError, purpose: Purpose) -> Error {
     match (error, purpose) {
         (VerifyError::UnknownAuthority, Purpose::Client) => CertificateError::UnknownIssuer.into(),

@@ -23,8 +23,8 @@ pub struct TlsOptions {
     pub client_cert_file: Option<PathBuf>,
     /// Its private key.
     pub client_key_file: Option<PathBuf>,
-    /// CA certificates used to verify the other side. Without them, servers are verified against the system's CAs, and
-    /// clients need a certificate only with [`TlsOptions::client_cert_auth`].
+    /// CA certificates used to verify the other side. Without them, servers are verified against the system's
+    /// CAs, and clients need a certificate only with [`TlsOptions::client_cert_auth`].
     pub trusted_ca_file: Option<PathBuf>,
     /// Certificate revocation lists, as PEM or DER.
     pub crl_file: Option<PathBuf>,

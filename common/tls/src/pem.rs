@@ -1,7 +1,8 @@
 //! A lenient PEM decoder.
 //!
-//! It tolerates a byte order mark, any line endings, text between blocks, and blocks without a line break between them.
-//! A malformed block is an error: silently skipping a CA or a CRL would reject a valid client or admit a revoked one.
+//! It tolerates a byte order mark, any line endings, text between blocks, and blocks without a line break
+//! between them. A malformed block is an error: silently skipping a CA or a CRL would reject a valid client
+//! or admit a revoked one.
 
 use base64::{
     Engine,

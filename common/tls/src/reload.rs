@@ -1,8 +1,9 @@
 //! A value that is loaded from files and reloaded when they change.
 //!
-//! Each access checks the files' sizes and times: a few system calls, cheap next to a handshake. The check precedes the
-//! read, so that a change in between is seen at the next handshake. Files that could not be read are read again at each
-//! access: the cause, such as a lack of descriptors, may pass without a change to them.
+//! Each access checks the files' sizes and times: a few system calls, cheap next to a handshake. The check
+//! precedes the read, so that a change in between is seen at the next handshake. Files that could not be read
+//! are read again at each access: the cause, such as a lack of descriptors, may pass without a change to
+//! them.
 
 use crate::TlsError;
 use arc_swap::ArcSwap;
@@ -79,8 +80,8 @@ impl<T> Reloading<T> {
         self.reload(true).map(|()| self.current.load_full())
     }
 
-    /// Reads the files if they have changed or were unreadable; if the value `must_be_current`, after any failure. A
-    /// failure is logged and counted once.
+    /// Reads the files if they have changed or were unreadable; if the value `must_be_current`, after any
+    /// failure. A failure is logged and counted once.
     fn reload(&self, must_be_current: bool) -> Result<(), TlsError> {
         let stamps = stamps(&self.files);
         let mut seen = self.seen.lock();
@@ -124,7 +125,8 @@ fn stamp(file: &Metadata) -> [u64; 4] {
     [file.len(), file.ctime().cast_unsigned(), file.ctime_nsec().cast_unsigned(), file.ino()]
 }
 
-/// The standard library offers no ctime or inode on Windows, so a change that keeps the size and both times is missed.
+/// The standard library offers no ctime or inode on Windows, so a change that keeps the size and both times
+/// is missed.
 #[cfg(windows)]
 fn stamp(file: &Metadata) -> [u64; 4] {
     use std::os::windows::fs::MetadataExt;

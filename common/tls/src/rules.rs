@@ -8,7 +8,8 @@ use std::{collections::HashSet, fmt};
 pub(crate) struct Rules {
     common_names: Vec<String>,
     hostnames: Vec<String>,
-    /// Serial numbers. They reload on their own, so that a problem with another file does not hold back a revocation.
+    /// Serial numbers. They reload on their own, so that a problem with another file does not hold back a
+    /// revocation.
     revoked: Option<Reloading<HashSet<Vec<u8>>>>,
 }
 
@@ -30,8 +31,9 @@ impl Rules {
     }
 
     /// # Errors
-    /// When the leaf has none of the allowed names, which count only if it `is_verified`, or a presented certificate is
-    /// revoked. Also while the revocation list is unreadable, as in etcd: the former list may lack a revocation.
+    /// When the leaf has none of the allowed names, which count only if it `is_verified`, or a presented
+    /// certificate is revoked. Also while the revocation list is unreadable, as in etcd: the former list may
+    /// lack a revocation.
     pub(crate) fn check(
         &self,
         leaf: &Certificate,

@@ -1,5 +1,5 @@
-//! The certificate verifiers for rustls: they check the chain ([`Verifier`]) and then the [`Rules`]. They also verify
-//! handshake signatures, for certificates of any X.509 version.
+//! The certificate verifiers for rustls: they check the chain ([`Verifier`]) and then the [`Rules`]. They
+//! also verify handshake signatures, for certificates of any X.509 version.
 
 use crate::{
     messages,

@@ -1,7 +1,8 @@
 //! Fewer system calls for messages with long DATA frames.
 //!
-//! h2 writes and flushes each DATA frame of 256 bytes or more by itself, as two slices, and flushes again when it has nothing left
-//! to send. Here such frames are held until that second flush, or until they fill a buffer.
+//! h2 writes and flushes each DATA frame of 256 bytes or more by itself, as two slices, and flushes again
+//! when it has nothing left to send. Here such frames are held until that second flush, or until they fill a
+//! buffer.
 
 use crate::limits::CORK_BYTES;
 use std::{
@@ -75,8 +76,8 @@ impl Cork {
         Pin::new(stream).poll_write_vectored(context, slices)
     }
 
-    /// As [`Cork::poll_write`] for output that is changed on its way. `convert` appends the new form of some bytes to
-    /// the held ones, which are written by the next flush or once they fill the buffer.
+    /// As [`Cork::poll_write`] for output that is changed on its way. `convert` appends the new form of some
+    /// bytes to the held ones, which are written by the next flush or once they fill the buffer.
     #[cfg(feature = "server")]
     pub(crate) fn poll_write_converted(
         &mut self,
@@ -90,7 +91,8 @@ impl Cork {
             ready!(self.poll_drain(stream, context))?;
         }
         let bytes = slices.iter().map(|slice| slice.len()).sum::<usize>().min(CORK_BYTES);
-        // Growing would copy long frames again. The last frame may exceed the limit, and conversion adds some bytes.
+        // Growing would copy long frames again. The last frame may exceed the limit, and conversion adds some
+        // bytes.
         let capacity = if bytes > CORK_BYTES / 8 { CORK_BYTES / 2 * 3 } else { self.held.len() + 2 * bytes };
         self.held.reserve(capacity.saturating_sub(self.held.len()));
         let mut left = bytes;

@@ -8,8 +8,8 @@ pub(crate) mod client {
 
     /// Unread bytes of one response.
     pub(crate) const STREAM_WINDOW_BYTES: u32 = 2 << 20;
-    /// The protocol's maximum, or a few paused readers would block all other calls. It also makes h2's budget for small
-    /// DATA frames 1 GiB.
+    /// The protocol's maximum, or a few paused readers would block all other calls. It also makes h2's budget
+    /// for small DATA frames 1 GiB.
     pub(crate) const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
     /// As in grpc-go. An error message travels in a header, and may quote the request.
     pub(crate) const HEADER_LIST_BYTES: u32 = 16 << 20;
@@ -26,7 +26,8 @@ pub(crate) mod server {
     pub(crate) const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
     /// For an HTTP/1 request header, from its first byte on. As in etcd.
     pub(crate) const HEADER_TIMEOUT: Duration = Duration::from_secs(300);
-    /// For silence within an HTTP/1 request body on a peer or metrics port. Snapshots are chunked, and may stall for longer.
+    /// For silence within an HTTP/1 request body on a peer or metrics port. Snapshots are chunked, and may
+    /// stall for longer.
     pub(crate) const BODY_TIMEOUT: Duration = Duration::from_secs(10);
     pub(crate) const CHUNKED_BODY_TIMEOUT: Duration = Duration::from_secs(30);
     /// As in grpc-go.
@@ -50,11 +51,13 @@ pub(crate) mod server {
     pub(crate) const STREAM_WINDOW_BYTES: u32 = 1 << 20;
     /// h2 charges each unread DATA frame the bytes by which its payload is below this size. It closes the
     /// connection
-    /// (`too_many_data_frames`) when the charges exceed half the connection window; hyper offers no other setting.
+    /// (`too_many_data_frames`) when the charges exceed half the connection window; hyper offers no other
+    /// setting.
     pub(crate) const SMALL_FRAME_BYTES: usize = 256;
     /// Unread bytes of all requests; sized for the assertion below.
     pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 128 << 20;
-    // A stream can fill its window with the smallest gRPC messages, 5 bytes, even if no two frames can be merged.
+    // A stream can fill its window with the smallest gRPC messages, 5 bytes, even if no two frames can be
+    // merged.
     const _: () =
         assert!(STREAM_WINDOW_BYTES as usize / 5 * SMALL_FRAME_BYTES < CONNECTION_WINDOW_BYTES as usize / 2);
 
@@ -64,28 +67,31 @@ pub(crate) mod server {
     pub(crate) const UNCHARGED_CALLS: usize = 2048;
     /// The memory of an open call, without its messages.
     pub(crate) const CALL_BYTES: usize = 4 << 10;
-    /// Limits the unsent bytes in a client's kernel socket buffer. The default is megabytes, which count against a
-    /// cgroup's limit, and hide a slow reader's progress.
+    /// Limits the unsent bytes in a client's kernel socket buffer. The default is megabytes, which count
+    /// against a cgroup's limit, and hide a slow reader's progress.
     #[cfg(target_os = "linux")]
     pub(crate) const UNSENT_BYTES: u32 = 128 << 10;
-    /// Limits the bytes that one connection's waiting calls hold. Their unread data must not fill its flow-control
-    /// window, or no call could proceed.
+    /// Limits the bytes that one connection's waiting calls hold. Their unread data must not fill its
+    /// flow-control window, or no call could proceed.
     pub(crate) const WAITING_BYTES: usize = CONNECTION_WINDOW_BYTES as usize / 4 * 3;
 
     /// Reading pauses after this many frames until other tasks have run.
     pub(crate) const FRAMES_PER_BATCH: usize = 64;
     /// Reading stays paused while this many requests of the connection have not started.
     pub(crate) const UNSTARTED_TASKS: usize = 512;
-    /// Streams that were reset before hyper accepted them (`too_many_resets`). A batch and one more read hold far fewer.
+    /// Streams that were reset before hyper accepted them (`too_many_resets`). A batch and one more read hold
+    /// far fewer.
     pub(crate) const PENDING_RESETS: usize = 16 << 10;
     /// Reading pauses when this many more frames were read than written while the client was not reading.
     pub(crate) const UNANSWERED_FRAMES: usize = 1 << 16;
 
     /// The longest that the acknowledgement of a bandwidth probe waits for other output.
     pub(crate) const PROBE_DELAY: Duration = Duration::from_millis(100);
-    /// The acknowledgement is delayed only if this many frames, two unary responses, were written since the last one.
+    /// The acknowledgement is delayed only if this many frames, two unary responses, were written since the
+    /// last one.
     pub(crate) const PROBE_MIN_FRAMES: usize = 6;
-    /// The acknowledgement is not delayed after more bytes than this: a quarter of the client's initial window.
+    /// The acknowledgement is not delayed after more bytes than this: a quarter of the client's initial
+    /// window.
     pub(crate) const PROBE_MAX_BYTES: usize = 16 << 10;
 
     /// Log lines about one kind of refusal that a listener may write at once.

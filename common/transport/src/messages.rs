@@ -1,7 +1,7 @@
 //! Splits the body of a gRPC stream into messages.
 //!
-//! tonic's decoder keeps a buffer as large as the largest message for the life of the stream. Here each message has its
-//! own allocation, so an idle stream holds none.
+//! tonic's decoder keeps a buffer as large as the largest message for the life of the stream. Here each
+//! message has its own allocation, so an idle stream holds none.
 
 use hyper::body::{Body as _, Buf, Bytes};
 use std::{
@@ -42,8 +42,8 @@ impl Messages {
     /// The next message, without its prefix; `None` after the last one. Cancel-safe.
     ///
     /// # Errors
-    /// The status in the trailers unless it is OK, the body's own error, or a message that is too large, compressed or
-    /// truncated. Nothing follows an error.
+    /// The status in the trailers unless it is OK, the body's own error, or a message that is too large,
+    /// compressed or truncated. Nothing follows an error.
     pub async fn message(&mut self) -> Result<Option<Bytes>, Status> {
         poll_fn(|context| self.poll_message(context)).await
     }

@@ -1,7 +1,7 @@
 //! Refuses the requests that a real store refuses whatever it holds.
 //!
-//! These are the rules of `oxetcd_mvcc::check`, in the same order. They are repeated here, in a simple form, so
-//! that a client does not depend on the storage crates.
+//! These are the rules of `oxetcd_mvcc::check`, in the same order. They are repeated here, in a simple form,
+//! so that a client does not depend on the storage crates.
 
 use super::MemoryError;
 use bytes::Bytes;

@@ -40,7 +40,8 @@ impl Revision {
         self.events.push(Event { r#type: EventType::Delete.into(), kv: Some(tombstone), prev_kv: None });
     }
 
-    /// The header of a response while this revision is being built. The revision advances only once it has a change.
+    /// The header of a response while this revision is being built. The revision advances only once it has a
+    /// change.
     fn header(&self) -> Option<ResponseHeader> {
         header(self.number - i64::from(self.events.is_empty()))
     }
@@ -86,8 +87,8 @@ impl History {
         self.read(request, self.keys(), header(self.revision()))
     }
 
-    /// Serves `request` as a member does that has yet to apply the last `lag` revisions. The request may write
-    /// only if `lag` is zero.
+    /// Serves `request` as a member does that has yet to apply the last `lag` revisions. The request may
+    /// write only if `lag` is zero.
     #[cfg(feature = "simulation")]
     pub(crate) fn with_lag<T>(&mut self, lag: i64, request: impl FnOnce(&mut History) -> T) -> T {
         let applied = (self.revision() - lag).max(self.compacted).max(1);
@@ -118,7 +119,8 @@ impl History {
             request.max_mod_revision,
         ];
         if request.limit > 0 && request.sort_order() == SortOrder::None && filters == [0; 4] {
-            // Without a sort order, etcd fetches only one key more than the limit before it sorts by the target.
+            // Without a sort order, etcd fetches only one key more than the limit before it sorts by the
+            // target.
             kvs.truncate(usize::try_from(request.limit.saturating_add(1)).unwrap_or(usize::MAX));
         }
         let within = |revision: i64, min, max| revision >= min && (max == 0 || revision <= max);
@@ -243,8 +245,8 @@ impl History {
         Ok(())
     }
 
-    /// Returns the events from the start revision of `watch` on, if there are any, and moves that revision past
-    /// them. If the start revision is compacted, returns the response that cancels the watch.
+    /// Returns the events from the start revision of `watch` on, if there are any, and moves that revision
+    /// past them. If the start revision is compacted, returns the response that cancels the watch.
     pub(crate) fn advance(&self, watch: &mut WatchCreateRequest) -> Option<WatchResponse> {
         let response = WatchResponse { header: header(self.revision()), ..WatchResponse::default() };
         if watch.start_revision < self.compacted {
@@ -261,7 +263,8 @@ impl History {
         let unseen = self.revisions[seen..].iter().flat_map(|revision| &revision.events);
         let mut events: Vec<_> = unseen.filter(is_wanted).cloned().collect();
         for event in events.iter_mut().filter(|_| watch.prev_kv) {
-            // Unless the event creates its key, etcd reads the key at the revision before, which may be compacted.
+            // Unless the event creates its key, etcd reads the key at the revision before, which may be
+            // compacted.
             let is_creation = event.kv.as_ref().is_some_and(|kv| kv.create_revision == kv.mod_revision);
             if !is_creation && event.revision() > self.compacted {
                 event.prev_kv = self.revisions[event.revision() as usize - 2].keys.get(event.key()).cloned();

@@ -54,8 +54,8 @@ impl Cluster {
 
     /// Starts a client, which stands for one process of your program. `name` identifies it in the trace.
     ///
-    /// The client runs when the test awaits something. Its future need not be `Send`, so it can share an `Rc` with
-    /// the test. The tasks that the client spawns keep running after `client` has returned.
+    /// The client runs when the test awaits something. Its future need not be `Send`, so it can share an `Rc`
+    /// with the test. The tasks that the client spawns keep running after `client` has returned.
     pub fn spawn<F>(
         &self,
         name: impl Into<String>,

@@ -21,8 +21,8 @@ const MAIN: TaskId = 0;
 /// because a client may be waiting for a renewal.
 const MAX_IDLE_RENEWALS: u32 = 100;
 
-/// The tasks that were woken during the current step. A waker may be called while the world is locked, so this
-/// list has its own lock.
+/// The tasks that were woken during the current step. A waker may be called while the world is locked, so
+/// this list has its own lock.
 type Woken = Arc<Mutex<Vec<TaskId>>>;
 
 struct TaskWaker {
@@ -172,8 +172,8 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Queues a turn for each new or woken task, and drops the tasks of crashed clients. Each of these can cause
-    /// the others, so it repeats until nothing is left.
+    /// Queues a turn for each new or woken task, and drops the tasks of crashed clients. Each of these can
+    /// cause the others, so it repeats until nothing is left.
     fn queue_turns(&mut self, polled: Option<TaskId>) {
         loop {
             let spawned = self.take_spawned();
@@ -196,7 +196,8 @@ impl<'a> Executor<'a> {
             for id in woken {
                 let Some(task) = self.tasks.get_mut(&id).filter(|task| !task.is_queued) else { continue };
                 task.is_queued = true;
-                // A task that wakes itself is yielding. Time must pass, or a loop of yields would starve the rest.
+                // A task that wakes itself is yielding. Time must pass, or a loop of yields would starve the
+                // rest.
                 let delay = if polled == Some(id) { LATENCY } else { Duration::ZERO };
                 self.cluster.world().wake(task.client, id, delay);
             }
@@ -229,8 +230,9 @@ thread_local! {
     static LAST_PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Runs `work`, and returns the location and message of its panic instead of printing them. Shrinking repeats a
-/// panic hundreds of times, which would bury the report. Panics outside a simulation go to the previous hook.
+/// Runs `work`, and returns the location and message of its panic instead of printing them. Shrinking repeats
+/// a panic hundreds of times, which would bury the report. Panics outside a simulation go to the previous
+/// hook.
 fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     static INSTALL_HOOK: Once = Once::new();
     INSTALL_HOOK.call_once(|| {

@@ -44,8 +44,8 @@ pub enum SimError {
     Unavailable,
 }
 
-/// The [`Kv`] and [`Leases`] of one simulated client. Clones, and the tasks that they spawn, belong to the same
-/// client: they pause and crash together.
+/// The [`Kv`] and [`Leases`] of one simulated client. Clones, and the tasks that they spawn, belong to the
+/// same client: they pause and crash together.
 #[derive(Clone)]
 pub struct SimKv {
     pub(super) world: Arc<Mutex<World>>,
@@ -53,9 +53,9 @@ pub struct SimKv {
 }
 
 impl SimKv {
-    /// Makes `fault` happen to the next request, watch event or renewal of this client that can have it, whatever
-    /// the schedule and the settings say. A pause or an outage of renewals lasts a second longer than the longest
-    /// TTL so far, and any other fault lasts a second.
+    /// Makes `fault` happen to the next request, watch event or renewal of this client that can have it,
+    /// whatever the schedule and the settings say. A pause or an outage of renewals lasts a second longer
+    /// than the longest TTL so far, and any other fault lasts a second.
     ///
     /// ```
     /// use oxetcd_api::etcdserverpb::{PutRequest, TxnRequest};
@@ -88,8 +88,8 @@ impl SimKv {
         Call { client: self.client, text, faults: [&ANY_REQUEST, faults].concat(), apply }
     }
 
-    /// Returns a future that sends a request when it is first polled, as a real client's does. The arguments become
-    /// the fields of a [`Call`].
+    /// Returns a future that sends a request when it is first polled, as a real client's does. The arguments
+    /// become the fields of a [`Call`].
     fn call<T: Send + 'static>(
         &self,
         text: String,
@@ -111,8 +111,9 @@ impl SimKv {
     }
 }
 
-/// Returns whether a member may serve `txn` from its own state, without asking the leader. Official etcd also does
-/// that for a transaction without operations. oxetcd does not, but the code under test may run against either.
+/// Returns whether a member may serve `txn` from its own state, without asking the leader. Official etcd also
+/// does that for a transaction without operations. oxetcd does not, but the code under test may run against
+/// either.
 fn is_serializable(txn: &TxnRequest) -> bool {
     let mut requests = txn.success.iter().chain(&txn.failure).map(|operation| &operation.request);
     requests.all(|request| matches!(request, Some(Request::RequestRange(range)) if range.serializable))
@@ -155,8 +156,8 @@ impl Kv for SimKv {
         })
     }
 
-    /// As with a real client, the watch starts some time after this call, when its request reaches the store. The
-    /// request cannot be lost, because a real client would repeat it.
+    /// As with a real client, the watch starts some time after this call, when its request reaches the store.
+    /// The request cannot be lost, because a real client would repeat it.
     fn watch(&self, mut request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, SimError>> {
         let (responses, receiver) = mpsc::unbounded();
         let client = self.client;

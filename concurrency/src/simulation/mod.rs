@@ -68,8 +68,8 @@ const MAX_SHRINK_RUNS: u32 = 5000;
 
 /// The settings of a simulation, and the ways to run a test in it.
 ///
-/// A test is an async closure that gets a new, empty [`Cluster`] in each run. It fails if it or a client panics,
-/// or if it cannot finish.
+/// A test is an async closure that gets a new, empty [`Cluster`] in each run. It fails if it or a client
+/// panics, or if it cannot finish.
 #[derive(Clone, Debug)]
 #[must_use = "a simulation does nothing until it is given a test"]
 pub struct Simulation {
@@ -118,8 +118,8 @@ impl Simulation {
 
     /// Runs `test` under many schedules.
     ///
-    /// A failing case is saved in proptest's regression file for the calling source file, and later runs try it
-    /// first. The variable `PROPTEST_RNG_SEED` makes the whole search repeatable.
+    /// A failing case is saved in proptest's regression file for the calling source file, and later runs try
+    /// it first. The variable `PROPTEST_RNG_SEED` makes the whole search repeatable.
     ///
     /// # Panics
     /// When a schedule fails. The message is the [`Failure`] under the shrunk schedule.
@@ -131,14 +131,15 @@ impl Simulation {
         }
     }
 
-    /// Searches as [`check`](Simulation::check) does, but returns the failure and uses no regression file. Use
-    /// it to show that a test finds a bug that you have planted.
+    /// Searches as [`check`](Simulation::check) does, but returns the failure and uses no regression file.
+    /// Use it to show that a test finds a bug that you have planted.
     #[must_use]
     pub fn find_failure(&self, test: impl AsyncFn(Cluster)) -> Option<Failure> {
         self.search(Config { failure_persistence: None, ..Config::default() }, &test)
     }
 
-    /// Runs `test` once, under `schedule`. Inside `proptest!`, the schedule shrinks along with your own inputs:
+    /// Runs `test` once, under `schedule`. Inside `proptest!`, the schedule shrinks along with your own
+    /// inputs:
     ///
     /// ```
     /// use oxetcd_concurrency::simulation::{Fault, Schedule, Simulation, proptest::prelude::*};

@@ -2,7 +2,8 @@
 //!
 //! The store is linearizable: it applies each request at most once, at a single instant after it was sent.
 //! Requests are independent of each other, since a real client spreads them over several members. A request
-//! that has left its client arrives even if the caller has dropped the call, has seen it fail, or has crashed.
+//! that has left its client arrives even if the caller has dropped the call, has seen it fail, or has
+//! crashed.
 
 use super::{
     describe,
@@ -102,7 +103,8 @@ impl World {
                     world.notify_watches();
                 });
             }
-            // The member lags by one revision for each digit of the duration, so that shrinking reduces the lag too.
+            // The member lags by one revision for each digit of the duration, so that shrinking reduces the
+            // lag too.
             Some(Fault::StaleRead) => {
                 self.serve(call, reply, 1 + i64::from(disturbance.duration_ms.ilog10()))
             }
@@ -161,8 +163,8 @@ impl World {
         }
     }
 
-    /// Queues a delivery for each idle watch that has something to receive. A watch has at most one delivery in
-    /// flight, so its events arrive in order.
+    /// Queues a delivery for each idle watch that has something to receive. A watch has at most one delivery
+    /// in flight, so its events arrive in order.
     pub(super) fn notify_watches(&mut self) {
         for mut watch in std::mem::take(&mut self.idle_watches) {
             if watch.responses.is_closed() {
@@ -184,8 +186,8 @@ impl World {
         }
     }
 
-    /// Gives a watch all events that it has not received, or ends it if some of them are compacted. A real client
-    /// sees the same when it resumes a watch after a broken connection.
+    /// Gives a watch all events that it has not received, or ends it if some of them are compacted. A real
+    /// client sees the same when it resumes a watch after a broken connection.
     fn deliver_events(&mut self, mut watch: Watch, disturbance: Option<Disturbance>) {
         if watch.responses.is_closed() {
             return;

@@ -21,8 +21,8 @@ pub enum Fault {
     LostRequest,
     /// The store applies a write, but the call fails.
     LostResponse,
-    /// A call fails, and the store applies its write later: possibly after later calls of the same client, or after
-    /// the client's leases have expired.
+    /// A call fails, and the store applies its write later: possibly after later calls of the same client, or
+    /// after the client's leases have expired.
     DelayedWrite,
     /// A request, a response or a watch's events take up to five seconds, but arrive. A lease may also expire
     /// that much later than its TTL, as after a leader election.
@@ -31,14 +31,16 @@ pub enum Fault {
     /// `serializable` set, or a transaction without any other operation. In official etcd, this includes a
     /// transaction that only compares.
     StaleRead,
-    /// A client's renewals of a lease do not get through, often for longer than the TTL. The client keeps running.
+    /// A client's renewals of a lease do not get through, often for longer than the TTL. The client keeps
+    /// running.
     LostRenewals,
     /// All tasks and renewals of a client stop, often for longer than its leases last, and then continue. The
     /// client's clock keeps running.
     Pause,
     /// A client stops for good. Requests that it has sent still arrive, and its leases expire.
     Crash,
-    /// The store discards its history while a watch is disconnected, or before a read of a past revision arrives.
+    /// The store discards its history while a watch is disconnected, or before a read of a past revision
+    /// arrives.
     Compaction,
 }
 
@@ -58,11 +60,12 @@ impl Fault {
 
 /// The durations of disturbances. Round numbers make a trace easier to read.
 pub(super) const DURATIONS_MS: [u64; 12] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000];
-/// How many of [`DURATIONS_MS`] the delays of a healthy cluster use. Together they stay below the shortest TTL.
+/// How many of [`DURATIONS_MS`] the delays of a healthy cluster use. Together they stay below the shortest
+/// TTL.
 const MESSAGE_DELAYS: u64 = 8;
 const TASK_DELAYS: u64 = 5;
-/// The most faults in one run. The limit lets a client that retries succeed in the end. Most bugs need only one or
-/// two faults, and further faults tend to hide them.
+/// The most faults in one run. The limit lets a client that retries succeed in the end. Most bugs need only
+/// one or two faults, and further faults tend to hide them.
 const FAULT_LIMITS: [u64; 7] = [1, 1, 1, 2, 2, 4, 8];
 
 /// The kind of a decision point.
@@ -76,8 +79,8 @@ pub(super) enum Site {
     Expiry,
 }
 
-/// A decision point. Each client counts each kind of point separately, so that removing one disturbance leaves
-/// most of the others where they were.
+/// A decision point. Each client counts each kind of point separately, so that removing one disturbance
+/// leaves most of the others where they were.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Point {
     pub(super) client: usize,
@@ -101,11 +104,11 @@ impl Disturbance {
 /// Disturbances, in the order in which a run met them.
 pub(super) type Log = Vec<(Point, Disturbance)>;
 
-/// The delays and faults of one run. The same test under the same schedule gives the same [`Trace`](super::Trace),
-/// in any process.
+/// The delays and faults of one run. The same test under the same schedule gives the same
+/// [`Trace`](super::Trace), in any process.
 ///
-/// `any::<Schedule>()` is a proptest strategy. `Schedule::default()` has no delays and no faults, except those
-/// that the test [injects](super::SimKv::inject).
+/// `any::<Schedule>()` is a proptest strategy. `Schedule::default()` has no delays and no faults, except
+/// those that the test [injects](super::SimKv::inject).
 #[derive(Clone, Default)]
 pub struct Schedule {
     /// The seed that the schedule was generated or shrunk from.
@@ -135,8 +138,8 @@ impl Schedule {
         Schedule { seed: self.seed, shrunk: Some(log), recording: Arc::default() }
     }
 
-    /// Records a run. A passing run does not replace a failing one: proptest also runs a schedule while it shrinks
-    /// the test's other inputs, and keeps the last inputs that failed.
+    /// Records a run. A passing run does not replace a failing one: proptest also runs a schedule while it
+    /// shrinks the test's other inputs, and keeps the last inputs that failed.
     pub(super) fn record(&self, log: Log, has_failed: bool) {
         let mut recording = self.recording.lock().unwrap_or_else(PoisonError::into_inner);
         if has_failed || !recording.as_ref().is_some_and(|earlier| earlier.has_failed) {
@@ -272,7 +275,8 @@ impl Decider {
         }
     }
 
-    /// Decides what happens at the client's next point of this kind, where only the `possible` faults make sense.
+    /// Decides what happens at the client's next point of this kind, where only the `possible` faults make
+    /// sense.
     pub(super) fn decide(&mut self, client: usize, site: Site, possible: &[Fault]) -> Option<Disturbance> {
         let count = self.counts.entry((client, site)).or_default();
         let point = Point { client, site, number: *count };

@@ -45,11 +45,11 @@ impl Strategy for Schedules {
 enum Edit {
     RemoveDelays,
     Remove(Range<usize>),
-    /// Removes a fault, and moves the client's later disturbances one point earlier. They then hit the same calls
-    /// as before if the fault had caused one retry.
+    /// Removes a fault, and moves the client's later disturbances one point earlier. They then hit the same
+    /// calls as before if the fault had caused one retry.
     RemoveWithRetry(usize),
-    /// Removes a disturbance, and gives its client's other disturbances to another client and vice versa. Clients
-    /// often run the same code, and the disturbance may only have made them swap roles.
+    /// Removes a disturbance, and gives its client's other disturbances to another client and vice versa.
+    /// Clients often run the same code, and the disturbance may only have made them swap roles.
     RemoveAndSwap {
         at: usize,
         other: usize,

@@ -177,8 +177,9 @@ impl World {
         self.now.max(self.clients[client].paused_until)
     }
 
-    /// Asks the schedule what happens to a client. A paused client cannot pause again or crash, because a request
-    /// that it has queued for the end of its pause would then be sent by a process that is not running.
+    /// Asks the schedule what happens to a client. A paused client cannot pause again or crash, because a
+    /// request that it has queued for the end of its pause would then be sent by a process that is not
+    /// running.
     pub(super) fn decide(&mut self, client: ClientId, site: Site, possible: &[Fault]) -> Option<Disturbance> {
         if client == TEST || self.clients[client].has_crashed {
             return None;
@@ -252,8 +253,8 @@ impl World {
         receiver
     }
 
-    /// Renews a lease as `oxetcd-client` does: after each third of the TTL, until the lease is gone or a whole TTL
-    /// has passed without a renewal. Dropping `keep_alive` ends the client's stream of renewals.
+    /// Renews a lease as `oxetcd-client` does: after each third of the TTL, until the lease is gone or a
+    /// whole TTL has passed without a renewal. Dropping `keep_alive` ends the client's stream of renewals.
     pub(super) fn renew(&mut self, mut keep_alive: KeepAlive) {
         let KeepAlive { client, lease: id, valid_until, .. } = keep_alive;
         if keep_alive.renewals.is_closed() || self.clients[client].has_crashed {
@@ -331,8 +332,8 @@ impl World {
             self.settling.clear();
             return true;
         }
-        // The limit is for clients that stay busy. It must not keep an abandoned lease from expiring, which may
-        // have been granted after the limit was set.
+        // The limit is for clients that stay busy. It must not keep an abandoned lease from expiring, which
+        // may have been granted after the limit was set.
         let next = self.queue.iter().find(|(_, event)| !event.is_canceled());
         if next.is_some_and(|((time, _), event)| *time <= limit || matches!(event, Event::Expire(_))) {
             return false;

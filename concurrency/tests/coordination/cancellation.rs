@@ -123,7 +123,8 @@ impl Client {
         self.holders.borrow_mut().tokens.remove(&self.lease);
     }
 
-    /// Runs the calls, and releases the lock. Returns the session, which stays alive and must not block others.
+    /// Runs the calls, and releases the lock. Returns the session, which stays alive and must not block
+    /// others.
     async fn run(self, program: Program) -> Session<SimKv> {
         let mut session = self.session().await;
         let mut mutex = Mutex::new(&session, NAME);
@@ -213,8 +214,8 @@ fn simulate(
         }
         cluster.sleep(ms(60_000)).await;
         cluster.settle().await;
-        // Two independent cancelled calls may each leave the key to the other, which blocks waiters. The lease's
-        // owner can always remove the key, by locking and unlocking.
+        // Two independent cancelled calls may each leave the key to the other, which blocks waiters. The
+        // lease's owner can always remove the key, by locking and unlocking.
         for _ in 0..leases.len() {
             if sessions == Sessions::Shared || keys(&cluster).is_empty() {
                 break;
@@ -290,7 +291,8 @@ proptest! {
         simulate(Sessions::Shared, programs, LOSSES, &[], &schedule)?;
     }
 
-    /// The calls of the Lock service may share a lease and know nothing of each other, perhaps at different members.
+    /// The calls of the Lock service may share a lease and know nothing of each other, perhaps at different
+    /// members.
     #[test]
     fn independent_calls_can_share_a_lease(programs in vec(program(), 1..4), schedule: Schedule) {
         simulate(Sessions::Detached, programs, LOSSES, &[], &schedule)?;

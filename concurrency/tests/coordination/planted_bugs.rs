@@ -1,5 +1,5 @@
-//! Small applications with a planted bug each. With its default settings, the simulation must find each bug and
-//! shrink it to a short trace, and must find nothing in the corrected version.
+//! Small applications with a planted bug each. With its default settings, the simulation must find each bug
+//! and shrink it to a short trace, and must find nothing in the corrected version.
 
 use crate::support::{ms, put, txn};
 use bytes::Bytes;

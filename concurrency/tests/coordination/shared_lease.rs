@@ -1,7 +1,9 @@
-//! Every interleaving of calls that share a lease and know nothing of each other, as those of the Lock service do.
+//! Every interleaving of calls that share a lease and know nothing of each other, as those of the Lock
+//! service do.
 //!
-//! Another lease holds the lock at first. An event is its release, a request that reaches the store, or a call that is
-//! dropped. Only the reads that look for predecessors are served at once: delaying one just delays the call's next request.
+//! Another lease holds the lock at first. An event is its release, a request that reaches the store, or a
+//! call that is dropped. Only the reads that look for predecessors are served at once: delaying one just
+//! delays the call's next request.
 //!
 //! The design's proof cites these tests for being exhaustive, which the simulation's random search is not.
 
@@ -102,8 +104,9 @@ impl Call {
     }
 }
 
-/// Runs one interleaving, in which `pick` chooses among so many events. All calls but the first can be dropped. Returns the
-/// store's last revision; `None` as soon as a holder's key is not the first of the queue.
+/// Runs one interleaving, in which `pick` chooses among so many events. All calls but the first can be
+/// dropped. Returns the store's last revision; `None` as soon as a holder's key is not the first of the
+/// queue.
 fn interleave(calls: &[Call], hides_claims: bool, mut pick: impl FnMut(usize) -> usize) -> Option<i64> {
     let (spawn, spawned) = mpsc::channel();
     let store = MemoryKv::new(move |work| drop(spawn.send(work)));

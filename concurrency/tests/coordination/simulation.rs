@@ -9,7 +9,8 @@ use oxetcd_concurrency::{
 };
 use std::{cell::Cell, collections::BTreeSet, process::Command, time::Duration};
 
-/// Each fault, and what a trace says about it. A slow message differs from a usual delay only by its duration.
+/// Each fault, and what a trace says about it. A slow message differs from a usual delay only by its
+/// duration.
 const FAULTS: [(Fault, &str); 9] = [
     (Fault::LostRequest, "REQUEST IS LOST"),
     (Fault::LostResponse, "RESPONSE IS LOST"),
@@ -116,8 +117,8 @@ fn a_delayed_write_can_overwrite_a_later_write_of_its_client() {
     });
 }
 
-/// Official etcd serves a transaction without asking the leader if all its operations are serializable ranges,
-/// and so also if it has no operation.
+/// Official etcd serves a transaction without asking the leader if all its operations are serializable
+/// ranges, and so also if it has no operation.
 #[test]
 fn a_transaction_that_only_compares_can_be_stale() {
     run(async |cluster, kv| {

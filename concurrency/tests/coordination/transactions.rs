@@ -166,7 +166,8 @@ proptest! {
                 if record.writes.is_empty() || revisions[*revision as usize].values().any(is_own) {
                     assert!(holds(&record, &revisions), "{level:?}: {reads:?} before {revision}");
                 }
-                // At the two highest levels every attempt reads a single revision, even if it does not commit.
+                // At the two highest levels every attempt reads a single revision, even if it does not
+                // commit.
                 for reads in record.attempts.iter().filter(|_| LEVELS[..2].contains(level)) {
                     assert!(revisions.iter().any(|keys| all_as_at(reads, keys)), "of no single revision: {reads:?}");
                 }

@@ -1,11 +1,11 @@
 //! Sessions. A session identifies one run of a member's process.
 //!
-//! A copy of a database has the original's cluster id, members and log, and even the sessions that were running when it
-//! was made. But a session that starts on the copy is never in the original. So two members belong together only if each
-//! has read the other's session in its own database.
+//! A copy of a database has the original's cluster id, members and log, and even the sessions that were
+//! running when it was made. But a session that starts on the copy is never in the original. So two members
+//! belong together only if each has read the other's session in its own database.
 
-/// The high bits of every new session, which show that its member sends a `Seal` with each message. Earlier releases
-/// drew all bits at random.
+/// The high bits of every new session, which show that its member sends a `Seal` with each message. Earlier
+/// releases drew all bits at random.
 const MARK: u64 = 0x5e_a1ed;
 const RANDOM_BITS: u32 = 40;
 
@@ -41,8 +41,8 @@ pub struct Seal {
 }
 
 impl Seal {
-    /// Whether the sender's session is among the `registered` ones. A message without a session is accepted only while
-    /// a member of an earlier release is registered.
+    /// Whether the sender's session is among the `registered` ones. A message without a session is accepted
+    /// only while a member of an earlier release is registered.
     pub fn is_from(&self, mut registered: impl Iterator<Item = u64>) -> bool {
         registered.any(|session| match self.from {
             0 => session >> RANDOM_BITS != MARK,

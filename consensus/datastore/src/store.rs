@@ -8,36 +8,38 @@ pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>>
 
 /// The log's tables. Each call is one atomic statement.
 ///
-/// A write succeeds only once it is durable, on synchronous standbys too. After an error it may or may not have
-/// taken effect, and may still do so later. Reads may see writes that are not durable yet.
+/// A write succeeds only once it is durable, on synchronous standbys too. After an error it may or may not
+/// have taken effect, and may still do so later. Reads may see writes that are not durable yet.
 ///
-/// A call that carries entries may take long on a slow link. The implementation fails it when it makes no progress.
+/// A call that carries entries may take long on a slow link. The implementation fails it when it makes no
+/// progress.
 pub trait LogStore: Send + Sync {
     /// Reads the head.
     fn head(&self) -> StoreFuture<'_, Head>;
 
-    /// If the head has the claim's term and beat and is not halted: raises both by one, stores the claim's leader, and
-    /// returns the new head. Otherwise changes nothing.
+    /// If the head has the claim's term and beat and is not halted: raises both by one, stores the claim's
+    /// leader, and returns the new head. Otherwise changes nothing.
     fn claim(&self, claim: Claim) -> StoreFuture<'_, Option<Head>>;
 
-    /// If the head has the batch's term, is not halted, and ends at [`Batch::previous`] or, after a lost response, already
-    /// at [`Batch::last`]: moves the head there, raises its beat by one, inserts the batch unless it is empty or present,
-    /// and returns the new beat. Otherwise changes nothing.
+    /// If the head has the batch's term, is not halted, and ends at [`Batch::previous`] or, after a lost
+    /// response, already at [`Batch::last`]: moves the head there, raises its beat by one, inserts the batch
+    /// unless it is empty or present, and returns the new beat. Otherwise changes nothing.
     fn append(&self, batch: Batch) -> StoreFuture<'_, Option<u64>>;
 
     /// If the head has `term`: sets its leader to the default, which is none, and raises its beat by one.
     fn resign(&self, term: u64) -> StoreFuture<'_, ()>;
 
-    /// The first batches whose last index is above `after` and at most `through`, in order: a few MiB of them, and at
-    /// least one if there is any.
+    /// The first batches whose last index is above `after` and at most `through`, in order: a few MiB of
+    /// them, and at least one if there is any.
     fn read(&self, after: u64, through: u64) -> StoreFuture<'_, Vec<Batch>>;
 
     /// Sets or clears [`Head::halted`].
     fn set_halted(&self, reason: Option<String>) -> StoreFuture<'_, ()>;
 
-    /// Halts the cluster if `evidence` [refutes](Evidence::refutes) the head: sets [`Head::halted`] to `reason`. If the
-    /// head is halted already, its reason is written again instead. Returns the stored reason, or `None` if nothing was
-    /// written. The default implementation is not atomic, so it suits only a single server.
+    /// Halts the cluster if `evidence` [refutes](Evidence::refutes) the head: sets [`Head::halted`] to
+    /// `reason`. If the head is halted already, its reason is written again instead. Returns the stored
+    /// reason, or `None` if nothing was written. The default implementation is not atomic, so it suits only a
+    /// single server.
     #[doc(hidden)]
     fn halt_if_behind(&self, evidence: Evidence, reason: String) -> StoreFuture<'_, Option<String>> {
         Box::pin(async move {
@@ -181,8 +183,8 @@ struct MissingTables(Box<dyn Error + Send + Sync>);
 pub enum Severity {
     /// The database is unreachable, or the statement was interrupted. Always retried.
     Transient,
-    /// An operator must act: a wrong password, missing rights, a read-only standby, a full disk. A starting member
-    /// stops; a running one retries.
+    /// An operator must act: a wrong password, missing rights, a read-only standby, a full disk. A starting
+    /// member stops; a running one retries.
     Refused,
     /// The tables are damaged, newer than this program, or now another cluster's. The member stops.
     Fatal,

@@ -7,8 +7,8 @@
 //! bystander <own id> <cluster id> <own URL> <id>=<URL>...
 //! ```
 //!
-//! It answers heartbeats and confirms appends that it does not keep, so that its streams are used both ways. Use it
-//! only on disposable clusters.
+//! It answers heartbeats and confirms appends that it does not keep, so that its streams are used both ways.
+//! Use it only on disposable clusters.
 
 use futures::future::BoxFuture;
 use hyper::service::service_fn;

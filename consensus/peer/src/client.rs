@@ -68,7 +68,8 @@ impl From<Unanswered> for PeerError {
     }
 }
 
-/// One connection to a peer. Dropping it closes the socket, frees the body of a request, and ends that of a response.
+/// One connection to a peer. Dropping it closes the socket, frees the body of a request, and ends that of a
+/// response.
 pub(crate) struct Connection {
     sender: SendRequest<Outgoing>,
     host: HeaderValue,

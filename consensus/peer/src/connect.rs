@@ -19,7 +19,8 @@ pub trait Connect: Send + Sync + 'static {
     /// Connects to `url`. The caller applies the timeout.
     fn connect(&self, url: &PeerUrl) -> BoxFuture<'static, io::Result<Box<dyn Socket>>>;
 
-    /// The proxies that this connector passes to [`open_through`], if any. Plain HTTP requests are rewritten for them.
+    /// The proxies that this connector passes to [`open_through`], if any. Plain HTTP requests are rewritten
+    /// for them.
     fn proxies(&self) -> Option<&'static Proxies> {
         None
     }

@@ -30,7 +30,8 @@ pub trait PeerHost: Send + Sync + 'static {
         false
     }
 
-    /// All streams from member `id` have ended, and it has refused a new connection. Called once for each such loss.
+    /// All streams from member `id` have ended, and it has refused a new connection. Called once for each
+    /// such loss.
     #[doc(hidden)]
     fn refused(&self, id: u64) {
         let _ = id;
@@ -66,7 +67,8 @@ pub trait PeerHost: Send + Sync + 'static {
         None
     }
 
-    /// Whether a peer with this session may open a stream. A new stream closes the previous one of the same member id.
+    /// Whether a peer with this session may open a stream. A new stream closes the previous one of the same
+    /// member id.
     #[doc(hidden)]
     fn admits(&self, session: Option<u64>) -> bool {
         let _ = session;
@@ -96,7 +98,8 @@ pub struct OutgoingSnapshot {
     pub snapshot: raftpb::Snapshot,
     /// Bytes of the database.
     pub length_bytes: u64,
-    /// The database. An error in it ends the transfer. It is dropped when the transfer ends, for whatever reason.
+    /// The database. An error in it ends the transfer. It is dropped when the transfer ends, for whatever
+    /// reason.
     pub chunks: BoxStream<'static, io::Result<Bytes>>,
 }
 

@@ -92,7 +92,8 @@ impl Peers {
         self.registry.peer(id)?.status.active_since()
     }
 
-    /// Whether a peer holds a stream that it has opened to this member, which shows that it can reach this member's URLs.
+    /// Whether a peer holds a stream that it has opened to this member, which shows that it can reach this
+    /// member's URLs.
     #[doc(hidden)]
     pub fn is_dialed_by(&self, id: u64) -> bool {
         self.registry.peer(id).is_some_and(|peer| peer.outbox(Kind::Message).has_link())

@@ -35,7 +35,8 @@ impl Peer {
         None
     }
 
-    /// Queues a message for one stream, or drops it if that is full. Returns the message if there is no such stream.
+    /// Queues a message for one stream, or drops it if that is full. Returns the message if there is no such
+    /// stream.
     pub(crate) fn send_on(&self, kind: Kind, message: Message) -> Result<Option<Waker>, Box<Message>> {
         match self.outbox(kind).push(message, || self.status.is_read()) {
             Pushed::Queued(waker) => Ok(waker),

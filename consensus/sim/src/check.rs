@@ -1,8 +1,9 @@
 //! Searches for a failure with proptest, and shrinks it (feature `proptest`).
 //!
-//! In [`Simulation::run`], one stream of random numbers decides everything, so leaving out one request would change
-//! all that follows. Here proptest generates a *script* of requests and faults instead, and each step has a time and a
-//! seed of its own. When the shrinker removes a step, the other steps keep their times and their commands.
+//! In [`Simulation::run`], one stream of random numbers decides everything, so leaving out one request would
+//! change all that follows. Here proptest generates a *script* of requests and faults instead, and each step
+//! has a time and a seed of its own. When the shrinker removes a step, the other steps keep their times and
+//! their commands.
 
 use crate::machine::Check;
 use crate::plan::Plan;
@@ -12,10 +13,11 @@ use crate::world::{Story, World};
 use oxetcd_api::testing::proptest::{collection::vec, prelude::*};
 use oxetcd_api::testing::{Failure, Mismatch, check_steps};
 
-/// A request causes about ten events, so scripts of up to a fifth of [`Simulation::steps`] are as long as a seeded
-/// run on average.
+/// A request causes about ten events, so scripts of up to a fifth of [`Simulation::steps`] are as long as a
+/// seeded run on average.
 const EVENTS_PER_STEP: u64 = 5;
-/// A script lasts for this long per step that it may have, after a start in which the first leader is elected.
+/// A script lasts for this long per step that it may have, after a start in which the first leader is
+/// elected.
 const STEP_MS: u64 = 25;
 const START_MS: u64 = 1000;
 
@@ -29,8 +31,8 @@ struct Step {
 
 #[derive(Clone, Copy, Debug)]
 enum Action {
-    /// Draws the cluster's size, network and disks. It is only ever the first step. If the shrinker removes it, the
-    /// script runs on [`Plan::simple`].
+    /// Draws the cluster's size, network and disks. It is only ever the first step. If the shrinker removes
+    /// it, the script runs on [`Plan::simple`].
     Configure,
     Request,
     Fault,
@@ -39,8 +41,9 @@ enum Action {
 /// Runs random scripts of client requests and faults, each on a new cluster from `simulation`. State that the
 /// machines of a cluster share must be created inside that closure, too.
 ///
-/// `config` sets the number of scripts, their seed and the regression file. `Config::with_source_file(file!())` gives
-/// proptest's usual file, and obeys `PROPTEST_CASES` and `PROPTEST_RNG_SEED`.
+/// `config` sets the number of scripts, their seed and the regression file.
+/// `Config::with_source_file(file!())` gives proptest's usual file, and obeys `PROPTEST_CASES` and
+/// `PROPTEST_RNG_SEED`.
 ///
 /// # Errors
 /// The first violation, with the requests and faults that remain after shrinking, and how to replay it.
@@ -56,7 +59,8 @@ pub fn check(config: ProptestConfig, simulation: impl Fn() -> Simulation) -> Res
         steps
     });
 
-    // A step's command is known only once it has run, so the report shows the story of the last run that failed.
+    // A step's command is known only once it has run, so the report shows the story of the last run that
+    // failed.
     let story = Story::default();
     let outcome = check_steps(config, scripts, |script| {
         let previous = story.take();

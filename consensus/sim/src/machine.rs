@@ -7,11 +7,11 @@ use oxetcd_consensus::raftpb::{ConfChange, ConfState, Entry};
 /// The result of a check. An error describes the violation, and ends the run.
 pub type Check<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-/// One member's state machine, and the clients that talk to that member. To check anything across members, let the
-/// machines of a run share an `Rc<RefCell<_>>`.
+/// One member's state machine, and the clients that talk to that member. To check anything across members,
+/// let the machines of a run share an `Rc<RefCell<_>>`.
 ///
-/// Four methods are enough for an in-memory machine, which recovers from its last snapshot. One with an engine of its
-/// own also implements [`recover`](Self::recover), [`checkpoint`](Self::checkpoint) and
+/// Four methods are enough for an in-memory machine, which recovers from its last snapshot. One with an
+/// engine of its own also implements [`recover`](Self::recover), [`checkpoint`](Self::checkpoint) and
 /// [`change_members`](Self::change_members).
 pub trait Machine {
     /// Issues a client request: [propose](Context::propose) or [read](Context::read).
@@ -41,7 +41,8 @@ pub trait Machine {
         Ok(mix_bytes(0, &self.snapshot()?))
     }
 
-    /// Applies a membership change, which is `None` if it was rejected. `members` is the resulting membership.
+    /// Applies a membership change, which is `None` if it was rejected. `members` is the resulting
+    /// membership.
     fn change_members(
         &mut self,
         _entry: &Entry,
@@ -51,13 +52,14 @@ pub trait Machine {
         Ok(())
     }
 
-    /// The log is about to be trimmed. Returns the data of the snapshot file; an engine may sync itself instead.
+    /// The log is about to be trimmed. Returns the data of the snapshot file; an engine may sync itself
+    /// instead.
     fn checkpoint(&mut self) -> Check<Bytes> {
         self.snapshot()
     }
 
-    /// Reverts to the state that survived a crash, and returns its applied index. With `None`, a new machine is
-    /// created.
+    /// Reverts to the state that survived a crash, and returns its applied index. With `None`, a new machine
+    /// is created.
     fn recover(&mut self, _power_cut: bool, _random: &mut Random) -> Check<Option<u64>> {
         Ok(None)
     }
@@ -87,7 +89,8 @@ pub(crate) enum Call {
 }
 
 impl Call {
-    /// Describes the call for a failure report, without the `prefix` that the simulator has added to a command.
+    /// Describes the call for a failure report, without the `prefix` that the simulator has added to a
+    /// command.
     pub(crate) fn describe(&self, prefix: &[u8]) -> String {
         match self {
             Call::Propose { data, .. } => {

@@ -1,11 +1,12 @@
 //! The safety checks.
 //!
-//! The oracle records what every member does during the whole run, and so the cluster's single history: the first
-//! member that applies an index defines it, and all others must agree, also after restarts. A lost or replaced
-//! acknowledged write is therefore detected by the first member that applies something else at its index.
+//! The oracle records what every member does during the whole run, and so the cluster's single history: the
+//! first member that applies an index defines it, and all others must agree, also after restarts. A lost or
+//! replaced acknowledged write is therefore detected by the first member that applies something else at its
+//! index.
 //!
-//! As the state is a function of the index, the log's order is a linearization if no request takes effect before one
-//! that had completed when it began. That is checked for each request.
+//! As the state is a function of the index, the log's order is a linearization if no request takes effect
+//! before one that had completed when it began. That is checked for each request.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -109,8 +110,8 @@ impl Oracle {
         Ok(())
     }
 
-    /// Checks log matching for entries appended after one of term `previous` (if known): entries with the same index
-    /// and term are equal, and so are all their predecessors.
+    /// Checks log matching for entries appended after one of term `previous` (if known): entries with the
+    /// same index and term are equal, and so are all their predecessors.
     pub(crate) fn appends(&mut self, id: u64, previous: Option<u64>, entries: &[Entry]) -> Check {
         let mut previous = previous;
         for entry in entries {
@@ -131,7 +132,8 @@ impl Oracle {
         Ok(())
     }
 
-    /// Checks the state that a member has reached by a `proposal`'s entry, another entry, a snapshot or a restart.
+    /// Checks the state that a member has reached by a `proposal`'s entry, another entry, a snapshot or a
+    /// restart.
     pub(crate) fn applies(
         &mut self,
         node: &Node,
@@ -198,7 +200,8 @@ impl Oracle {
         }
     }
 
-    /// Checks that a member that starts still knows every membership change that it has acted on to be committed.
+    /// Checks that a member that starts still knows every membership change that it has acted on to be
+    /// committed.
     pub(crate) fn starts(&self, node: &Node) -> Check {
         let id = node.id();
         let commit = node.commit();
@@ -218,8 +221,8 @@ impl Oracle {
         self.removals.keys().copied().filter(|id| self.is_removed_at(*id, index)).collect()
     }
 
-    /// Whether member `id` may have committed its own removal as the leader, and the only remaining voter has never applied that.
-    /// No other member can tell that voter.
+    /// Whether member `id` may have committed its own removal as the leader, and the only remaining voter has
+    /// never applied that. No other member can tell that voter.
     pub(crate) fn is_needed_by_survivor(&self, id: u64) -> bool {
         let Some(&index) = self.removals.get(&id) else { return false };
         let [survivor] = self.members[&index].voters[..] else { return false };
@@ -258,7 +261,8 @@ impl Oracle {
         Ok(())
     }
 
-    /// Checks a read served from the state at `index`. `floor` is the index of the newest write known when it began.
+    /// Checks a read served from the state at `index`. `floor` is the index of the newest write known when it
+    /// began.
     pub(crate) fn read_ends(&mut self, id: u64, index: u64, floor: u64) -> Check {
         if index < floor {
             return Err(SafetyError::StaleRead { id, index, floor });

@@ -23,8 +23,9 @@ pub(crate) enum RemovedPeerFilter {
     Open,
 }
 
-/// What a member behaves like until its next start. All releases host the same replica, and differ in how they treat
-/// proposals and dead leaders. A *stamp* is the term in a forwarded proposal, outside which it must be dropped.
+/// What a member behaves like until its next start. All releases host the same replica, and differ in how
+/// they treat proposals and dead leaders. A *stamp* is the term in a forwarded proposal, outside which it
+/// must be dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Release {
     /// Declares fast failover, and uses it under a leader that declares it too.

@@ -1,8 +1,8 @@
 //! Runs a [`Replicated`] state as a [`Machine`], and checks its `snapshot` and `restore` at every command.
 //!
-//! Members restore too rarely for a mistake there to show in most runs. So each command is also applied to *twins*, which have
-//! just restored the snapshot from before it. A new twin lacks what `snapshot` forgets, and a used one keeps what `restore`
-//! fails to replace.
+//! Members restore too rarely for a mistake there to show in most runs. So each command is also applied to
+//! *twins*, which have just restored the snapshot from before it. A new twin lacks what `snapshot` forgets,
+//! and a used one keeps what `restore` fails to replace.
 
 use crate::machine::{Check, Command, Context, Machine};
 use crate::random::Random;
@@ -91,7 +91,8 @@ impl<S: Replicated> Twins<S> {
             }
         }
         self.outputs.insert(index, output);
-        // A state can also be ahead of the snapshot: one that has survived a restart, or an initial member's own.
+        // A state can also be ahead of the snapshot: one that has survived a restart, or an initial member's
+        // own.
         restore(&mut new, &before, index)
     }
 }

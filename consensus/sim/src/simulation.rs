@@ -15,7 +15,8 @@ use std::rc::Rc;
 /// A cluster that is ready to run.
 ///
 /// # Examples
-/// One run of the `Counter` from the example of [`Replicated`](crate::Replicated). The same seed gives the same run.
+/// One run of the `Counter` from the example of [`Replicated`](crate::Replicated). The same seed gives the
+/// same run.
 /// ```
 /// # use std::io;
 /// # struct Counter(u64);
@@ -74,11 +75,11 @@ impl Simulation {
         Simulation { factories, steps: 1000, verbose: false, drill: None, replaces_member: false }
     }
 
-    /// A cluster of the state that a [`Member`](oxetcd_consensus::Member) runs. `propose` makes each command. It sees the
-    /// state of the proposing member, and may assert invariants of it.
+    /// A cluster of the state that a [`Member`](oxetcd_consensus::Member) runs. `propose` makes each command.
+    /// It sees the state of the proposing member, and may assert invariants of it.
     ///
-    /// Each command must give the same output and the same snapshot on all members, and on further states that have just
-    /// restored a snapshot. Every run ends with the replacement of a member by an empty one.
+    /// Each command must give the same output and the same snapshot on all members, and on further states
+    /// that have just restored a snapshot. Every run ends with the replacement of a member by an empty one.
     pub fn replicated_with_outputs<S: Replicated<Output: PartialEq> + 'static>(
         state: impl Fn() -> S + 'static,
         propose: impl Fn(&S, &mut Random) -> Vec<u8> + 'static,
@@ -86,8 +87,8 @@ impl Simulation {
         Simulation::with_twins(Twins::new(Box::new(state), PartialEq::eq), propose)
     }
 
-    /// As [`Simulation::replicated_with_outputs`], for outputs that cannot be compared. It misses a field that `snapshot` forgets,
-    /// if only outputs depend on that field.
+    /// As [`Simulation::replicated_with_outputs`], for outputs that cannot be compared. It misses a field
+    /// that `snapshot` forgets, if only outputs depend on that field.
     pub fn replicated<S: Replicated + 'static>(
         state: impl Fn() -> S + 'static,
         propose: impl Fn(&S, &mut Random) -> Vec<u8> + 'static,
@@ -124,15 +125,16 @@ impl Simulation {
         Simulation { verbose, ..self }
     }
 
-    /// Replaces the random faults by a firewall and then a dead leader, and checks that only the latter causes an election,
-    /// and that writes do not wait for their timeout.
+    /// Replaces the random faults by a firewall and then a dead leader, and checks that only the latter
+    /// causes an election, and that writes do not wait for their timeout.
     #[doc(hidden)]
     #[must_use]
     pub fn failover_drill(self) -> Self {
         Simulation { drill: Some(World::failover_drill), ..self }
     }
 
-    /// Replaces the random faults by the loss of a leader that promotes a learner, and checks that the others elect a successor.
+    /// Replaces the random faults by the loss of a leader that promotes a learner, and checks that the others
+    /// elect a successor.
     #[doc(hidden)]
     #[must_use]
     pub fn promotion_drill(self) -> Self {
@@ -146,7 +148,8 @@ impl Simulation {
         Simulation { drill: Some(World::replacement_drill), ..self }
     }
 
-    /// Replaces the random faults by a follower without room for entries, and checks that it is not sent them again and again.
+    /// Replaces the random faults by a follower without room for entries, and checks that it is not sent them
+    /// again and again.
     #[doc(hidden)]
     #[must_use]
     pub fn busy_drill(self) -> Self {
@@ -160,8 +163,8 @@ impl Simulation {
         self
     }
 
-    /// Runs the cluster through the faults of this seed. The function `check` (feature `proptest`) tries many runs,
-    /// and shrinks a failure to the commands and faults that cause it.
+    /// Runs the cluster through the faults of this seed. The function `check` (feature `proptest`) tries many
+    /// runs, and shrinks a failure to the commands and faults that cause it.
     ///
     /// # Errors
     /// The first violation.

@@ -20,8 +20,8 @@ use nix::fcntl::{Flock, FlockArg};
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// A file under both locks. They are released explicitly: closing the file would not do it while a child between
-/// `fork` and `exec` shares the descriptor.
+/// A file under both locks. They are released explicitly: closing the file would not do it while a child
+/// between `fork` and `exec` shares the descriptor.
 pub(super) struct Locked(Flock<File>);
 
 impl Deref for Locked {

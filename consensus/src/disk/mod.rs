@@ -45,8 +45,8 @@ pub trait Disk: Send + Sync {
     /// `WouldBlock` when another process holds the lock; otherwise any I/O error.
     fn open(&self, path: &Path, how: Open) -> io::Result<Box<dyn DiskFile>>;
 
-    /// Whether another process has the file open for writing. The check neither changes the file nor locks others out.
-    /// Returns false if the disk cannot tell.
+    /// Whether another process has the file open for writing. The check neither changes the file nor locks
+    /// others out. Returns false if the disk cannot tell.
     ///
     /// # Errors
     /// Any I/O error.

@@ -31,7 +31,8 @@ impl OsFile {
     }
 }
 
-/// Turns off the kernel's read-ahead, which queues megabytes on the disk in front of the WAL's next sync. A failure is harmless.
+/// Turns off the kernel's read-ahead, which queues megabytes on the disk in front of the WAL's next sync. A
+/// failure is harmless.
 fn stop_read_ahead(_file: &File) {
     #[cfg(target_os = "linux")]
     let _ = nix::fcntl::posix_fadvise(_file, 0, 0, nix::fcntl::PosixFadviseAdvice::POSIX_FADV_RANDOM);

@@ -1,5 +1,5 @@
-//! Test suites for your own [`LogStore`] and [`StateMachine`]. Each panics at the first rule that is broken, and names it.
-//! They see a missing sync only if your `reopen` drops unsynced data, and no torn write.
+//! Test suites for your own [`LogStore`] and [`StateMachine`]. Each panics at the first rule that is broken,
+//! and names it. They see a missing sync only if your `reopen` drops unsynced data, and no torn write.
 //!
 //! ```
 //! use oxetcd_consensus::driver::{MemoryLog, contract};
@@ -19,7 +19,8 @@ use crate::node::{RestoredLog, bootstrap};
 use crate::pb::raftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
 use crate::pb::walpb;
 
-/// Tests an empty `log`. `reopen` restarts it, by a crash if it can, and returns it with what a node would start from.
+/// Tests an empty `log`. `reopen` restarts it, by a crash if it can, and returns it with what a node would
+/// start from.
 ///
 /// # Panics
 /// When the log breaks a rule of [`LogStore`].

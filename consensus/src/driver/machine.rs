@@ -14,8 +14,8 @@ pub trait StateMachine {
     /// The result need not be durable: after a crash, entries above the durable applied index are replayed
     /// from the log.
     ///
-    /// Only entries of type `EntryNormal` with data are proposals. Membership changes, and the empty entry of each
-    /// new leader, just advance the applied index.
+    /// Only entries of type `EntryNormal` with data are proposals. Membership changes, and the empty entry of
+    /// each new leader, just advance the applied index.
     ///
     /// # Errors
     /// Local I/O errors.

@@ -12,13 +12,15 @@
 //! # Restarting
 //! [`Member`](crate::Member) does this for you. With a driver:
 //!
-//! 1. Open the log, and make the node from what it returns. Leave [`NodeConfig::applied`](crate::NodeConfig::applied) at 0.
+//! 1. Open the log, and make the node from what it returns. Leave
+//!    [`NodeConfig::applied`](crate::NodeConfig::applied) at 0.
 //! 2. If the machine is behind the log's snapshot record, restore it from that snapshot.
 //!
 //! The machine then gets only the entries above its applied index, and raft all membership changes.
 //!
-//! A crash just after [`StateMachine::restore`] can leave the machine ahead of the log. The leader's next snapshot repairs
-//! that. If a leader sends entries instead, the turn fails as for a lost log: compact that leader's log, and restart.
+//! A crash just after [`StateMachine::restore`] can leave the machine ahead of the log. The leader's next
+//! snapshot repairs that. If a leader sends entries instead, the turn fails as for a lost log: compact that
+//! leader's log, and restart.
 
 pub mod contract;
 mod log_store;
@@ -65,8 +67,9 @@ impl<L: LogStore> Driver<L> {
     /// The first failure of log, snapshot or state machine. What is on disk is not known then: the member
     /// has to stop, and neither node nor log may be used again.
     ///
-    /// [`InvalidData`](io::ErrorKind::InvalidData) after a wrong [restart](self#restarting): the machine lacks entries that the
-    /// node will not emit, the membership is missing or [known](StateMachine::rejected) to be outdated, or the log has lost entries.
+    /// [`InvalidData`](io::ErrorKind::InvalidData) after a wrong [restart](self#restarting): the machine
+    /// lacks entries that the node will not emit, the membership is missing or
+    /// [known](StateMachine::rejected) to be outdated, or the log has lost entries.
     pub fn turn(
         &mut self,
         transport: &mut dyn Transport,

@@ -12,8 +12,8 @@ use crate::pb::raftpb;
 /// Messages may be lost, duplicated and reordered, but not altered. `send` must not block, as the raft
 /// thread calls it. Pass incoming messages to [`Node::step`](crate::Node::step), and failures to
 /// [`Node::report_unreachable`](crate::Node::report_unreachable) and
-/// [`Node::report_snapshot`](crate::Node::report_snapshot), all on the raft thread. A [`Member`](crate::Member) takes them
-/// in its own `step`, and needs no reports.
+/// [`Node::report_snapshot`](crate::Node::report_snapshot), all on the raft thread. A
+/// [`Member`](crate::Member) takes them in its own `step`, and needs no reports.
 ///
 /// A forwarded proposal (`MsgProp`) that arrives twice is applied twice, so do not retry a failed send.
 pub trait Transport {

@@ -30,7 +30,8 @@ pub struct RequestId(pub(super) u64);
 pub enum Reply<T> {
     /// The command is durable on a majority, and was applied with this output.
     Applied(T),
-    /// [`Member::state`](super::Member::state) has every command that was acknowledged anywhere before the read began.
+    /// [`Member::state`](super::Member::state) has every command that was acknowledged anywhere before the
+    /// read began.
     Readable,
     /// There was no result in time. A command may have been applied, or may still be.
     TimedOut,

@@ -48,7 +48,8 @@ pub enum MemberError {
     /// A command of this many bytes was refused. The member remains usable.
     #[error("a command of {0} bytes exceeds the limit of 8 MiB")]
     TooLarge(usize),
-    /// The cluster has removed this id, and all voters know it. Drop the member; its directory can be deleted.
+    /// The cluster has removed this id, and all voters know it. Drop the member; its directory can be
+    /// deleted.
     #[error("this member was removed from the cluster")]
     Removed,
     /// [`Member::reopen`](super::Member::reopen) has found no member in the directory.

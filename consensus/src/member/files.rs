@@ -48,7 +48,8 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// Opens or creates the directory. The returned log continues a snapshot, unless the member has yet to join.
+    /// Opens or creates the directory. The returned log continues a snapshot, unless the member has yet to
+    /// join.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -131,8 +132,8 @@ impl Files {
         }
     }
 
-    /// Removes the WAL segments and snapshot files that the recorded snapshot at `index` has made obsolete. A failure
-    /// costs only disk space: it is logged once, and the next snapshot tries again.
+    /// Removes the WAL segments and snapshot files that the recorded snapshot at `index` has made obsolete. A
+    /// failure costs only disk space: it is logged once, and the next snapshot tries again.
     pub(super) fn release(&mut self, index: u64) {
         assert!(index <= self.recorded_index, "the log is released only up to a synced snapshot record");
         self.wal.release_to(index);

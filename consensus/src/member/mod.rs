@@ -1,5 +1,6 @@
-//! Raft in one call: [`Member::open`] runs your [`Replicated`] state in a directory, and owns restarts, snapshots and
-//! releasing the log. Restart with [`Member::reopen`]. You bring the [`Transport`] and the time.
+//! Raft in one call: [`Member::open`] runs your [`Replicated`] state in a directory, and owns restarts,
+//! snapshots and releasing the log. Restart with [`Member::reopen`]. You bring the [`Transport`] and the
+//! time.
 //!
 //! Queue input with [`Member::propose`], [`Member::read`] and [`Member::step`]. Call [`Member::turn`] after
 //! each batch of input, which then shares one sync, and no later than [`Member::deadline`]. The [crate's
@@ -18,12 +19,14 @@
 //! acknowledged commands. The member stops if the leader that got those acknowledgements reaches it first.
 //! Otherwise, an initial member that was wiped looks exactly like a new one. Replace the member instead:
 //!
-//! 1. Call [`Member::add_learner`] with an id that was never used, on any member, and tell all transports its address.
+//! 1. Call [`Member::add_learner`] with an id that was never used, on any member, and tell all transports its
+//!    address.
 //! 2. Start it with [`Member::join`], in an empty directory.
 //! 3. [`Member::promote`] it. Repeat that after [`ChangeError::Lagging`] or [`ChangeError::TimedOut`].
 //! 4. [`Member::remove`] the old id. If that member is lost for good, this step can come first.
 //!
-//! [`Member::take_change_results`] has the result of each step. All need a majority of the voters, and can be repeated.
+//! [`Member::take_change_results`] has the result of each step. All need a majority of the voters, and can be
+//! repeated.
 
 mod admission;
 mod applier;
@@ -78,7 +81,8 @@ use crate::replica::{Input, Replica, ReplicaConfig, ReplicaError, Start};
 
 const MAX_COMMAND_BYTES: usize = 8 << 20;
 
-/// One member of a cluster: see [the module](self). Dropping it releases its directory, and loses no acknowledged command.
+/// One member of a cluster: see [the module](self). Dropping it releases its directory, and loses no
+/// acknowledged command.
 ///
 /// # Examples
 /// A cluster of one member on a simulated disk, with the `Counter` from the example of [`Replicated`]:
@@ -297,13 +301,15 @@ impl<S: Replicated> Member<S> {
         RequestId(self.last_request)
     }
 
-    /// Queues the addition of a member that gets the log, but does not vote. `id` must never have been used in this cluster.
+    /// Queues the addition of a member that gets the log, but does not vote. `id` must never have been used
+    /// in this cluster.
     pub fn add_learner(&mut self, id: u64) -> RequestId {
         self.change(Change::AddLearner(id))
     }
 
-    /// Queues the promotion of a learner to a voter. It waits, up to the timeout, until the learner has caught up.
-    /// Repeat it after [`ChangeError::Lagging`], and after [`ChangeError::TimedOut`]: the leader takes ten heartbeats to report a lag.
+    /// Queues the promotion of a learner to a voter. It waits, up to the timeout, until the learner has
+    /// caught up. Repeat it after [`ChangeError::Lagging`], and after [`ChangeError::TimedOut`]: the leader
+    /// takes ten heartbeats to report a lag.
     pub fn promote(&mut self, id: u64) -> RequestId {
         self.change(Change::Promote(id))
     }
@@ -323,8 +329,9 @@ impl<S: Replicated> Member<S> {
     }
 
     /// Queues a transfer of the leadership to a voter that is up and has caught up. Keep turning until
-    /// [`Member::take_change_results`] has the result: after a success, stopping this member causes no election. It succeeds at
-    /// once on a member that does not lead, and fails with [`ChangeError::NoSuccessor`].
+    /// [`Member::take_change_results`] has the result: after a success, stopping this member causes no
+    /// election. It succeeds at once on a member that does not lead, and fails with
+    /// [`ChangeError::NoSuccessor`].
     pub fn hand_over(&mut self) -> RequestId {
         self.last_request += 1;
         let id = RequestId(self.last_request);
@@ -332,23 +339,25 @@ impl<S: Replicated> Member<S> {
         id
     }
 
-    /// Takes the results of [`Member::add_learner`], [`Member::promote`], [`Member::remove`] and [`Member::hand_over`], which get
-    /// no [`Reply`]. Call it after a turn. Membership changes are tried in order, each gets one result, and one that is already
-    /// in effect succeeds.
+    /// Takes the results of [`Member::add_learner`], [`Member::promote`], [`Member::remove`] and
+    /// [`Member::hand_over`], which get no [`Reply`]. Call it after a turn. Membership changes are tried in
+    /// order, each gets one result, and one that is already in effect succeeds.
     pub fn take_change_results(&mut self) -> ChangeResults {
         std::mem::take(&mut self.changes.results)
     }
 
-    /// Queues a peer's message. An invalid one is logged and ignored. Deliver each at most once: a forwarded command that
-    /// arrives twice is applied twice.
+    /// Queues a peer's message. An invalid one is logged and ignored. Deliver each at most once: a forwarded
+    /// command that arrives twice is applied twice.
     pub fn step(&mut self, message: Message) {
         self.inbox.push(Input::Step(Box::new(message)));
     }
 
-    /// Performs all pending work, and blocks on the disk for it. `now` is the time since the opening, by a monotonic clock.
+    /// Performs all pending work, and blocks on the disk for it. `now` is the time since the opening, by a
+    /// monotonic clock.
     ///
     /// # Errors
-    /// When the disk or the state fails, the log contradicts the leader's, or this member was removed. All later turns fail too.
+    /// When the disk or the state fails, the log contradicts the leader's, or this member was removed. All
+    /// later turns fail too.
     pub fn turn(
         &mut self,
         now: Duration,
@@ -389,7 +398,8 @@ impl<S: Replicated> Member<S> {
         self.replica.node().status()
     }
 
-    /// The membership as applied here. Without a [`Member::read`] it may be stale, and before a member has joined it is empty.
+    /// The membership as applied here. Without a [`Member::read`] it may be stale, and before a member has
+    /// joined it is empty.
     pub fn membership(&self) -> &Membership {
         &self.applier.members
     }

@@ -4,8 +4,9 @@ use std::io;
 
 /// A deterministic state machine, for a [`Member`](super::Member) and for the simulator of `oxetcd-sim`.
 ///
-/// It needs no storage and sees no log index: every start restores the last snapshot, and applies the later commands again.
-/// An error means a local failure, and stops the member. To refuse a command, say so in its output.
+/// It needs no storage and sees no log index: every start restores the last snapshot, and applies the later
+/// commands again. An error means a local failure, and stops the member. To refuse a command, say so in its
+/// output.
 ///
 /// # Examples
 /// ```
@@ -47,7 +48,8 @@ pub trait Replicated {
     /// Local I/O errors.
     fn apply(&mut self, command: &[u8]) -> io::Result<Self::Output>;
 
-    /// The whole state. A `Member` never compares snapshots. The simulator does, so there equal states must give equal bytes.
+    /// The whole state. A `Member` never compares snapshots. The simulator does, so there equal states must
+    /// give equal bytes.
     ///
     /// # Errors
     /// Local I/O errors.

@@ -129,8 +129,8 @@ impl<S: Replicated> Member<S> {
         Ok(())
     }
 
-    /// Takes a snapshot after enough entries, and compacts the log. The entries since the previous snapshot stay in memory, so
-    /// that a slightly lagging follower needs no snapshot transfer.
+    /// Takes a snapshot after enough entries, and compacts the log. The entries since the previous snapshot
+    /// stay in memory, so that a slightly lagging follower needs no snapshot transfer.
     fn snapshot_if_due(&mut self) -> Result<(), MemberError> {
         let previous = self.snapshot.index;
         let is_due = self.applier.applied.index - previous >= self.config.snapshot_entries

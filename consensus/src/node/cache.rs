@@ -1,7 +1,7 @@
 //! The log as the raft algorithm reads it: every entry since the last compaction.
 //!
-//! Entries are added when they are emitted in a `Ready`, before they are durable; raft tracks the persisted index itself.
-//! With a WAL, older entries are *evicted*: they stay in the log, but are read from disk.
+//! Entries are added when they are emitted in a `Ready`, before they are durable; raft tracks the persisted
+//! index itself. With a WAL, older entries are *evicted*: they stay in the log, but are read from disk.
 //!
 //! ```text
 //!   compacted ... base_index | evicted: only in the WAL ... evicted_index | in memory ... last()
@@ -157,8 +157,8 @@ impl LogCache {
         }
     }
 
-    /// Evicts the oldest entries, but none after `index`, until the rest takes at most `kept_bytes` of memory. The WAL must
-    /// have synced them.
+    /// Evicts the oldest entries, but none after `index`, until the rest takes at most `kept_bytes` of
+    /// memory. The WAL must have synced them.
     pub(super) fn evict(&mut self, index: u64, kept_bytes: usize) {
         let mut bytes = self.bytes + self.entries.len() * size_of::<Entry>();
         let mut count = 0;
@@ -205,7 +205,8 @@ impl LogCache {
             match max_bytes {
                 Some(max_bytes) if bytes > max_bytes && !taken.is_empty() => break,
                 Some(_) => {}
-                // Raft reads without a limit only to count membership changes. The payloads might not fit into memory.
+                // Raft reads without a limit only to count membership changes. The payloads might not fit
+                // into memory.
                 None => entry.data = Bytes::new(),
             }
             taken.push(entry);

@@ -1,12 +1,14 @@
 //! Flow control for a *lagging* follower: one that lacks entries which have left memory.
 //!
-//! Raft counts messages, not bytes. It sends 512 appends ahead, and one more for each heartbeat, and all of them would wait in
-//! memory for a slow link. So a lagging follower has a *window* of unacknowledged bytes:
+//! Raft counts messages, not bytes. It sends 512 appends ahead, and one more for each heartbeat, and all of
+//! them would wait in memory for a slow link. So a lagging follower has a *window* of unacknowledged bytes:
 //!
-//! * While its window is full, it is paused. Until it lags, its appends share their memory with the log, and need no limit.
-//! * The log withholds evicted entries from raft. This module sends them, one append at a time, when the replica has time to read.
-//! * Probes are empty appends, and read nothing. One goes out at each tick, which reveals lost appends and acknowledgements, and
-//!   one after each rejection that moves the follower's next index.
+//! * While its window is full, it is paused. Until it lags, its appends share their memory with the log, and
+//!   need no limit.
+//! * The log withholds evicted entries from raft. This module sends them, one append at a time, when the
+//!   replica has time to read.
+//! * Probes are empty appends, and read nothing. One goes out at each tick, which reveals lost appends and
+//!   acknowledgements, and one after each rejection that moves the follower's next index.
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{Progress, ProgressState, StateRole};

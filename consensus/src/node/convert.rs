@@ -6,9 +6,10 @@
 //!   entry's `context`, which etcd's entries do not have, and `data` stays empty: an empty change passes the
 //!   leader's checks as a change of one member, which is all that etcd ever logs.
 //! * The crate's extra fields (priorities, requested snapshots) are neither sent nor accepted, as etcd does
-//!   not know them. The exception is the commit index's term, by which a member without a leader learns that a
-//!   membership change is committed. It travels in fields that etcd neither sets nor reads there: `reject_hint`
-//!   of a vote request, and `log_term` of a vote response. Without it, raft ignores the commit index.
+//!   not know them. The exception is the commit index's term, by which a member without a leader learns that
+//!   a membership change is committed. It travels in fields that etcd neither sets nor reads there:
+//!   `reject_hint` of a vote request, and `log_term` of a vote response. Without it, raft ignores the commit
+//!   index.
 //! * Payloads are shared, not copied.
 
 use bytes::Bytes;

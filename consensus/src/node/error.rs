@@ -26,7 +26,8 @@ pub enum NodeError {
     /// No leader is known.
     #[error("raft: no leader")]
     NoLeader,
-    /// This member leads but has not committed an entry of its term, so it does not know the commit index yet.
+    /// This member leads but has not committed an entry of its term, so it does not know the commit index
+    /// yet.
     #[error("raft: the leader is not ready for reads")]
     NotReady,
     /// The read id is not greater than the previous one, so a stale response could be matched to it.

@@ -1,4 +1,5 @@
-//! The operations that a fast failover needs, and that the `raft` crate lacks. The replica decides when to use them.
+//! The operations that a fast failover needs, and that the `raft` crate lacks. The replica decides when to
+//! use them.
 
 use bytes::Bytes;
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -18,9 +19,11 @@ impl Node {
         self.leads_in(self.term()).then(|| self.raw.raft.raft_log.last_index() + 1)
     }
 
-    /// Sends proposals to the [followed leader](Node::followed_leader), stamped with its term, and returns that term.
+    /// Sends proposals to the [followed leader](Node::followed_leader), stamped with its term, and returns
+    /// that term.
     ///
-    /// The term and the addressee are read together, because etcd panics on a stamp of a term that another member leads.
+    /// The term and the addressee are read together, because etcd panics on a stamp of a term that another
+    /// member leads.
     pub(crate) fn forward_stamped(&mut self, payloads: Vec<Bytes>) -> u64 {
         let raft = &mut self.raw.raft;
         let message = Message {
@@ -43,7 +46,8 @@ impl Node {
         raft.pre_vote && raft.check_quorum && !self.loss_guard.is_listening()
     }
 
-    /// Makes this follower answer vote requests, until it hears from a leader. Its term, vote and election timer stay.
+    /// Makes this follower answer vote requests, until it hears from a leader. Its term, vote and election
+    /// timer stay.
     pub(crate) fn forget_leader(&mut self) {
         self.raw.raft.leader_id = INVALID_ID;
     }

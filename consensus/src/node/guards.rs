@@ -1,9 +1,9 @@
 //! Two fixes of etcd's raft that the `raft` crate 0.7 lacks, applied to messages before it sees them.
 //!
-//! * A delayed rejection must not lower a follower's next index to its match index or below: the leader would resend
-//!   acknowledged entries, or a whole snapshot if they are compacted.
-//! * A follower's ReadIndex request waits for the leader's first commit. The crate drops it, which stalls reads after an
-//!   election until the follower retries.
+//! * A delayed rejection must not lower a follower's next index to its match index or below: the leader would
+//!   resend acknowledged entries, or a whole snapshot if they are compacted.
+//! * A follower's ReadIndex request waits for the leader's first commit. The crate drops it, which stalls
+//!   reads after an election until the follower retries.
 
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
@@ -30,7 +30,8 @@ impl Node {
                 Some(message)
             }
             MessageType::MsgReadIndex if !raft.commit_to_current_term() => {
-                // Keep only each member's newest request: its answer completes that member's earlier read rounds too.
+                // Keep only each member's newest request: its answer completes that member's earlier read
+                // rounds too.
                 self.deferred_reads.retain(|earlier| earlier.from != message.from);
                 self.deferred_reads.push(message);
                 None

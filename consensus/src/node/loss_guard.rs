@@ -72,8 +72,8 @@ impl LossGuard {
 }
 
 impl Node {
-    /// Refuses a message that shows this member's log to be unfit for the cluster. The node then halts, and neither leads nor knows
-    /// a leader: it would otherwise accept proposals and reads that it never serves.
+    /// Refuses a message that shows this member's log to be unfit for the cluster. The node then halts, and
+    /// neither leads nor knows a leader: it would otherwise accept proposals and reads that it never serves.
     pub(super) fn check_for_loss(&mut self, message: &Message) -> Result<(), NodeError> {
         let checked = self
             .check_sender(message)
@@ -147,7 +147,8 @@ impl Node {
         own.iter().zip(overlap).find(|(own, sent)| !is_same(own, sent)).map(|(own, _)| own.index)
     }
 
-    /// The index of a committed entry that differs in a leader's log, once one was seen. The node then ignores all input.
+    /// The index of a committed entry that differs in a leader's log, once one was seen. The node then
+    /// ignores all input.
     pub fn diverged_at(&self) -> Option<u64> {
         self.loss_guard.diverged_at
     }

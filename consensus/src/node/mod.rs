@@ -137,8 +137,8 @@ impl Node {
         }
     }
 
-    /// Proposes entries, all or none, in this order and next to each other. A follower forwards them to its leader; if
-    /// they are lost on the way, no error is reported.
+    /// Proposes entries, all or none, in this order and next to each other. A follower forwards them to its
+    /// leader; if they are lost on the way, no error is reported.
     ///
     /// # Errors
     /// [`NodeError::ProposalDropped`].
@@ -307,10 +307,10 @@ impl Node {
 
     /// Whether a new hard state must be on disk before a leader's messages show it.
     ///
-    /// * **A vote.** A sole voter becomes leader before its vote is on disk. If it crashed and won the same term again, a learner
-    ///   could hold a different entry with the same term and index.
-    /// * **The commit of a membership change.** A follower stops when it hears that its removal is committed. If the leader of two
-    ///   then crashed and forgot that, it would wait for that follower's vote.
+    /// * **A vote.** A sole voter becomes leader before its vote is on disk. If it crashed and won the same
+    ///   term again, a learner could hold a different entry with the same term and index.
+    /// * **The commit of a membership change.** A follower stops when it hears that its removal is committed.
+    ///   If the leader of two then crashed and forgot that, it would wait for that follower's vote.
     fn must_precede_messages(&self, state: &eraftpb::HardState) -> bool {
         let has_voted = (state.term, state.vote) != (self.emitted.term, self.emitted.vote);
         // Raft keeps this index only on a leader. After an election it is the end of the inherited log.
@@ -361,14 +361,15 @@ impl Node {
         self.raw.mut_store().shrink(index, kept_bytes);
     }
 
-    /// As [`Node::compact`], but only frees the WAL: entries stay in the log for as long as they are in memory.
+    /// As [`Node::compact`], but only frees the WAL: entries stay in the log for as long as they are in
+    /// memory.
     pub(crate) fn unpin(&mut self, index: u64) {
         let index = index.min(self.raw.raft.raft_log.applied);
         self.raw.mut_store().unpin(index);
     }
 
-    /// Drops the oldest durable entries from memory, but none after `index`, until the rest takes at most `kept_bytes`.
-    /// Only for a node that has a [WAL](Node::wal).
+    /// Drops the oldest durable entries from memory, but none after `index`, until the rest takes at most
+    /// `kept_bytes`. Only for a node that has a [WAL](Node::wal).
     pub(crate) fn evict(&mut self, index: u64, kept_bytes: usize) {
         let index = index.min(self.raw.raft.raft_log.persisted);
         self.raw.mut_store().evict(index, kept_bytes);

@@ -34,10 +34,12 @@ impl Node {
         )))
     }
 
-    /// Refuses a log that ends before the machine's index: new entries would reuse applied indexes, and be skipped.
+    /// Refuses a log that ends before the machine's index: new entries would reuse applied indexes, and be
+    /// skipped.
     ///
-    /// A crash between restoring a leader's snapshot and recording it leaves such a log too. So a member with peers may
-    /// wait for the next snapshot, which replaces both log and state, and fails only when it gets entries instead.
+    /// A crash between restoring a leader's snapshot and recording it leaves such a log too. So a member with
+    /// peers may wait for the next snapshot, which replaces both log and state, and fails only when it gets
+    /// entries instead.
     pub(crate) fn check_log_covers(&self, applied: u64) -> io::Result<()> {
         let last = self.raw.store().last();
         if applied <= last || self.raw.snap().is_some() {
@@ -55,8 +57,8 @@ impl Node {
         Ok(())
     }
 
-    /// Refuses, at the first turn, a membership that is older than the applied index. Without voters there would be no
-    /// leader, and with outdated ones there could be two.
+    /// Refuses, at the first turn, a membership that is older than the applied index. Without voters there
+    /// would be no leader, and with outdated ones there could be two.
     pub(crate) fn check_membership(&mut self, rejected: &dyn Fn(u64) -> Option<bool>) -> io::Result<()> {
         let applied = self.raw.raft.raft_log.applied;
         if !self.changes.is_start_checked && applied > 0 && self.raw.snap().is_none() {

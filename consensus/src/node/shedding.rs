@@ -1,15 +1,18 @@
 //! Flow control for a *busy* follower: one whose host has no room for more entries.
 //!
-//! Raft has no message that asks a leader to wait. A leader sends each entry once while it is *replicating*, but a rejection makes
-//! it *probe* and start again from the follower's last entry. etcd's probes carry entries, and repeat at every heartbeat until
-//! one is accepted. So a follower that simply dropped appends would be sent the same entries without end.
+//! Raft has no message that asks a leader to wait. A leader sends each entry once while it is *replicating*,
+//! but a rejection makes it *probe* and start again from the follower's last entry. etcd's probes carry
+//! entries, and repeat at every heartbeat until one is accepted. So a follower that simply dropped appends
+//! would be sent the same entries without end.
 //!
-//! Instead, the host *sheds* each append: it removes the entries, and passes on the rest, which is a valid append too.
+//! Instead, the host *sheds* each append: it removes the entries, and passes on the rest, which is a valid
+//! append too.
 //!
-//! * A shed probe is answered as usual, so a probing leader finds the end of the common log, and begins to replicate.
+//! * A shed probe is answered as usual, so a probing leader finds the end of the common log, and begins to
+//!   replicate.
 //! * From then on, the rejections of shed appends are withheld. The leader fills its window, and waits.
-//! * Every leader sends an append at each heartbeat to a follower that lacks entries. The first that is not shed is rejected, and
-//!   the leader resends what is missing.
+//! * Every leader sends an append at each heartbeat to a follower that lacks entries. The first that is not
+//!   shed is rejected, and the leader resends what is missing.
 //!
 //! To the leader, all this looks like lost messages.
 
@@ -34,7 +37,8 @@ pub(super) fn is_shed(message: &Message) -> bool {
 }
 
 impl Node {
-    /// Passes a shed append to raft, and withholds a rejection that would only make the leader resend entries.
+    /// Passes a shed append to raft, and withholds a rejection that would only make the leader resend
+    /// entries.
     pub(super) fn step_shed(&mut self, append: Message) -> raft::Result<()> {
         // The append is dropped. Raft would respond by acknowledging its commit index, although `loss_guard`
         // had no entries to compare with the committed ones.

@@ -35,7 +35,8 @@ impl Listening {
 }
 
 impl Node {
-    /// Keeps a sole voter from campaigning for `ticks`, and halts it if an unlisted `witness` addresses it meanwhile.
+    /// Keeps a sole voter from campaigning for `ticks`, and halts it if an unlisted `witness` addresses it
+    /// meanwhile.
     #[doc(hidden)]
     pub fn listen_before_leading(&mut self, ticks: usize, witness: Witness) {
         self.sole_listening = Some(Listening { ticks, witness });
@@ -50,7 +51,8 @@ impl Node {
         }
     }
 
-    /// The peer that has shown that this sole voter's cluster has other members. The node then ignores all input.
+    /// The peer that has shown that this sole voter's cluster has other members. The node then ignores all
+    /// input.
     #[doc(hidden)]
     pub fn unlisted_peer(&self) -> Option<u64> {
         self.loss_guard.unlisted_peer

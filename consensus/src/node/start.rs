@@ -16,8 +16,8 @@ impl Node {
         Node::start(config, log, None)
     }
 
-    /// As [`Node::new`], for a [`Replica`](crate::Replica) whose entries are in `wal` instead of `log`. The host must append to
-    /// the WAL that this handle came with.
+    /// As [`Node::new`], for a [`Replica`](crate::Replica) whose entries are in `wal` instead of `log`. The
+    /// host must append to the WAL that this handle came with.
     ///
     /// # Errors
     /// As [`Node::new`].

@@ -1,11 +1,12 @@
 //! Ticks raft's clock, and shortens the wait for the first election after startup.
 //!
-//! Without help, a cluster that starts has no leader for a whole election timeout. [`ReplicaConfig::early_election`] enables
-//! two shortcuts. A member drops both as soon as it knows a leader, so that it does not disturb a working cluster.
+//! Without help, a cluster that starts has no leader for a whole election timeout.
+//! [`ReplicaConfig::early_election`] enables two shortcuts. A member drops both as soon as it knows a leader,
+//! so that it does not disturb a working cluster.
 //!
 //! * Every member gives its peers a few ticks to connect, and then skips most of the election timeout.
-//! * In a new cluster, the voter with the lowest id campaigns as soon as a quorum is connected. The others do not, which
-//!   avoids a split vote.
+//! * In a new cluster, the voter with the lowest id campaigns as soon as a quorum is connected. The others do
+//!   not, which avoids a split vote.
 
 use super::{NO_LEADER, ReplicaConfig, Start};
 use crate::node::Node;
@@ -49,7 +50,8 @@ impl Timer {
         now >= self.next_tick + self.tick
     }
 
-    /// Ticks `node` if a tick is due. Missed ticks are not made up for, so a stall of this member starts no election.
+    /// Ticks `node` if a tick is due. Missed ticks are not made up for, so a stall of this member starts no
+    /// election.
     pub(super) fn run(&mut self, node: &mut Node, now: Duration, is_connected: &dyn Fn(u64) -> bool) {
         if now < self.next_tick {
             return;
@@ -82,7 +84,8 @@ impl Timer {
             }
         }
         if self.campaigns_first && is_quorum_connected(node, is_connected) {
-            // A campaign fails until the bootstrap entries are applied, and is then tried again at the next tick.
+            // A campaign fails until the bootstrap entries are applied, and is then tried again at the next
+            // tick.
             self.campaigns_first = node.campaign().is_err();
         }
     }

@@ -38,7 +38,8 @@ pub struct ReplicaConfig {
 pub enum Input<R> {
     /// A request for the log. It waits while there is no leader, and enters the log at most once.
     Propose {
-        /// Identifies the proposal in [`Host::is_awaited`] and [`Work::FailProposal`](super::Work::FailProposal).
+        /// Identifies the proposal in [`Host::is_awaited`] and
+        /// [`Work::FailProposal`](super::Work::FailProposal).
         id: u64,
         /// The entry's payload.
         data: Bytes,
@@ -114,7 +115,8 @@ pub trait Host<R> {
         Vec::new()
     }
 
-    /// Reverts [`Host::mark_sent`] for a proposal that is queued again: none of its attempts so far can commit.
+    /// Reverts [`Host::mark_sent`] for a proposal that is queued again: none of its attempts so far can
+    /// commit.
     #[doc(hidden)]
     fn mark_unsent(&self, _id: u64) {}
 

@@ -14,9 +14,9 @@
 //! Three rules decide what stays:
 //!
 //! 1. The log keeps the configured number of catch-up entries; see [`compaction_index`].
-//! 2. With a WAL, the log also keeps every entry that a follower lacks while that follower is *catching up*: it responds but
-//!    lags by more than that number, or it has just received a snapshot. Otherwise a follower whose snapshot takes long would
-//!    find the following entries compacted, and need another snapshot.
+//! 2. With a WAL, the log also keeps every entry that a follower lacks while that follower is *catching up*:
+//!    it responds but lags by more than that number, or it has just received a snapshot. Otherwise a follower
+//!    whose snapshot takes long would find the following entries compacted, and need another snapshot.
 //! 3. The limits in bytes, for memory and for the WAL, override both rules; see [`LogKeeping::limit_size`].
 //!    The WAL's limit takes no entry that is in memory, or in a segment that stays on disk anyway.
 //!    Without a WAL, the limits wait for a snapshot in flight.
@@ -74,13 +74,14 @@ impl LogKeeping {
         }
     }
 
-    /// Starts to keep entries for a member that has received a snapshot. It may be silent while it installs the snapshot.
+    /// Starts to keep entries for a member that has received a snapshot. It may be silent while it installs
+    /// the snapshot.
     pub(super) fn snapshot_arrived(&mut self, id: u64, now: Duration) {
         self.catching_up.insert(id, CatchingUp { heard_at: now, has_received_snapshot: true });
     }
 
-    /// Stops keeping entries for a member that seems to be down, unless it has just received a snapshot: one lost message should
-    /// not cost a second snapshot.
+    /// Stops keeping entries for a member that seems to be down, unless it has just received a snapshot: one
+    /// lost message should not cost a second snapshot.
     pub(super) fn unreachable(&mut self, id: u64) {
         self.catching_up.retain(|other, follower| *other != id || follower.has_received_snapshot);
     }
@@ -151,7 +152,8 @@ pub(super) fn handle_unreadable_entry(node: &mut Node) -> Result<(), NodeError> 
     Ok(())
 }
 
-/// Discards applied entries beyond `limit_bytes`. Those that a follower lacks may take [`MAX_LAG_FACTOR`] times as much.
+/// Discards applied entries beyond `limit_bytes`. Those that a follower lacks may take [`MAX_LAG_FACTOR`]
+/// times as much.
 fn limit_without_wal(node: &mut Node, applied: u64, limit_bytes: usize) {
     if node.log_bytes() <= limit_bytes.min(UNCHECKED_BYTES) {
         return;

@@ -1,9 +1,10 @@
-//! One member's part in consensus: proposals, linearizable reads, the order of saving, sending and applying, log
-//! keeping, snapshots and membership changes. It has no thread, clock or socket, and writes no file.
+//! One member's part in consensus: proposals, linearizable reads, the order of saving, sending and applying,
+//! log keeping, snapshots and membership changes. It has no thread, clock or socket, and writes no file.
 //!
-//! Its host works in rounds. It passes a batch of [`Input`]s to [`Replica::input`], then calls [`Replica::work`] until that
-//! returns `None`, and **finishes each [`Work`] before it calls the replica again**. It runs a round without input first, and
-//! whenever [`Replica::deadline`] has come. `now` is the time since the replica was made, by a monotonic clock.
+//! Its host works in rounds. It passes a batch of [`Input`]s to [`Replica::input`], then calls
+//! [`Replica::work`] until that returns `None`, and **finishes each [`Work`] before it calls the replica
+//! again**. It runs a round without input first, and whenever [`Replica::deadline`] has come. `now` is the
+//! time since the replica was made, by a monotonic clock.
 //!
 //! ```text
 //! take input ──> tick, propose the batch, ──> turn each `Ready` of raft ──> serve a sole voter's reads,
@@ -14,8 +15,8 @@
 //! order of the work therefore keeps a vote or an acknowledgement from being sent before it is durable. The
 //! module `order` defines that order.
 //!
-//! The server's raft thread is one host, the simulator of `oxetcd-sim` another. `docs/design/replication.md` follows a
-//! write and a read through a cluster.
+//! The server's raft thread is one host, the simulator of `oxetcd-sim` another. `docs/design/replication.md`
+//! follows a write and a read through a cluster.
 
 mod appended;
 mod catch_up_pace;
@@ -53,7 +54,8 @@ use succession::Succession;
 
 /// The leader's id in raft's public state while no leader is known.
 pub(crate) const NO_LEADER: u64 = 0;
-/// The most unacknowledged bytes for a follower that catches up: enough for 160 MB/s at a round trip of 100 ms.
+/// The most unacknowledged bytes for a follower that catches up: enough for 160 MB/s at a round trip of
+/// 100 ms.
 const MAX_CATCH_UP_WINDOW_BYTES: u64 = 16 << 20;
 
 /// Why a replica must not be used again.
@@ -139,8 +141,8 @@ impl<R> Replica<R> {
         self
     }
 
-    /// Bounds the applied entries that a node from [`Node::on_wal`] keeps on disk. Such a node serves lagging followers from
-    /// the disk, so they do not raise the memory limit of [`Replica::with_log_limit`].
+    /// Bounds the applied entries that a node from [`Node::on_wal`] keeps on disk. Such a node serves lagging
+    /// followers from the disk, so they do not raise the memory limit of [`Replica::with_log_limit`].
     #[doc(hidden)]
     pub fn set_wal_limit(&mut self, limit_bytes: u64) {
         self.keeping.wal_bytes = limit_bytes;
@@ -269,7 +271,8 @@ impl<R> Replica<R> {
     /// Logs the record of a local snapshot, and then releases the log before it. In the opposite order, a
     /// crash could leave neither the entries nor the record that replaces them.
     fn record_snapshot(&mut self, record: walpb::Snapshot) {
-        // The leader may have sent a newer snapshot meanwhile. A restart uses the last record, so an older one must not follow.
+        // The leader may have sent a newer snapshot meanwhile. A restart uses the last record, so an older
+        // one must not follow.
         if record.index() <= self.snapshot_index {
             return;
         }
@@ -307,7 +310,8 @@ impl<R> Replica<R> {
         self.check_log_is_intact()
     }
 
-    /// Fails if a message has shown that this member's log differs from the committed log, or has lost acknowledged entries.
+    /// Fails if a message has shown that this member's log differs from the committed log, or has lost
+    /// acknowledged entries.
     fn check_log_is_intact(&self) -> Result<(), ReplicaError> {
         if let Some(index) = self.node.diverged_at() {
             let cause = format!("committed entry {index} differs from the leader's");
@@ -387,7 +391,8 @@ impl<R> Replica<R> {
         Ok(())
     }
 
-    /// Reports a new leader or role. A ReadIndex request in flight is repeated to a new leader, as the old one will not respond.
+    /// Reports a new leader or role. A ReadIndex request in flight is repeated to a new leader, as the old
+    /// one will not respond.
     fn report_leader(
         &mut self,
         state: SoftState,
@@ -405,7 +410,8 @@ impl<R> Replica<R> {
 
     /// Makes committed entries that were read back from the WAL wait until all earlier entries are applied.
     ///
-    /// The disk is read faster than entries are applied, so the state machine's queue would otherwise hold the whole log.
+    /// The disk is read faster than entries are applied, so the state machine's queue would otherwise hold
+    /// the whole log.
     fn pace_evicted_entries(&mut self, ready: &Ready) {
         if let Some(first) = ready.committed.first()
             && self.node.is_evicted(first.index())
@@ -414,8 +420,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Runs when raft has no more work. Finishes the round, unless a campaign, a lost proposal, a ReadIndex request or a lagging
-    /// follower gives raft new work.
+    /// Runs when raft has no more work. Finishes the round, unless a campaign, a lost proposal, a ReadIndex
+    /// request or a lagging follower gives raft new work.
     fn end_round(&mut self, now: Duration, host: &dyn Host<R>) -> Result<(), NodeError> {
         if self.phase == Phase::Replaying {
             self.phase = Phase::Working;

@@ -62,7 +62,8 @@ impl<R> Steps<R> {
             self.push(Work::SaveSnapshot(Box::new(snapshot.clone())));
             self.push(Work::RecordSnapshot(snapshot_record(snapshot)));
         }
-        // A restart ignores a snapshot record above the logged commit index, so the hard state must be durable too.
+        // A restart ignores a snapshot record above the logged commit index, so the hard state must be
+        // durable too.
         let sync = ready.must_sync || snapshot.is_some();
         if sync || hard_state.is_some() || !entries.is_empty() {
             self.push(Work::Append { entries, hard_state, sync });

@@ -230,7 +230,8 @@ impl Proposals {
         std::mem::take(&mut self.rejected)
     }
 
-    /// Whether proposals wait because the leader was just unreachable. The pause ends after [`PAUSE`], or with a new term.
+    /// Whether proposals wait because the leader was just unreachable. The pause ends after [`PAUSE`], or
+    /// with a new term.
     fn is_paused(&mut self, node: &Node, now: Duration) -> bool {
         self.failed_delivery
             .take_if(|failed| failed.term != node.term() || now.saturating_sub(failed.at) >= PAUSE);
@@ -355,7 +356,8 @@ impl Proposals {
         Ok(())
     }
 
-    /// Proposes the membership changes whose clients still wait. A change stays queued while an earlier change is pending.
+    /// Proposes the membership changes whose clients still wait. A change stays queued while an earlier
+    /// change is pending.
     fn flush_changes(&mut self, node: &mut Node, awaited: &dyn Fn(u64) -> bool) -> Result<(), NodeError> {
         while let Some(change) = self.changes.front() {
             if !awaited(change.id()) {
@@ -371,7 +373,8 @@ impl Proposals {
         Ok(())
     }
 
-    /// Drops proposals whose clients have given up. Held and undelivered proposals have no id to ask about, so they expire by age.
+    /// Drops proposals whose clients have given up. Held and undelivered proposals have no id to ask about,
+    /// so they expire by age.
     pub(super) fn drop_abandoned(&mut self, now: Duration, awaited: &dyn Fn(u64) -> bool) {
         if now.saturating_sub(self.last_check) < CHECK_INTERVAL {
             return;

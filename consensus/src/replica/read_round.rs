@@ -33,7 +33,8 @@ pub(super) enum Resend {
 
 /// Reads that wait for a read index.
 pub(super) struct ReadRound<R> {
-    /// The reads for the next round. They cannot join a round in flight, whose index may predate their arrival.
+    /// The reads for the next round. They cannot join a round in flight, whose index may predate their
+    /// arrival.
     waiting: Vec<R>,
     /// The rounds in flight, oldest first.
     rounds: VecDeque<Round<R>>,

@@ -10,8 +10,8 @@ use super::{Event, Host, Replica, Resend, Work, order};
 use crate::node::{Node, NodeError, Ready};
 use std::time::Duration;
 
-/// The commit index, if its entry is of the current term. Until then, a new leader's commit index may be behind writes that
-/// earlier leaders have acknowledged.
+/// The commit index, if its entry is of the current term. Until then, a new leader's commit index may be
+/// behind writes that earlier leaders have acknowledged.
 fn commit_in_current_term(node: &Node) -> Option<u64> {
     let commit = node.commit();
     (node.term_at(commit) == Some(node.term())).then_some(commit)

@@ -5,8 +5,9 @@
 //! becomes an entry of that term, or no entry at all. Terms never decrease along the log. Once an entry of a
 //! later term has committed and the proposal has not, the proposal is therefore *lost*: it can never commit.
 //!
-//! Dropping a record is always safe: the client then waits for the entry or its timeout. Keeping the record of a proposal that
-//! has committed would apply it twice, so **every committed entry must pass through [`Stamped::settle`], in order**.
+//! Dropping a record is always safe: the client then waits for the entry or its timeout. Keeping the record
+//! of a proposal that has committed would apply it twice, so **every committed entry must pass through
+//! [`Stamped::settle`], in order**.
 
 use crate::node::Node;
 use crate::pb::raftpb::{Entry, Message};

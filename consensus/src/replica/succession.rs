@@ -1,11 +1,12 @@
 //! Elects a successor to a leader whose process has died, without waiting for the election timeout.
 //!
-//! The evidence is that the leader's streams have ended and its port refuses connections. A firewall in front of a live leader
-//! looks the same, so a follower only forgets the leader and asks for pre-votes. Members that still hear the leader ignore the
-//! request. The term therefore changes only if a majority has lost the leader.
+//! The evidence is that the leader's streams have ended and its port refuses connections. A firewall in front
+//! of a live leader looks the same, so a follower only forgets the leader and asks for pre-votes. Members
+//! that still hear the leader ignore the request. The term therefore changes only if a majority has lost the
+//! leader.
 //!
-//! A split vote would cost a whole election timeout. So the followers ask one after the other, in the order of their ids, and
-//! give way to a member to which they have granted a pre-vote.
+//! A split vote would cost a whole election timeout. So the followers ask one after the other, in the order
+//! of their ids, and give way to a member to which they have granted a pre-vote.
 
 use crate::node::Node;
 use std::time::Duration;
@@ -48,11 +49,13 @@ impl Succession {
         node.followed_leader().is_some() || node.term() != self.term || now >= self.ends_at
     }
 
-    /// Starts a pre-vote if one is due. It is repeated at every tick, because the others may notice the loss later.
+    /// Starts a pre-vote if one is due. It is repeated at every tick, because the others may notice the loss
+    /// later.
     pub(super) fn run(&mut self, node: &mut Node, now: Duration) {
         if now >= self.next_pre_vote {
             self.next_pre_vote = now + self.tick;
-            // A campaign fails while a membership change or a snapshot is not applied. The next one may succeed.
+            // A campaign fails while a membership change or a snapshot is not applied. The next one may
+            // succeed.
             let _ = node.campaign();
         }
     }

@@ -33,7 +33,8 @@ pub enum Work<R> {
     /// Wait until the state machine has applied this index.
     AwaitApplied(u64),
     /// Validate this committed change against the state machine. If it is valid, pass it to
-    /// [`Replica::change_members`](super::Replica::change_members). Then queue the entry for the state machine.
+    /// [`Replica::change_members`](super::Replica::change_members). Then queue the entry for the state
+    /// machine.
     ChangeMembers(Entry),
     /// A peer needs a snapshot. Pass the replica an [`Input::OfferSnapshot`](super::Input::OfferSnapshot)
     /// soon.
@@ -54,8 +55,8 @@ pub enum Work<R> {
 }
 
 impl<R> Work<R> {
-    /// Carries out a [`Work::SaveSnapshot`], [`Work::RecordSnapshot`] or [`Work::Append`], and ignores other work.
-    /// The server and the simulator share this, so that neither decides what is synced.
+    /// Carries out a [`Work::SaveSnapshot`], [`Work::RecordSnapshot`] or [`Work::Append`], and ignores other
+    /// work. The server and the simulator share this, so that neither decides what is synced.
     ///
     /// # Errors
     /// When a write fails.
@@ -82,8 +83,8 @@ pub enum Event {
     Term(u64),
     /// The leader or this member's role has changed.
     Leader(SoftState),
-    /// Whether reads are linearizable without asking the replica: this is the only member, and has applied every write that
-    /// was acknowledged.
+    /// Whether reads are linearizable without asking the replica: this is the only member, and has applied
+    /// every write that was acknowledged.
     LocalReads(bool),
     /// This leader has missed a tick.
     LateHeartbeat,

@@ -97,7 +97,8 @@ impl SnapStore {
     /// those WAL records count.
     ///
     /// # Errors
-    /// [`SnapError::Io`] if the directory cannot be listed, or a file cannot be read. Files that are damaged are renamed, not reported.
+    /// [`SnapError::Io`] if the directory cannot be listed, or a file cannot be read. Files that are damaged
+    /// are renamed, not reported.
     pub fn load_newest(
         &self,
         in_log: Option<&[walpb::Snapshot]>,
@@ -179,8 +180,9 @@ impl SnapStore {
         self.remove(names.iter().take(surplus))
     }
 
-    /// As [`SnapStore::purge`], but keeps the file of the snapshot at `recorded` and all newer ones. etcd starts from the newest
-    /// file that the log has a record of, so a newer file does not replace an older one before its record is durable.
+    /// As [`SnapStore::purge`], but keeps the file of the snapshot at `recorded` and all newer ones. etcd
+    /// starts from the newest file that the log has a record of, so a newer file does not replace an older
+    /// one before its record is durable.
     ///
     /// # Errors
     /// [`SnapError::Io`].

@@ -298,7 +298,8 @@ fn parse(bytes: &[u8], record_len: usize) -> Result<Parsed, usize> {
     let end = at.checked_add(usize::try_from(data_len.unwrap_or(0)).unwrap_or(usize::MAX));
     match (end == Some(record_len), data_len) {
         (true, _) => Ok(Parsed { kind, crc, data: at..record_len }),
-        // The data's length contradicts the frame's length. The last byte of the data's length counts as the invalid byte.
+        // The data's length contradicts the frame's length. The last byte of the data's length counts as the
+        // invalid byte.
         (false, Some(_)) => Err(at - 1),
         // The data field is missing, or another field is in its place.
         (false, None) => Err(at),
@@ -328,7 +329,8 @@ fn first_blank_sector(start: u64, body: &[u8]) -> Option<usize> {
     None
 }
 
-/// Whether a torn write explains the invalid byte at position `invalid` of `body`: a blank sector begins at or before it.
+/// Whether a torn write explains the invalid byte at position `invalid` of `body`: a blank sector begins at
+/// or before it.
 fn is_torn_at(start: u64, body: &[u8], invalid: usize) -> bool {
     first_blank_sector(start, body).is_some_and(|blank| blank <= invalid)
 }

@@ -39,7 +39,8 @@ pub(crate) const FRAME_BYTES: usize = 8;
 /// Longest encoding of an entry's fields before its payload: four tags, four numbers.
 const ENTRY_HEAD_BYTES: usize = 4 * (1 + 10);
 
-/// Longest encoding of a record before its data: the type, the checksum and the data's length, each with its tag.
+/// Longest encoding of a record before its data: the type, the checksum and the data's length, each with its
+/// tag.
 const RECORD_HEADER_BYTES: usize = 2 + (1 + 5) + (1 + 10);
 
 /// The buffer shrinks to this capacity after a burst.

@@ -62,7 +62,8 @@ impl WalEntries {
         self.lock().index.truncate_after(index);
     }
 
-    /// Reads the entries of `range`, a few at a time, and verifies their checksums. An error is the last item.
+    /// Reads the entries of `range`, a few at a time, and verifies their checksums. An error is the last
+    /// item.
     pub fn read(&self, mut range: RangeInclusive<u64>) -> impl Iterator<Item = Result<Entry, WalError>> + '_ {
         let mut buffered = Vec::new().into_iter();
         let mut has_failed = false;
@@ -113,7 +114,8 @@ impl WalEntries {
         self.lock().index.discard_to(index);
     }
 
-    /// The index up to which entries must be discarded so that at most `kept_bytes` remain; `None` if they all fit.
+    /// The index up to which entries must be discarded so that at most `kept_bytes` remain; `None` if they
+    /// all fit.
     pub(crate) fn excess_over(&self, kept_bytes: u64) -> Option<u64> {
         self.lock().index.excess_over(kept_bytes)
     }
@@ -133,7 +135,8 @@ pub(super) fn read_all(disk: &dyn Disk, dir: &Path, index: &LogIndex) -> Result<
     Ok(entries)
 }
 
-/// Reads the entries of `run`, skipping other records, and checks that each has the index and term that the run expects.
+/// Reads the entries of `run`, skipping other records, and checks that each has the index and term that the
+/// run expects.
 fn read_run(disk: &dyn Disk, dir: &Path, run: &Run) -> Result<Vec<Entry>, WalError> {
     let path = dir.join(run.extent.segment.file_name());
     let file = disk.open(&path, Open::Read).map_err(io_error("open", &path))?;

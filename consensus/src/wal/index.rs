@@ -1,7 +1,7 @@
 //! A sparse index of a WAL: the term of each entry, and where to read it.
 //!
-//! The files also hold entries that a later leader has replaced. The index describes only the valid ones, as a list of *runs*.
-//! It takes about 300 KiB for each GiB of log.
+//! The files also hold entries that a later leader has replaced. The index describes only the valid ones, as
+//! a list of *runs*. It takes about 300 KiB for each GiB of log.
 //!
 //! ```text
 //! records, as index/term:  5/1  6/1  7/1  8/1  7/2  8/2  9/2
@@ -55,7 +55,8 @@ impl Run {
 #[derive(Debug, Default)]
 pub(super) struct LogIndex {
     runs: VecDeque<Run>,
-    /// Whether replaced entries follow the last run in its file. The run must not grow then, or it would span them.
+    /// Whether replaced entries follow the last run in its file. The run must not grow then, or it would span
+    /// them.
     is_truncated: bool,
     /// The sequence number of the oldest segment that the last purge would have kept even if this index did
     /// not refer to it.
@@ -132,14 +133,16 @@ impl LogIndex {
         first.map_or(0, |run| self.end_bytes() - run.bytes_before)
     }
 
-    /// The index up to which entries must be discarded so that at most `kept_bytes` remain; `None` if they all fit.
+    /// The index up to which entries must be discarded so that at most `kept_bytes` remain; `None` if they
+    /// all fit.
     pub(super) fn excess_over(&self, kept_bytes: u64) -> Option<u64> {
         let kept_from = self.end_bytes().saturating_sub(kept_bytes);
         let excess_runs = self.runs.partition_point(|run| run.bytes_before < kept_from);
         Some(self.runs[excess_runs.checked_sub(1)?].last)
     }
 
-    /// As [`LogIndex::excess_over`], but only whole segments before the retained ones. Discarding more would free no space.
+    /// As [`LogIndex::excess_over`], but only whole segments before the retained ones. Discarding more would
+    /// free no space.
     pub(super) fn purgeable_over(&self, kept_bytes: u64) -> Option<u64> {
         let first_kept = self.run_of(self.excess_over(kept_bytes)? + 1);
         let kept_segment =

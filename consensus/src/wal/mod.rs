@@ -7,11 +7,13 @@
 //! └───────────── header ─────────────┘
 //! ```
 //!
-//! The header lets a reader begin at any segment. It has the rolling checksum of all earlier records, the metadata that
-//! identifies the member, and the last hard state. The first segment has an empty snapshot record instead of a hard state.
+//! The header lets a reader begin at any segment. It has the rolling checksum of all earlier records, the
+//! metadata that identifies the member, and the last hard state. The first segment has an empty snapshot
+//! record instead of a hard state.
 //!
-//! Records are never changed. When a new leader overwrites entries, their indexes appear again: after entries 7, 8, 9 and
-//! another 8, the log consists of 7 and the second 8. `docs/design/wal.md` follows a start after a power cut.
+//! Records are never changed. When a new leader overwrites entries, their indexes appear again: after entries
+//! 7, 8, 9 and another 8, the log consists of 7 and the second 8. `docs/design/wal.md` follows a start after
+//! a power cut.
 //!
 //! **Group commit.** [`Wal::append`] encodes a whole batch into one buffer; a synced append is one write and
 //! one `fdatasync` however many entries it has. An append that need not be durable yet (a moved commit index)
@@ -182,8 +184,8 @@ impl Wal {
         self.unlink_old(keep_files).map(|files| files.len())
     }
 
-    /// As [`Wal::purge`], but returns the removed files still open. Closing one frees its blocks, which can take tens of
-    /// milliseconds and may be left to another thread.
+    /// As [`Wal::purge`], but returns the removed files still open. Closing one frees its blocks, which can
+    /// take tens of milliseconds and may be left to another thread.
     ///
     /// # Errors
     /// As [`Wal::purge`].
@@ -263,7 +265,8 @@ impl Wal {
         Ok(())
     }
 
-    /// Buffers a hard state, without lowering the commit index: a restart ignores a snapshot record above that index.
+    /// Buffers a hard state, without lowering the commit index: a restart ignores a snapshot record above
+    /// that index.
     fn put_hard_state(&mut self, state: &raftpb::HardState) {
         let known = self.commit();
         let state = raftpb::HardState { commit: state.commit.map(|commit| commit.max(known)), ..*state };
@@ -297,11 +300,12 @@ impl Wal {
         Ok(())
     }
 
-    /// Writes zeros from the end of the `pending_bytes` to the next multiple of [`ZEROED_BYTES`], whenever a small append
-    /// crosses such a multiple.
+    /// Writes zeros from the end of the `pending_bytes` to the next multiple of [`ZEROED_BYTES`], whenever a
+    /// small append crosses such a multiple.
     ///
-    /// The first sync of a preallocated block must also record that the block is in use, which doubles the sync's time. Writing
-    /// zeros pays that cost once for many appends. The blocks already read as zeros, so no crash can show a difference.
+    /// The first sync of a preallocated block must also record that the block is in use, which doubles the
+    /// sync's time. Writing zeros pays that cost once for many appends. The blocks already read as zeros, so
+    /// no crash can show a difference.
     fn zero_ahead(&mut self, pending_bytes: u64) -> Result<(), WalError> {
         let end = self.offset + pending_bytes;
         let step_bytes = Limit::WalZeroedBytes.cap(ZEROED_BYTES).next_multiple_of(PAGE_BYTES as u64);

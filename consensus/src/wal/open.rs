@@ -7,7 +7,8 @@
 //! 3. `replay::scan` locks the segments from there on, verifies their records, and indexes the entries.
 //! 4. `Wal::resume` cuts off whatever follows the last valid record.
 //!
-//! The *indexed* variants leave the entries on disk, and return a [`WalEntries`]. The others load all entries into memory.
+//! The *indexed* variants leave the entries on disk, and return a [`WalEntries`]. The others load all entries
+//! into memory.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -50,7 +51,8 @@ impl Wal {
         names.iter().filter(is_own).map(|name| dir.join(name)).collect()
     }
 
-    /// Creates a log, atomically: its first segment is written under a temporary name. `dir` may exist, and its other files stay.
+    /// Creates a log, atomically: its first segment is written under a temporary name. `dir` may exist, and
+    /// its other files stay.
     ///
     /// # Errors
     /// [`WalError::Exists`] if there is one, [`WalError::Io`] on an I/O error.
@@ -231,7 +233,8 @@ impl Wal {
         Ok((replay, WalEntries::new(disk, dir, tail.index)))
     }
 
-    /// The entries after the snapshot record `start`. It takes no lock: the caller ensures that nothing writes meanwhile.
+    /// The entries after the snapshot record `start`. It takes no lock: the caller ensures that nothing
+    /// writes meanwhile.
     ///
     /// # Errors
     /// As [`Wal::open`].
@@ -248,8 +251,8 @@ impl Wal {
 
 /// Replaces everything after the last valid record by preallocated zeros.
 ///
-/// Even if no record is torn, later sectors of an incomplete write may have reached the disk. They must be removed durably, or
-/// a later torn write in front of them would look like corruption.
+/// Even if no record is torn, later sectors of an incomplete write may have reached the disk. They must be
+/// removed durably, or a later torn write in front of them would look like corruption.
 fn truncate_tail(disk: &dyn Disk, dir: &Path, tail: &mut Tail, options: WalOptions) -> Result<(), WalError> {
     let Some((name, file)) = tail.segments.last_mut() else { return Ok(()) };
     let path = dir.join(name.file_name());

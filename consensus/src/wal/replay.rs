@@ -1,7 +1,7 @@
 //! Scans a WAL, as a member does at startup: verifies every record, and indexes the entries.
 //!
-//! A scan has a *start*: the snapshot record after which the caller needs the entries. It reads from the segment that holds
-//! the start's index, and repeats what happened to the log:
+//! A scan has a *start*: the snapshot record after which the caller needs the entries. It reads from the
+//! segment that holds the start's index, and repeats what happened to the log:
 //!
 //! * An entry replaces the entry at its index and all later ones.
 //! * The last hard state counts.
@@ -182,21 +182,22 @@ impl Collector {
 
     /// Whether the entries read so far belong to another history than the start's snapshot.
     ///
-    /// A local snapshot has the term of the entry at its index, and later entries stay valid. A snapshot with another term came
-    /// from a leader, and replaces the log.
+    /// A local snapshot has the term of the entry at its index, and later entries stay valid. A snapshot with
+    /// another term came from a leader, and replaces the log.
     fn conflicts_with_start(&self) -> bool {
         let snapshot_term = self.replay.start.term();
         match (self.start_term, self.index.runs().front()) {
             (Some(entry_term), _) => entry_term != snapshot_term,
-            // The entry at the snapshot's index was not read. But terms never decrease, so an older term cannot follow it.
+            // The entry at the snapshot's index was not read. But terms never decrease, so an older term
+            // cannot follow it.
             (None, Some(following)) => following.term < snapshot_term,
             (None, None) => false,
         }
     }
 }
 
-/// Scans the log from `start` on, and changes nothing. A caller that will write it opens with [`Open::Write`], which
-/// locks every segment that is read; all others with [`Open::Read`].
+/// Scans the log from `start` on, and changes nothing. A caller that will write it opens with
+/// [`Open::Write`], which locks every segment that is read; all others with [`Open::Read`].
 pub(crate) fn scan(
     disk: &dyn Disk,
     dir: &Path,

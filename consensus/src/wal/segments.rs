@@ -16,8 +16,8 @@ use super::error::{WalError, io_error};
 use super::name::{SegmentName, list_segments};
 use crate::disk::{Disk, DiskFile, Open};
 
-/// The two paths under which this program and etcd preallocate segments, normally `0.tmp` and `1.tmp`. A number is skipped if
-/// an unrelated file has that name, so that the file is neither overwritten nor removed.
+/// The two paths under which this program and etcd preallocate segments, normally `0.tmp` and `1.tmp`. A
+/// number is skipped if an unrelated file has that name, so that the file is neither overwritten nor removed.
 pub(super) fn temporaries(disk: &dyn Disk, dir: &Path) -> [PathBuf; 2] {
     let names = disk.list(dir).unwrap_or_default();
     let is_free = |name: &String| !names.contains(name) || is_unfinished_segment(disk, &dir.join(name));
@@ -174,8 +174,8 @@ impl Segments {
         oldest_held.min(end.saturating_sub(keep_files as u64))
     }
 
-    /// Removes released segments until `keep_files` remain, but none from the sequence number `pinned` on. Returns the removed
-    /// files, still open.
+    /// Removes released segments until `keep_files` remain, but none from the sequence number `pinned` on.
+    /// Returns the removed files, still open.
     pub(super) fn purge(
         &mut self,
         keep_files: usize,
@@ -189,7 +189,8 @@ impl Segments {
         for name in names.into_iter().take(surplus).take_while(|name| name.sequence < oldest_kept) {
             let path = self.dir.join(name.file_name());
             match self.open_unused(&path) {
-                // Another process has locked the segment. Later segments must stay too, or there would be a gap.
+                // Another process has locked the segment. Later segments must stay too, or there would be a
+                // gap.
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 other => removed.push(other.map_err(io_error("lock", &path))?),
             }
@@ -201,7 +202,8 @@ impl Segments {
         Ok(removed)
     }
 
-    /// Opens a segment for its removal, which needs no permission to write it. Fails with `WouldBlock` if it is locked.
+    /// Opens a segment for its removal, which needs no permission to write it. Fails with `WouldBlock` if it
+    /// is locked.
     fn open_unused(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         match self.disk.open(path, Open::Write) {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {

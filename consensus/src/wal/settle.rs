@@ -49,8 +49,8 @@ pub(super) fn sync_parent(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
     }
 }
 
-/// Copies a segment before it is truncated, so that an operator can see what was lost. Best effort: a full disk, which
-/// causes torn records, may have no space for the copy.
+/// Copies a segment before it is truncated, so that an operator can see what was lost. Best effort: a full
+/// disk, which causes torn records, may have no space for the copy.
 pub(super) fn back_up_torn_segment(disk: &dyn Disk, path: &Path, file: &dyn DiskFile) {
     let mut copy_path = path.to_owned().into_os_string();
     copy_path.push(".broken");

@@ -1,4 +1,5 @@
-//! Durable puts per second with 1 and 16 writers: `oxetcd-db` beside redb and fjall. `BENCH_DIR` selects the disk.
+//! Durable puts per second with 1 and 16 writers: `oxetcd-db` beside redb and fjall. `BENCH_DIR` selects the
+//! disk.
 
 use criterion::{Criterion, SamplingMode, Throughput, criterion_group, criterion_main};
 use oxetcd_db::{

@@ -16,7 +16,8 @@ use std::{
 /// Bytes of records in one commit.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// The copy takes several commits. The first sets a marker and the last deletes it, so that a part never opens as the whole.
+/// The copy takes several commits. The first sets a marker and the last deletes it, so that a part never
+/// opens as the whole.
 pub(crate) fn restore(path: &Path, engine: &dyn Engine) -> Result<()> {
     check_empty(engine)?;
     let reader = open_verified(path).map_err(|error| failed(path, error))?;

@@ -24,8 +24,8 @@ pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
     save().map_err(|error| failed(path, error))
 }
 
-/// Checks that `path` is absent, an empty file or an earlier snapshot. A mistaken path could name the database's own
-/// file.
+/// Checks that `path` is absent, an empty file or an earlier snapshot. A mistaken path could name the
+/// database's own file.
 fn check_replaceable(path: &Path) -> io::Result<()> {
     let Some(found) = if_exists(path.metadata())? else { return Ok(()) };
     if found.is_file() && found.len() == 0 {

@@ -1,6 +1,7 @@
 //! The file in which a snapshot is written before it gets its name.
 //!
-//! A killed process leaves it behind, so each save removes those of earlier ones. A lock tells them from saves in progress.
+//! A killed process leaves it behind, so each save removes those of earlier ones. A lock tells them from
+//! saves in progress.
 
 use rustix::fs::{FlockOperation, flock};
 use std::{
@@ -20,7 +21,8 @@ pub(super) fn create(dir: &Path) -> io::Result<NamedTempFile> {
         let _ = remove_if_abandoned(&entry);
     }
     let temporary = tempfile::Builder::new().prefix(PREFIX).suffix(SUFFIX).tempfile_in(dir)?;
-    // Exclusive, because on SMB a shared lock forbids even its holder to write. Where locks do not work, no file is removed either.
+    // Exclusive, because on SMB a shared lock forbids even its holder to write. Where locks do not work, no
+    // file is removed either.
     let _ = flock(temporary.as_file(), FlockOperation::LockExclusive);
     Ok(temporary)
 }

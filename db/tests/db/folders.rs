@@ -174,7 +174,8 @@ fn sled_recovers_from_a_crash_while_a_reader_holds_an_early_generation() -> Outc
     Ok(())
 }
 
-/// Puts a link to itself at `path`. Calls that follow it fail with an error other than "not found", also for root.
+/// Puts a link to itself at `path`. Calls that follow it fail with an error other than "not found", also for
+/// root.
 fn make_unreadable(path: &Path) -> io::Result<()> {
     storage::fs::if_exists(fs::remove_file(path))?;
     fs::create_dir_all(path.parent().unwrap())?;

@@ -7,7 +7,8 @@ use oxetcd_storage_sled::{self as sled, Sled};
 
 const LIMIT: Option<u64> = Some(8 << 20);
 
-/// The oldest records are live, and so are some among the superseded ones, whose pages therefore have to be copied.
+/// The oldest records are live, and so are some among the superseded ones, whose pages therefore have to be
+/// copied.
 fn fill_compact_and_write(open: impl Fn() -> Result<Db>) -> Outcome {
     let txn = |keys: Vec<String>, bytes| {
         keys.into_iter()

@@ -11,7 +11,8 @@ use std::sync::{
 type Stored<T> = oxetcd_storage::Result<T>;
 type Hook = Box<dyn FnMut() -> Stored<()> + Send>;
 
-/// An engine that calls a hook before each commit, counts the scans of the key table, and measures or fails lookups.
+/// An engine that calls a hook before each commit, counts the scans of the key table, and measures or fails
+/// lookups.
 #[derive(Default)]
 pub(crate) struct Hooked(Memory, pub(crate) Mutex<Option<Hook>>, AtomicUsize, pub(crate) Lookups);
 

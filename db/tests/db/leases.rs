@@ -48,7 +48,8 @@ fn the_handle_keeps_the_contract_of_concurrency() -> Result<(), Error> {
     Ok(())
 }
 
-/// Opens and closes the database until a lease of 3600 seconds has aged by two, which no single run need take.
+/// Opens and closes the database until a lease of 3600 seconds has aged by two, which no single run need
+/// take.
 fn aged_lease() -> Result<(Arc<Hooked>, i64), Error> {
     let engine = Arc::new(Hooked::default());
     let lease = Db::open_dyn(engine.clone())?.grant(3600)?;
@@ -95,7 +96,8 @@ fn leases_do_not_age_during_the_compaction_of_an_open() -> Result<(), Error> {
         let engine = engine.clone();
         || Db::builder().retention(Retention::Revisions(0)).open_dyn(engine)
     });
-    // The first commit deletes the stored times. The second, of the compaction, waits until another lease has lived for a second.
+    // The first commit deletes the stored times. The second, of the compaction, waits until another lease has
+    // lived for a second.
     gate.recv().unwrap().send(Ok(())).unwrap();
     let held = gate.recv().unwrap();
     let held_since = Instant::now();

@@ -49,7 +49,8 @@ fn an_engine_without_any_space_stays_readable() -> Outcome {
     Ok(())
 }
 
-/// Each transaction replaces all keys with new ones, so a tombstone that was removed too early would revive a key.
+/// Each transaction replaces all keys with new ones, so a tombstone that was removed too early would revive a
+/// key.
 #[test]
 fn a_failure_at_any_commit_loses_no_write_and_leaves_no_garbage() -> Outcome {
     let engine = Arc::new(Hooked::default());

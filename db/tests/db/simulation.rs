@@ -144,7 +144,8 @@ impl Pair {
             }
             Step::Compact(revision) => self.same(self.cluster.compact(revision), self.db.compact(revision)),
             Step::Watch(mut request) => {
-                // `Db` ends a watch that lacks a previous value, whereas etcd and the simulation leave it out.
+                // `Db` ends a watch that lacks a previous value, whereas etcd and the simulation leave it
+                // out.
                 let lacks_previous =
                     |event: &Event| event.prev_kv.is_none() && event.kv.as_ref().unwrap().version != 1;
                 request.prev_kv &=
@@ -162,7 +163,8 @@ impl Pair {
     }
 }
 
-/// The two stores have different lease ids, so only a comparison with "no lease" has the same outcome in both.
+/// The two stores have different lease ids, so only a comparison with "no lease" has the same outcome in
+/// both.
 fn compare_leases_only_with_zero(txn: &mut TxnRequest) {
     use oxetcd_db::etcdserverpb::compare::TargetUnion;
     for compare in &mut txn.compare {

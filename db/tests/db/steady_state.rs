@@ -1,7 +1,8 @@
 //! Retention under 16 writers.
 //!
-//! `OXETCD_RETENTION_S` makes the test run for so many seconds with a longer history, and `OXETCD_RETENTION_ENGINE`
-//! selects `memory`, `bolt`, `lmdb`, `sled` or, with the feature `_test-rocksdb`, `rocksdb`.
+//! `OXETCD_RETENTION_S` makes the test run for so many seconds with a longer history, and
+//! `OXETCD_RETENTION_ENGINE` selects `memory`, `bolt`, `lmdb`, `sled` or, with the feature `_test-rocksdb`,
+//! `rocksdb`.
 
 use crate::{Outcome, records};
 use oxetcd_db::{Bolt, Db, Engine, Memory, PutRequest, Retention, TxnRequest};

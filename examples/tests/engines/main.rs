@@ -1,5 +1,5 @@
-//! The engine contract on an engine from outside. A program of its own, because the suite starts child processes, which
-//! would briefly inherit the file locks of members.
+//! The engine contract on an engine from outside. A program of its own, because the suite starts child
+//! processes, which would briefly inherit the file locks of members.
 
 mod broken;
 

@@ -1,4 +1,5 @@
-//! A program starts on `oxetcd-db`, outgrows it, and moves to a member with its revisions and leases. Then it moves back.
+//! A program starts on `oxetcd-db`, outgrows it, and moves to a member with its revisions and leases. Then it
+//! moves back.
 
 use crate::Outcome;
 use oxetcd_client::Client;

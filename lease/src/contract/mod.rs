@@ -1,11 +1,11 @@
 //! The reference model, a strategy and a test suite (feature `contract`).
 //!
-//! [`store_suite!`](crate::store_suite) tests your [`LeaseStore`](crate::LeaseStore) under the book. To test other code,
-//! pass [`ops`] or [`wide_ops`] to [`check_steps`] and compare with a [`Model`].
-//! A [`Failure`] shows the shrunk steps and their seed. The macro also saves the seed in proptest's regression file.
+//! [`store_suite!`](crate::store_suite) tests your [`LeaseStore`](crate::LeaseStore) under the book. To test
+//! other code, pass [`ops`] or [`wide_ops`] to [`check_steps`] and compare with a [`Model`]. A [`Failure`]
+//! shows the shrunk steps and their seed. The macro also saves the seed in proptest's regression file.
 //!
-//! The suite has ids of any size and sign, but at most four leases at a time. It cannot see a missing sync or a torn write:
-//! its only restart is your [`Subject::reopen`].
+//! The suite has ids of any size and sign, but at most four leases at a time. It cannot see a missing sync or
+//! a torn write: its only restart is your [`Subject::reopen`].
 
 mod model;
 mod op;

@@ -4,8 +4,8 @@ use crate::{LeaseConfig, LeaseError, MAX_TTL_S, TimeToLive};
 use oxetcd_api::LeaseId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The rules of leases. Each method behaves as that of [`LeaseBook`](crate::LeaseBook), except that a promotion does not
-/// spread deadlines.
+/// The rules of leases. Each method behaves as that of [`LeaseBook`](crate::LeaseBook), except that a
+/// promotion does not spread deadlines.
 #[derive(Clone, Debug, Default)]
 pub struct Model {
     config: LeaseConfig,

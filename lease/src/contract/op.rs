@@ -34,8 +34,8 @@ pub enum Op {
     Restart { clean: bool },
 }
 
-/// Sequences of up to 120 operations that begin with a promotion. They have few leases and short steps of time, so that the
-/// same lease is met again and again.
+/// Sequences of up to 120 operations that begin with a promotion. They have few leases and short steps of
+/// time, so that the same lease is met again and again.
 pub fn ops() -> impl Strategy<Value = Vec<Op>> {
     let id = || 0_i64..5;
     let ttl = prop_oneof![8 => -1_i64..15, 1 => Just(MAX_TTL_S), 1 => Just(MAX_TTL_S + 1)];
@@ -55,8 +55,8 @@ pub fn ops() -> impl Strategy<Value = Vec<Op>> {
     prop::collection::vec(op, 1..120).prop_map(|ops| [vec![Op::Promote { extend_ms: 0 }], ops].concat())
 }
 
-/// As [`ops`], but some leases have extreme ids. An id is replaced throughout a sequence, so operations hit the same
-/// lease just as often.
+/// As [`ops`], but some leases have extreme ids. An id is replaced throughout a sequence, so operations hit
+/// the same lease just as often.
 pub fn wide_ops() -> impl Strategy<Value = Vec<Op>> {
     let replacements = prop::collection::vec((1_i64..5, wide::extreme_number()), 0..4);
     (replacements, ops()).prop_map(|(replacements, mut ops)| {

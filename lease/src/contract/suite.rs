@@ -17,8 +17,8 @@ type Check = Result<(), Mismatch>;
 
 /// A store under test.
 pub trait Subject: LeaseStore {
-    /// Simulates a restart: makes the changes so far durable, drops all state in memory, and loads a book from the
-    /// store.
+    /// Simulates a restart: makes the changes so far durable, drops all state in memory, and loads a book
+    /// from the store.
     fn reopen(&mut self, config: LeaseConfig) -> LeaseBook;
 }
 
@@ -94,7 +94,8 @@ impl<S: Subject> Test<S> {
         Ok(())
     }
 
-    /// Exactly the leases that have aged by an interval are due, apart from the second by which a checkpoint is rounded up.
+    /// Exactly the leases that have aged by an interval are due, apart from the second by which a checkpoint
+    /// is rounded up.
     fn checkpoint(&mut self) -> Check {
         let now = self.now_ms;
         let interval = CONFIG.checkpoint_ms;

@@ -1,5 +1,5 @@
-//! A set of key intervals with logarithmic lookup: a transaction may have thousands of puts to check against thousands
-//! of deletions.
+//! A set of key intervals with logarithmic lookup: a transaction may have thousands of puts to check against
+//! thousands of deletions.
 
 use std::{collections::BTreeMap, ops::Bound};
 

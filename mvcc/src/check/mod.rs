@@ -97,8 +97,8 @@ pub fn delete_range(request: &DeleteRangeRequest) -> Result {
     key(&request.key)
 }
 
-/// Checks a transaction. `max_txn_ops` limits the comparisons and each list of operations; a nested transaction gets
-/// what the outer ones leave of it.
+/// Checks a transaction. `max_txn_ops` limits the comparisons and each list of operations; a nested
+/// transaction gets what the outer ones leave of it.
 ///
 /// # Errors
 /// The reason why it is invalid.
@@ -142,8 +142,8 @@ fn operations(request: &TxnRequest, max: usize) -> Result {
     })
 }
 
-/// The end of a deletion's range, for the conflict check. etcd's check takes the open end `\0` literally, so such a
-/// deletion conflicts with no put. Clients may rely on that.
+/// The end of a deletion's range, for the conflict check. etcd's check takes the open end `\0` literally, so
+/// such a deletion conflicts with no put. Clients may rely on that.
 fn end(delete: &DeleteRangeRequest) -> End<'_> {
     if delete.range_end.is_empty() { End::After(&delete.key) } else { End::Before(&delete.range_end) }
 }
@@ -164,8 +164,8 @@ impl<'a> Changes<'a> {
     }
 }
 
-/// Collects the changes of a list, and fails if two conflict. The two branches of a nested transaction are mutually
-/// exclusive, so they may share keys.
+/// Collects the changes of a list, and fails if two conflict. The two branches of a nested transaction are
+/// mutually exclusive, so they may share keys.
 fn changes(list: &[RequestOp]) -> Result<Changes<'_>> {
     let mut all = Changes::default();
     for operation in list {

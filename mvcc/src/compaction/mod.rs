@@ -45,8 +45,8 @@ pub enum Progress {
     Done,
 }
 
-/// A scheduled compaction. If it is dropped unfinished, the next compaction or the next start of the store completes
-/// its work.
+/// A scheduled compaction. If it is dropped unfinished, the next compaction or the next start of the store
+/// completes its work.
 pub struct Compaction {
     shared: Arc<Shared>,
     revision: i64,
@@ -64,8 +64,8 @@ pub struct Compaction {
 }
 
 impl Store {
-    /// Schedules a compaction at `revision`: reads below it fail with [`Error::Compacted`] from now on. The caller runs
-    /// the returned compactions in the order in which they were scheduled.
+    /// Schedules a compaction at `revision`: reads below it fail with [`Error::Compacted`] from now on. The
+    /// caller runs the returned compactions in the order in which they were scheduled.
     ///
     /// # Errors
     /// [`Error::Compacted`] when one at or above `revision` was already scheduled; [`Error::FutureRevision`].
@@ -114,8 +114,9 @@ impl Compaction {
         self.revision
     }
 
-    /// Makes the compaction find superseded records in the index, instead of reading all records. The compaction then
-    /// adds nothing to [`Store::compaction_hashes`]. Has no effect once the compaction has begun.
+    /// Makes the compaction find superseded records in the index, instead of reading all records. The
+    /// compaction then adds nothing to [`Store::compaction_hashes`]. Has no effect once the compaction has
+    /// begun.
     pub fn skip_hash(&mut self) {
         self.walks_index |= !self.has_begun;
     }
@@ -136,7 +137,8 @@ impl Compaction {
         }
         let shared = self.shared.clone();
         shared.buffer.check_outside_step("a compaction batch")?;
-        // No new reader can pin an older revision, so the check of the pins below stays true during the batch.
+        // No new reader can pin an older revision, so the check of the pins below stays true during the
+        // batch.
         assert!(
             self.revision <= shared.pins.compacted(),
             "reads are refused before their records are deleted"
@@ -174,18 +176,21 @@ impl Compaction {
     fn begin(&mut self) -> Result<()> {
         let mut drift = self.shared.drift.lock();
         drift.pruned_to = drift.pruned_to.max(self.revision);
-        // An index from the cache may list records that are already deleted. A scan would never prune those versions.
+        // An index from the cache may list records that are already deleted. A scan would never prune those
+        // versions.
         self.walks_index |= drift.names_removed_records;
         drop(drift);
         let follows_unfinished = self.shared.has_unindexed_records.swap(true, Ordering::Relaxed);
         if self.shared.buffer.engine().remote().is_some() {
-            // Commits first: in the buffer, a deletion would replace an uncommitted record that other members may still
-            // need. The commit also separates this compaction's deletions from those of the previous one.
+            // Commits first: in the buffer, a deletion would replace an uncommitted record that other members
+            // may still need. The commit also separates this compaction's deletions from those of the
+            // previous one.
             self.shared.buffer.commit(Durability::Buffered)?;
             self.walks_index = true;
         } else if follows_unfinished {
-            // The unfinished compaction may have pruned versions from the index without deleting their records, which
-            // only a scan can find. A leftover put would revive its key once the key's tombstone is gone.
+            // The unfinished compaction may have pruned versions from the index without deleting their
+            // records, which only a scan can find. A leftover put would revive its key once the key's
+            // tombstone is gone.
             self.walks_index = false;
         }
         self.has_begun = true;

@@ -5,7 +5,8 @@
 //! engine, and each group would rewrite every page. A group is therefore an interval of revisions:
 //!
 //! 1. One walk through the index samples the superseded revisions, which tells where the groups end.
-//! 2. For each group, another walk moves its versions out of the index. They are sorted, and their records deleted.
+//! 2. For each group, another walk moves its versions out of the index. They are sorted, and their records
+//!    deleted.
 //!
 //! The walks skip leaves that have nothing to remove, so a small compaction of a large store is cheap.
 //!
@@ -103,7 +104,8 @@ impl IndexWalk {
         removed
     }
 
-    /// Samples the superseded versions of one leaf, and after the last leaf cuts the groups. Returns the work.
+    /// Samples the superseded versions of one leaf, and after the last leaf cuts the groups. Returns the
+    /// work.
     fn sample_leaf(&mut self, shared: &Shared, mut samples: Vec<Revision>) -> usize {
         let mut work = 0;
         let mut skipped = 0;
@@ -126,7 +128,8 @@ impl IndexWalk {
         skipped + work
     }
 
-    /// Moves one leaf's superseded versions up to `group_end` from the index to `collected`. Returns the work.
+    /// Moves one leaf's superseded versions up to `group_end` from the index to `collected`. Returns the
+    /// work.
     fn collect_leaf(&mut self, shared: &Shared, group_end: Revision) -> usize {
         let mut keys = Vec::new();
         let mut visited = 0;

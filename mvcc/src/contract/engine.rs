@@ -1,4 +1,5 @@
-//! The suite for an engine under the store: random requests, with commits, compactions and crashes at any point.
+//! The suite for an engine under the store: random requests, with commits, compactions and crashes at any
+//! point.
 
 use super::{
     history::{Check, Reads, answer, response},
@@ -104,8 +105,8 @@ pub fn check_durable_engine<E: Engine>(
     check_durable_engine_with(ProptestConfig::default(), open)
 }
 
-/// As [`check_durable_engine`], with your own number of cases, seed or regression file. It also runs a quarter
-/// of the cases of `config`.
+/// As [`check_durable_engine`], with your own number of cases, seed or regression file. It also runs a
+/// quarter of the cases of `config`.
 ///
 /// # Errors
 /// As [`check_durable_engine`].

@@ -6,12 +6,12 @@
 //! | your own implementation of etcd's key-value API | [`model_suite!`](crate::model_suite), with a [`Subject`] |
 //! | anything else | [`check_steps`], with [`ops`], [`wide_ops`], [`strategy`] or [`wide`], and a [`Model`] |
 //!
-//! A [`Failure`] shows the shrunk steps and their seed. The macros also save the seed in proptest's regression file.
-//! `PROPTEST_CASES` sets the number of sequences.
+//! A [`Failure`] shows the shrunk steps and their seed. The macros also save the seed in proptest's
+//! regression file. `PROPTEST_CASES` sets the number of sequences.
 //!
-//! Both suites use the [`wide`] inputs, and some sequences begin with 400 keys or 256 revisions. Higher revisions occur only in
-//! requests. Neither sees a missing sync, a torn write or a race: they run in one thread, a crash only drops the engine, and a
-//! [`Subject`] is never reopened.
+//! Both suites use the [`wide`] inputs, and some sequences begin with 400 keys or 256 revisions. Higher
+//! revisions occur only in requests. Neither sees a missing sync, a torn write or a race: they run in one
+//! thread, a crash only drops the engine, and a [`Subject`] is never reopened.
 
 mod engine;
 mod history;
@@ -28,8 +28,8 @@ pub use subject::{Subject, check_subject, check_subject_with};
 
 /// Defines the test `mvcc_on_the_engine_matches_the_model`. The argument opens the engine in a directory.
 ///
-/// It runs random requests, compactions, commits and crashes on a [`Store`](crate::Store) over the engine. With `durable`,
-/// each crash also drops the engine and opens its directory again.
+/// It runs random requests, compactions, commits and crashes on a [`Store`](crate::Store) over the engine.
+/// With `durable`, each crash also drops the engine and opens its directory again.
 ///
 /// ```
 /// oxetcd_mvcc::engine_suite!(|_dir| Ok(oxetcd_storage::Memory::new()));
@@ -54,7 +54,8 @@ macro_rules! engine_suite {
     };
 }
 
-/// Defines the test `the_store_matches_the_model`. The argument makes an empty [`Subject`](crate::contract::Subject).
+/// Defines the test `the_store_matches_the_model`. The argument makes an empty
+/// [`Subject`](crate::contract::Subject).
 ///
 /// ```
 /// # use oxetcd_mvcc::contract::Model as Mine;

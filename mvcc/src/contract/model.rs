@@ -49,10 +49,11 @@ impl TryFrom<Error> for Refusal {
     }
 }
 
-/// etcd's key-value semantics, with a copy of all keys for every revision. It begins at revision 1, without leases.
+/// etcd's key-value semantics, with a copy of all keys for every revision. It begins at revision 1, without
+/// leases.
 ///
-/// Requests must pass [`check`](crate::check), and their operations and comparisons must not be empty, or it may panic.
-/// Response headers hold only the revision.
+/// Requests must pass [`check`](crate::check), and their operations and comparisons must not be empty, or it
+/// may panic. Response headers hold only the revision.
 #[derive(Clone, Debug)]
 pub struct Model {
     /// The content of the store at each revision.

@@ -7,7 +7,8 @@ use oxetcd_api::{
 };
 use std::fmt;
 
-/// One valid request. Its revisions are relative until it is [`placed`](Op::placed): -2 is two before the current one.
+/// One valid request. Its revisions are relative until it is [`placed`](Op::placed): -2 is two before the
+/// current one.
 #[derive(Clone, PartialEq)]
 pub enum Op {
     /// Sets a key.
@@ -73,7 +74,8 @@ pub(super) fn distance() -> impl Strategy<Value = i64> {
     prop_oneof![6 => Just(0), 5 => -8..3i64]
 }
 
-/// Replaces an invalid transaction with an empty one. With a filter, long runs would exceed proptest's limit of rejections.
+/// Replaces an invalid transaction with an empty one. With a filter, long runs would exceed proptest's limit
+/// of rejections.
 fn valid(txn: TxnRequest) -> TxnRequest {
     if check::txn(&txn, 128).is_ok() { txn } else { TxnRequest::default() }
 }

@@ -1,4 +1,5 @@
-//! Writes that precede a sequence, to reach sizes that single steps never do. A report shows each kind as one step.
+//! Writes that precede a sequence, to reach sizes that single steps never do. A report shows each kind as one
+//! step.
 
 use oxetcd_api::{
     etcdserverpb::{PutRequest, TxnRequest},

@@ -15,8 +15,8 @@ use std::fmt;
 /// How many past revisions are read at the end of a sequence.
 const FINAL_REVISIONS: usize = 4;
 
-/// A store under test. It must begin empty at revision 1, and respond as the [`Model`] does, with nothing but the revision
-/// in headers. All requests are valid. Panic on an error that is no [`Refusal`].
+/// A store under test. It must begin empty at revision 1, and respond as the [`Model`] does, with nothing but
+/// the revision in headers. All requests are valid. Panic on an error that is no [`Refusal`].
 pub trait Subject {
     /// Runs a transaction. Single puts and deletions come as transactions, too.
     fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, Refusal>;

@@ -38,8 +38,8 @@ pub struct HistoryLimit {
 
 impl Store {
     /// The changes in `range` from revision `from` on, in order, and the revision to continue from, which is
-    /// `revision() + 1` at the end. A call examines a bounded number of records, so an empty result need not be the
-    /// end. A revision is never split.
+    /// `revision() + 1` at the end. A call examines a bounded number of records, so an empty result need not
+    /// be the end. A revision is never split.
     ///
     /// # Errors
     /// [`Error::Compacted`] when `from` lies below the compacted revision (whose own changes are kept).
@@ -62,8 +62,8 @@ impl Store {
         Ok((found.batches, found.next.unwrap_or(current + 1)))
     }
 
-    /// As [`Store::events`], but finds the changes in the index, so that it reads only their records. `None` if the range
-    /// has too many keys or changes for one lookup, which never happens for a single key.
+    /// As [`Store::events`], but finds the changes in the index, so that it reads only their records. `None`
+    /// if the range has too many keys or changes for one lookup, which never happens for a single key.
     ///
     /// # Errors
     /// As [`Store::events`].
@@ -90,8 +90,8 @@ impl Store {
         Ok(Some((found.batches, rest.first().map_or(end, |next| next.main))))
     }
 
-    /// The changes in `range` from revision `from` on, in order, and the revision before which they are complete, which
-    /// is at most `end`.
+    /// The changes in `range` from revision `from` on, in order, and the revision before which they are
+    /// complete, which is at most `end`.
     fn changes(&self, range: &KeyRange, from: i64, mut end: i64) -> Option<(Vec<Entry>, i64)> {
         let successor;
         let span = match range {
@@ -179,7 +179,8 @@ impl Found<'_> {
         self.is_full() && self.batches.last().is_none_or(|batch| batch.revision < change.main)
     }
 
-    /// How many of `changes` to read in one lookup: by the lengths in the index, those up to the limits; at least one.
+    /// How many of `changes` to read in one lookup: by the lengths in the index, those up to the limits; at
+    /// least one.
     fn room_for(&self, changes: &[Entry]) -> usize {
         let changes = &changes[..changes.len().min(FETCH_RECORDS)];
         let mut count = 0;

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use oxetcd_api::Event;
 use oxetcd_storage::Table;
 
-/// Measures and reads the records that events have replaced. The reader holds back compactions until it is dropped, so
-/// the measured lengths stay valid.
+/// Measures and reads the records that events have replaced. The reader holds back compactions until it is
+/// dropped, so the measured lengths stay valid.
 #[doc(hidden)]
 pub struct PreviousReader {
     store: Store,
@@ -36,8 +36,8 @@ impl Store {
         stored.map(Some).ok_or_else(|| fetch::missing(key_version.revision))
     }
 
-    /// As [`Store::previous`] for each of `events`, in one pass over the engine. `pause` is called between batches, with no lock
-    /// held.
+    /// As [`Store::previous`] for each of `events`, in one pass over the engine. `pause` is called between
+    /// batches, with no lock held.
     ///
     /// # Errors
     /// As [`Store::previous`].
@@ -85,7 +85,8 @@ impl PreviousReader {
                 work.pause();
             }
         }
-        // Each record gets its own allocation: an event that a slow watcher holds must not keep the values of others.
+        // Each record gets its own allocation: an event that a slow watcher holds must not keep the values of
+        // others.
         let mut records = vec![None; events.len()];
         gather::visit(&self.store.shared.buffer, wanted, &work, |at, record| {
             records[at] = Some(Bytes::copy_from_slice(record));

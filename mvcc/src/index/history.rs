@@ -128,8 +128,8 @@ impl History {
         }
     }
 
-    /// The revision from which on readers agree whether the key exists: that of its deletion, or else of the oldest put
-    /// since then. Unless the history [is normal](History::is_normal), it is that of any version.
+    /// The revision from which on readers agree whether the key exists: that of its deletion, or else of the
+    /// oldest put since then. Unless the history [is normal](History::is_normal), it is that of any version.
     pub(crate) fn settled_from(&self) -> i64 {
         match self {
             History::One(one) => one.main.get(),
@@ -140,8 +140,8 @@ impl History {
         }
     }
 
-    /// Adds a put, and returns the new version. `record` is called with the put's `create_revision` and `version`, on
-    /// which the record's length depends.
+    /// Adds a put, and returns the new version. `record` is called with the put's `create_revision` and
+    /// `version`, on which the record's length depends.
     pub(crate) fn put(
         &mut self,
         main: i64,
@@ -169,8 +169,8 @@ impl History {
         self.with_log(|log| log.push_unordered(created, entry));
     }
 
-    /// Whether the versions are as [`History::put`] and [`History::delete`] make them: oldest first, numbered without a
-    /// gap, and with no tombstone after another.
+    /// Whether the versions are as [`History::put`] and [`History::delete`] make them: oldest first, numbered
+    /// without a gap, and with no tombstone after another.
     pub(crate) fn is_normal(&self) -> bool {
         let History::Many(log) = self else { return true };
         (1..log.len()).map(|at| (log.get(at - 1), log.get(at))).all(|(before, entry)| {
@@ -215,8 +215,8 @@ impl History {
         }
     }
 
-    /// The one record at or below `main` that a compaction at `main` keeps: the one visible at `main`. A tombstone is
-    /// kept only if it belongs to that revision, so that watchers starting there get its event.
+    /// The one record at or below `main` that a compaction at `main` keeps: the one visible at `main`. A
+    /// tombstone is kept only if it belongs to that revision, so that watchers starting there get its event.
     pub(crate) fn kept(&self, main: i64) -> Option<Entry> {
         let entry = match self {
             History::One(one) => Some(one.entry()).filter(|entry| entry.main <= main),
@@ -225,8 +225,8 @@ impl History {
         entry.filter(|entry| !entry.is_tombstone() || entry.main == main)
     }
 
-    /// The version that etcd's hash counts at `main`: the one that a reader sees, but none if that revision deleted the
-    /// key and then put it again.
+    /// The version that etcd's hash counts at `main`: the one that a reader sees, but none if that revision
+    /// deleted the key and then put it again.
     pub(crate) fn hashed(&self, main: i64) -> Option<Entry> {
         let newest = self.kept(main).filter(|entry| !entry.is_tombstone())?;
         let History::Many(log) = self else { return Some(newest) };
@@ -276,7 +276,8 @@ impl History {
         }
     }
 
-    /// Drops the versions up to `last` that a compaction at `main` removes. `false` if none is left, and the key must be removed.
+    /// Drops the versions up to `last` that a compaction at `main` removes. `false` if none is left, and the
+    /// key must be removed.
     pub(crate) fn compact(&mut self, main: i64, last: Revision, garbage: &mut Garbage) -> bool {
         let History::Many(log) = self else { return true };
         let Some(found) = log.find(main) else { return true };

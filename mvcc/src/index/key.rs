@@ -1,11 +1,12 @@
 //! A key as the index holds it.
 //!
-//! Short keys are stored inline, which saves an allocation and a pointer dereference per comparison. The bytes are
-//! always copied, so that the request's buffer is not kept alive.
+//! Short keys are stored inline, which saves an allocation and a pointer dereference per comparison. The
+//! bytes are always copied, so that the request's buffer is not kept alive.
 
 use std::{borrow::Borrow, cmp::Ordering};
 
-/// The longest key that is stored inline. A `Key` then takes 24 bytes, as a boxed slice with its tag does anyway.
+/// The longest key that is stored inline. A `Key` then takes 24 bytes, as a boxed slice with its tag does
+/// anyway.
 const INLINE_LEN_MAX: usize = 22;
 
 /// Owned bytes, ordered as bytes.

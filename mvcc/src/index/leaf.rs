@@ -1,8 +1,9 @@
 //! A leaf of the index tree: some tens of neighbouring keys with their histories, as four flat arrays.
 //!
-//! Adjacent keys usually share a prefix, which a leaf stores once. The next eight bytes of each key are kept as
-//! integers in their own array, so a search touches few cache lines and compares whole keys only on ties. The leaf also
-//! tracks its number of live keys and its last creation or deletion, so that counting can usually skip its contents.
+//! Adjacent keys usually share a prefix, which a leaf stores once. The next eight bytes of each key are kept
+//! as integers in their own array, so a search touches few cache lines and compares whole keys only on ties.
+//! The leaf also tracks its number of live keys and its last creation or deletion, so that counting can
+//! usually skip its contents.
 
 use super::{
     history::{At, History, KeyVersion},
@@ -61,8 +62,8 @@ pub(crate) struct Leaf {
     newest: i64,
     /// An upper bound of [`History::settled_from`] over all keys. An update does not raise it.
     settled_from: i64,
-    /// A lower bound of [`History::compactable_from`] over all keys. Every change lowers it as needed, and only
-    /// [`Leaf::is_compactable`] raises it. It is atomic because that runs under the index's read lock.
+    /// A lower bound of [`History::compactable_from`] over all keys. Every change lowers it as needed, and
+    /// only [`Leaf::is_compactable`] raises it. It is atomic because that runs under the index's read lock.
     compactable_from: AtomicI64,
     live: u32,
     /// Computed on demand, and dropped when a live key changes.
@@ -118,7 +119,8 @@ impl Leaf {
         self.newest
     }
 
-    /// The summary of its live keys as of [`Leaf::newest`], if there are any. Adds the keys that it visits to `visited`.
+    /// The summary of its live keys as of [`Leaf::newest`], if there are any. Adds the keys that it visits to
+    /// `visited`.
     pub(crate) fn summary(&self, visited: &mut usize) -> Option<&Summary> {
         let summarize = || {
             *visited += self.len();
@@ -127,7 +129,8 @@ impl Leaf {
         self.summary.get_or_init(summarize).as_deref()
     }
 
-    /// Whether a compaction at `main` may remove a version from this leaf. Adds the keys that it visits in vain to `visited`.
+    /// Whether a compaction at `main` may remove a version from this leaf. Adds the keys that it visits in
+    /// vain to `visited`.
     pub(crate) fn is_compactable(&self, main: i64, visited: &mut usize) -> bool {
         if self.compactable_from.load(Relaxed) > main {
             return false;
@@ -171,8 +174,8 @@ impl Leaf {
             return Err(if *key < *self.prefix { 0 } else { self.len() });
         };
         let head = head(suffix);
-        // Searches linearly, first for the block and then within it. Unlike in a binary search, the loads do not depend
-        // on each other, so their cache misses overlap.
+        // Searches linearly, first for the block and then within it. Unlike in a binary search, the loads do
+        // not depend on each other, so their cache misses overlap.
         let start = BLOCK_KEYS
             * self.heads.chunks_exact(BLOCK_KEYS).filter(|block| block[BLOCK_KEYS - 1] < head).count();
         let first =
@@ -253,8 +256,8 @@ impl Leaf {
         self.suffixes.shrink_to_fit();
     }
 
-    /// Splits a full leaf before `key` is inserted. Returns the right half and its lower bound. Ascending inserts leave
-    /// the left half full.
+    /// Splits a full leaf before `key` is inserted. Returns the right half and its lower bound. Ascending
+    /// inserts leave the left half full.
     pub(crate) fn split(&mut self, key: &[u8]) -> (Vec<u8>, Leaf) {
         let last = self.key(self.len() - 1).to_vec();
         if *last < *key {

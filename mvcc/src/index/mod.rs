@@ -1,11 +1,11 @@
 //! The index: from a key to the revisions of its records.
 //!
-//! One tree under one lock, which is held only briefly: by a writer for one key, and by a range reader ([`Walk`]) for
-//! one batch of keys, after which it resumes by key. Changes between batches do not affect the reader: it ignores newer
-//! versions, and those that it needs are not compacted while its revision is pinned.
+//! One tree under one lock, which is held only briefly: by a writer for one key, and by a range reader
+//! ([`Walk`]) for one batch of keys, after which it resumes by key. Changes between batches do not affect the
+//! reader: it ignores newer versions, and those that it needs are not compacted while its revision is pinned.
 //!
-//! The `tree` is made of leaves. A `leaf` holds neighbouring keys, each with its `history`. A history of several versions
-//! keeps them in a `version_log`.
+//! The `tree` is made of leaves. A `leaf` holds neighbouring keys, each with its `history`. A history of
+//! several versions keeps them in a `version_log`.
 
 pub(crate) mod history;
 mod key;
@@ -101,8 +101,8 @@ impl Index {
         Put { key_version, leased_before }
     }
 
-    /// Adds tombstones, numbered from (`main`, `sub`), to the live keys in the first leaf of `span`. Returns the key to
-    /// continue from.
+    /// Adds tombstones, numbered from (`main`, `sub`), to the live keys in the first leaf of `span`. Returns
+    /// the key to continue from.
     pub(crate) fn delete(
         &self,
         span: Span<'_>,
@@ -134,7 +134,8 @@ impl Index {
         next.map(<[u8]>::to_vec)
     }
 
-    /// As [`Index::delete`], for the first of `keys` and those after it that are in the same leaf. Returns the rest.
+    /// As [`Index::delete`], for the first of `keys` and those after it that are in the same leaf. Returns
+    /// the rest.
     pub(crate) fn delete_keys<'k>(
         &self,
         keys: &'k [&'k [u8]],
@@ -169,8 +170,9 @@ impl Index {
         of(self.tree.read().get(key)?)
     }
 
-    /// Passes the histories in `span` that may have changed at or after `main` to `visit`, under one hold of the lock.
-    /// `visit` returns the work that it did; each leaf and each key adds one. `false` if it stopped at `work_max`.
+    /// Passes the histories in `span` that may have changed at or after `main` to `visit`, under one hold of
+    /// the lock. `visit` returns the work that it did; each leaf and each key adds one. `false` if it stopped
+    /// at `work_max`.
     pub(crate) fn changed_since(
         &self,
         span: Span<'_>,
@@ -213,7 +215,8 @@ impl Index {
         found
     }
 
-    /// Passes the keys from `from` to the end of its leaf to `visit`, deleted ones too. Returns the key to continue from.
+    /// Passes the keys from `from` to the end of its leaf to `visit`, deleted ones too. Returns the key to
+    /// continue from.
     pub(crate) fn histories(
         &self,
         from: &[u8],
@@ -227,8 +230,9 @@ impl Index {
         tree.leaves_after(from).next().map(|(bound, _)| bound.as_slice().to_vec())
     }
 
-    /// As [`Index::histories`], but skips leaves from which a compaction at `main` removes nothing, and may therefore
-    /// visit no key. Adds the cost of skipping to `work`: one for each leaf, and for each key that it had to check.
+    /// As [`Index::histories`], but skips leaves from which a compaction at `main` removes nothing, and may
+    /// therefore visit no key. Adds the cost of skipping to `work`: one for each leaf, and for each key that
+    /// it had to check.
     pub(crate) fn compactable_histories(
         &self,
         from: &[u8],

@@ -1,7 +1,7 @@
 //! The index tree: leaves under an ordered map of their lower bounds.
 //!
-//! A bound is the shortest key that separates a leaf from the previous one, so the map stays small and most bounds are
-//! inline. Leaves split when full and merge when small.
+//! A bound is the shortest key that separates a leaf from the previous one, so the map stays small and most
+//! bounds are inline. Leaves split when full and merge when small.
 
 use super::{history::History, key::Key, leaf::Leaf};
 use std::{collections::BTreeMap, ops::Bound};

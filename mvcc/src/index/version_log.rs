@@ -1,11 +1,11 @@
 //! The revisions of one key, oldest first.
 //!
-//! A put carries its version (1 creates the key, each further put adds one) and a tombstone carries 0, so generations
-//! need no structure of their own: that of entry `i` began `version - 1` entries earlier. The creation revision is
-//! stored separately only for a generation whose first entry was compacted.
+//! A put carries its version (1 creates the key, each further put adds one) and a tombstone carries 0, so
+//! generations need no structure of their own: that of entry `i` began `version - 1` entries earlier. The
+//! creation revision is stored separately only for a generation whose first entry was compacted.
 //!
-//! A hot key can accumulate millions of entries between two compactions. They are stored in segments, so that neither
-//! growth nor pruning moves more than one segment while the index is locked.
+//! A hot key can accumulate millions of entries between two compactions. They are stored in segments, so that
+//! neither growth nor pruning moves more than one segment while the index is locked.
 
 use oxetcd_api::Revision;
 use std::collections::VecDeque;
@@ -101,8 +101,8 @@ impl Log {
         self.last.push(entry);
     }
 
-    /// Adds an entry of any age, with its `create_revision`. Only the oldest entry keeps its place, because only its
-    /// `create_revision` cannot be derived from the others.
+    /// Adds an entry of any age, with its `create_revision`. Only the oldest entry keeps its place, because
+    /// only its `create_revision` cannot be derived from the others.
     pub(crate) fn push_unordered(&mut self, created: i64, mut entry: Entry) {
         let oldest = match self.full.front_mut() {
             Some(segment) => &mut segment[self.skip],

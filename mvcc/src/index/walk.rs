@@ -1,7 +1,8 @@
 //! Walks over a range of the index.
 //!
-//! A leaf knows its number of live keys, its last change, and its last creation or deletion. So a walk passes over leaves
-//! of deleted or unchanged keys, and counts whole leaves that were at most updated, without looking at their contents.
+//! A leaf knows its number of live keys, its last change, and its last creation or deletion. So a walk passes
+//! over leaves of deleted or unchanged keys, and counts whole leaves that were at most updated, without
+//! looking at their contents.
 
 use super::{
     Index,
@@ -60,8 +61,8 @@ impl<'a> Walk<'a> {
         Walk { modified_from: revision, ..self }
     }
 
-    /// Lets the walk skip leaves for whose summary `skips` returns `true`. Only a leaf that is wholly inside the range,
-    /// and unchanged since the walk's revision, can be skipped.
+    /// Lets the walk skip leaves for whose summary `skips` returns `true`. Only a leaf that is wholly inside
+    /// the range, and unchanged since the walk's revision, can be skipped.
     pub(crate) fn skipping(self, skips: &'a dyn Fn(&Summary) -> bool) -> Self {
         Walk { skips: Some(skips), ..self }
     }
@@ -80,8 +81,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Passes the live keys among the next `keys_max` or so to `visit`, under the lock. `false` at the end of the
-    /// range, or when `visit` breaks.
+    /// Passes the live keys among the next `keys_max` or so to `visit`, under the lock. `false` at the end of
+    /// the range, or when `visit` breaks.
     pub(crate) fn next(
         &mut self,
         keys_max: usize,
@@ -133,8 +134,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Passes leaves to `visit`, each with its part that is inside the range, until they have cost `steps_max`. `visit`
-    /// returns the number of keys that it looked at.
+    /// Passes leaves to `visit`, each with its part that is inside the range, until they have cost
+    /// `steps_max`. `visit` returns the number of keys that it looked at.
     pub(super) fn next_leaves(
         &mut self,
         steps_max: usize,

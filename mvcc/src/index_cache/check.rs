@@ -1,6 +1,7 @@
 //! Compares an index that was loaded from a cache with the stored records, which the start did not read.
 //!
-//! Both sides add up a hash of each version. So the records can come in the file's order, and the index is free to change meanwhile.
+//! Both sides add up a hash of each version. So the records can come in the file's order, and the index is
+//! free to change meanwhile.
 
 use crate::{
     Error, Result,

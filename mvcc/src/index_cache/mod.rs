@@ -1,7 +1,8 @@
-//! The key index as blocks of bytes, from which a store opens without reading its old records. The caller keeps them in a file.
+//! The key index as blocks of bytes, from which a store opens without reading its old records. The caller
+//! keeps them in a file.
 //!
-//! A cache is a sequence of *segments*. The first holds the whole index up to a revision, and each later one the versions since its
-//! predecessor. Two rules keep deleted keys from coming back:
+//! A cache is a sequence of *segments*. The first holds the whole index up to a revision, and each later one
+//! the versions since its predecessor. Two rules keep deleted keys from coming back:
 //!
 //! * **The first segment is not written during a compaction.** A compaction prunes the index before its
 //!   deletions are durable, so after a crash the cache would lack records that still exist. No later
@@ -23,8 +24,8 @@ pub use open::CachedIndex;
 pub struct Coverage {
     /// The cache has all versions up to this revision.
     pub revision: i64,
-    /// The last compaction that had finished when the first segment was written. The cache still lists the versions
-    /// that later compactions removed.
+    /// The last compaction that had finished when the first segment was written. The cache still lists the
+    /// versions that later compactions removed.
     pub compacted: i64,
     /// The revision of the bump marker.
     pub bump: Option<i64>,

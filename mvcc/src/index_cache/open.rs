@@ -17,8 +17,8 @@ impl CachedIndex {
         block::decode(block, |version| self.0.add(version)).is_some()
     }
 
-    /// As [`Store::open`]. Returns `None`, without a call of `leased`, if the cache cannot give the result of a full scan. The caller
-    /// must have checked the token.
+    /// As [`Store::open`]. Returns `None`, without a call of `leased`, if the cache cannot give the result of
+    /// a full scan. The caller must have checked the token.
     ///
     /// # Errors
     /// As [`Store::open`].
@@ -46,8 +46,8 @@ impl CachedIndex {
         }
         let interrupted = (scheduled > finished).then_some(scheduled);
         let check = IndexCheck::new(&contents.index, interrupted);
-        // Refuses the cache if the index may list a removed record of the compacted revision: a watch may begin at that
-        // revision, and would look for all of its records.
+        // Refuses the cache if the index may list a removed record of the compacted revision: a watch may
+        // begin at that revision, and would look for all of its records.
         if !contents.is_complete || check.may_lack_record_of(scheduled) {
             return Ok(None);
         }

@@ -22,7 +22,8 @@ impl Store {
         self.shared.index.versions()
     }
 
-    /// Adds up the lengths of the records that the index lists, without reading them. A copy of the store has at least as many bytes.
+    /// Adds up the lengths of the records that the index lists, without reading them. A copy of the store has
+    /// at least as many bytes.
     #[doc(hidden)]
     pub fn indexed_bytes(&self) -> u64 {
         let mut bytes = 0;
@@ -32,12 +33,12 @@ impl Store {
         bytes
     }
 
-    /// Passes the blocks of the segment that follows `previous`, or of a first one, to `emit`. Returns `None` if a compaction
-    /// forbids that segment; blocks that were emitted are void then.
+    /// Passes the blocks of the segment that follows `previous`, or of a first one, to `emit`. Returns `None`
+    /// if a compaction forbids that segment; blocks that were emitted are void then.
     ///
-    /// `lease_of` returns a key's current lease, which saves reading its record. The lease may stem from a write after
-    /// the segment's revision. That is harmless: [`Store::commit_cache_token`] makes the write durable, and its record
-    /// then supersedes the cached version.
+    /// `lease_of` returns a key's current lease, which saves reading its record. The lease may stem from a
+    /// write after the segment's revision. That is harmless: [`Store::commit_cache_token`] makes the write
+    /// durable, and its record then supersedes the cached version.
     ///
     /// # Errors
     /// The errors of `emit` and of the engine.
@@ -65,7 +66,8 @@ impl Store {
         let mut block = Block::default();
         let mut next = Some(Vec::new());
         while let Some(from) = next {
-            // Copies the versions out, because `lease_of` and `emit` must not be called under the index's lock.
+            // Copies the versions out, because `lease_of` and `emit` must not be called under the index's
+            // lock.
             let mut changed = Vec::new();
             next = self.shared.index.histories(&from, |key, history| {
                 let versions: Vec<_> = history
@@ -102,8 +104,9 @@ impl Store {
         fetch::one(self.buffer(), entry.revision(), |record| Ok(record::fields(record)?.lease))
     }
 
-    /// Makes the records that a cache covers durable, and then stores the cache's token in the engine. Returns `false`
-    /// if the engine keeps no token, or if the bump marker has changed since `coverage` was taken.
+    /// Makes the records that a cache covers durable, and then stores the cache's token in the engine.
+    /// Returns `false` if the engine keeps no token, or if the bump marker has changed since `coverage` was
+    /// taken.
     ///
     /// # Errors
     /// [`Error::Storage`].

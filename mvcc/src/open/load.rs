@@ -1,9 +1,9 @@
 //! Rebuilding the index from the records.
 //!
-//! Records arrive in the engine's order, but the tree is in key order. Inserting a million keys in random order would miss
-//! the CPU cache at every step, so records are collected in bounded groups, sorted by key, and inserted in that order.
-//! The first group, often the only one, is bulk-loaded. Only the indexed fields of a record are read, and keys are
-//! copied into one arena.
+//! Records arrive in the engine's order, but the tree is in key order. Inserting a million keys in random
+//! order would miss the CPU cache at every step, so records are collected in bounded groups, sorted by key,
+//! and inserted in that order. The first group, often the only one, is bulk-loaded. Only the indexed fields
+//! of a record are read, and keys are copied into one arena.
 
 use crate::{
     Error, Result,
@@ -65,7 +65,8 @@ pub(crate) enum Parsed<'a> {
 /// Valid revisions and versions, with a margin against overflow.
 pub(crate) const SANE: std::ops::Range<i64> = 1..i64::MAX / 2;
 
-/// Parses and validates a record. A remote engine omits the value from `record`, so `len` gives the full length.
+/// Parses and validates a record. A remote engine omits the value from `record`, so `len` gives the full
+/// length.
 pub(crate) fn parse<'a>(rev_key: &[u8], record: &'a [u8], len: usize) -> Result<Parsed<'a>> {
     let damaged = || Error::Corrupt(format!("{rev_key:02x?} holds an invalid record"));
     let (revision, tombstone) = Revision::from_bytes(rev_key).ok_or_else(damaged)?;
@@ -105,8 +106,8 @@ pub(crate) struct Loader {
 }
 
 impl Loader {
-    /// Loads the stored records after revision `newest`, and returns the finished index. From a remote engine it loads
-    /// all records, without their values.
+    /// Loads the stored records after revision `newest`, and returns the finished index. From a remote engine
+    /// it loads all records, without their values.
     pub(crate) fn finish(mut self, buffer: &Buffer) -> Result<Contents> {
         let first = Revision::new(self.newest + 1, 0).to_bytes();
         let mut outcome = Ok(());

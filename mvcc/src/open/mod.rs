@@ -16,8 +16,9 @@ use oxetcd_storage::Buffer;
 use std::{ops::ControlFlow, sync::Arc};
 
 impl Store {
-    /// Opens the store in `buffer`, reading every record once to rebuild the index. `leased` is called for every live
-    /// key with a lease, in key order. An interrupted compaction is returned, and must be run like a new one.
+    /// Opens the store in `buffer`, reading every record once to rebuild the index. `leased` is called for
+    /// every live key with a lease, in key order. An interrupted compaction is returned, and must be run like
+    /// a new one.
     ///
     /// # Errors
     /// [`Error::Storage`] when the engine fails, [`Error::Corrupt`] when it holds an invalid record.
@@ -38,7 +39,8 @@ impl Store {
         let finished = marks::read(&buffer, marks::FINISHED)?;
         let scheduled = marks::read(&buffer, marks::SCHEDULED)?;
         let load::Contents { index, is_complete, newest, bump, leases } = contents;
-        // A compaction may have removed the newest records, if they were tombstones. The revision must not decrease.
+        // A compaction may have removed the newest records, if they were tombstones. The revision must not
+        // decrease.
         let current = newest.max(finished.unwrap_or(-1)).max(scheduled.unwrap_or(-1));
         let shared = Arc::new(Shared::new(buffer, index, finished.unwrap_or(-1), current, bump));
         *shared.drift.lock() = Drift {
@@ -61,8 +63,8 @@ impl Store {
     }
 }
 
-/// Reports each live key that has a lease to `leased`. `leases` lists the lease of each leased record, sorted by
-/// revision.
+/// Reports each live key that has a lease to `leased`. `leases` lists the lease of each leased record, sorted
+/// by revision.
 fn attachments(shared: &Shared, leases: &[(Revision, LeaseId)], leased: &mut dyn FnMut(&[u8], LeaseId)) {
     let mut walk = Walk::new(&shared.index, Span { start: b"", end: None }, i64::MAX);
     while walk.next(crate::index::WALK_KEYS, |key, key_version| {

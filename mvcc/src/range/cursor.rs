@@ -37,7 +37,8 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    /// The keys that pass the request's filters, up to its limit. `at` must be pinned whenever the cursor is used.
+    /// The keys that pass the request's filters, up to its limit. `at` must be pinned whenever the cursor is
+    /// used.
     pub(crate) fn new(request: &RangeRequest, at: At, descending: bool) -> Self {
         let end = match Target::new(&request.key, &request.range_end) {
             Target::Key(key) => Some([key, &[0]].concat().into()),
@@ -74,8 +75,8 @@ impl Cursor {
         Span { start: &self.start, end: self.end.as_deref() }
     }
 
-    /// Passes the next keys to `take`, under the index's lock. When `take` returns `false`, the cursor stays at that
-    /// key.
+    /// Passes the next keys to `take`, under the index's lock. When `take` returns `false`, the cursor stays
+    /// at that key.
     pub(crate) fn advance(
         &mut self,
         index: &Index,
@@ -123,8 +124,8 @@ impl Cursor {
         });
     }
 
-    /// Passes the encoded length of each remaining record to `add`, in any order, and returns whether the limit truncates
-    /// them. Reads only the index, except for the leases of a keys-only range.
+    /// Passes the encoded length of each remaining record to `add`, in any order, and returns whether the
+    /// limit truncates them. Reads only the index, except for the leases of a keys-only range.
     pub(crate) fn measure(
         &self,
         shared: &Shared,

@@ -1,7 +1,7 @@
 //! Range queries: filtering, sorting, limits and counts.
 //!
-//! The index alone handles filters, limits, counts and every order except by value. So a range first selects its records,
-//! and then reads only those, part by part.
+//! The index alone handles filters, limits, counts and every order except by value. So a range first selects
+//! its records, and then reads only those, part by part.
 
 mod cursor;
 pub(crate) mod options;
@@ -58,8 +58,8 @@ impl RangeResult {
 }
 
 impl Store {
-    /// Serves a range request from all finished writes, including those not yet committed to the engine. The result is
-    /// consistent despite concurrent writes and compactions, and no other request is blocked.
+    /// Serves a range request from all finished writes, including those not yet committed to the engine. The
+    /// result is consistent despite concurrent writes and compactions, and no other request is blocked.
     ///
     /// # Errors
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of range.
@@ -67,8 +67,8 @@ impl Store {
         self.range_with_pauses(request, &|| {})
     }
 
-    /// As [`Store::range`], for large results: `pause` is called between batches of keys, with no lock held, and may
-    /// block.
+    /// As [`Store::range`], for large results: `pause` is called between batches of keys, with no lock held,
+    /// and may block.
     ///
     /// # Errors
     /// As [`Store::range`].
@@ -175,7 +175,8 @@ impl Selection {
         match self {
             Selection::InKeyOrder(cursor) => cursor.fill(&shared.index, &mut part, work),
             Selection::Sorted { locations, .. } => {
-                // Advances `locations` only after the read has succeeded, so that a failed read can be repeated.
+                // Advances `locations` only after the read has succeeded, so that a failed read can be
+                // repeated.
                 part.fill(&mut locations.as_slice().iter().copied(), work);
                 let kvs = part.read(&shared.buffer, work)?;
                 locations.by_ref().take(kvs.len()).for_each(drop);

@@ -11,7 +11,8 @@ const MIN_PART_BYTES: usize = 64 << 10;
 
 /// The response to a range request. It pins its revision, and so holds back compactions until it is dropped.
 ///
-/// A sort by value of up to 8 MiB and a sort of keys only are held in memory; any other sort keeps 16 bytes per record.
+/// A sort by value of up to 8 MiB and a sort of keys only are held in memory; any other sort keeps 16 bytes
+/// per record.
 pub struct RangeReader {
     store: Store,
     pin: Arc<Pin>,
@@ -32,7 +33,8 @@ impl Store {
         self.open_in(&view, &Arc::new(pin), request)
     }
 
-    /// Opens a range within `view`, whose revision `pin` holds. A request for an older revision gets its own pin.
+    /// Opens a range within `view`, whose revision `pin` holds. A request for an older revision gets its own
+    /// pin.
     pub(crate) fn open_in(
         &self,
         view: &View<'_>,
@@ -48,7 +50,8 @@ impl Store {
         self.open_at(pin, request, at, current, work)
     }
 
-    /// Selects and measures a range at `at`, which `pin` keeps readable. `current` is the revision for the header.
+    /// Selects and measures a range at `at`, which `pin` keeps readable. `current` is the revision for the
+    /// header.
     pub(crate) fn open_at(
         &self,
         pin: Arc<Pin>,
@@ -101,8 +104,8 @@ impl RangeReader {
         self.store.compacted() > self.pin.revision()
     }
 
-    /// The next records: about 1 MiB, or [more](Store::set_part_bytes) of those that are scattered over the engine's pages.
-    /// `None` after the last. `pause` is called between batches, with no lock held.
+    /// The next records: about 1 MiB, or [more](Store::set_part_bytes) of those that are scattered over the
+    /// engine's pages. `None` after the last. `pause` is called between batches, with no lock held.
     ///
     /// # Errors
     /// [`Error::Storage`] and [`Error::Corrupt`].
@@ -110,7 +113,8 @@ impl RangeReader {
         self.next_part_within(usize::MAX, pause)
     }
 
-    /// As [`RangeReader::next_part`], but a part ends at `max_bytes`, or 64 KiB if that is more. Its last record may exceed that.
+    /// As [`RangeReader::next_part`], but a part ends at `max_bytes`, or 64 KiB if that is more. Its last
+    /// record may exceed that.
     ///
     /// # Errors
     /// As [`RangeReader::next_part`].

@@ -1,11 +1,12 @@
 //! A large range in pages.
 //!
-//! All pages are read at the same revision. Nothing is held between pages, so a slow client neither uses memory nor
-//! delays compaction. If a compaction overtakes the stream, its next page fails with [`Error::Compacted`];
-//! [`RangeStream::next_pinned_page`] prevents that.
+//! All pages are read at the same revision. Nothing is held between pages, so a slow client neither uses
+//! memory nor delays compaction. If a compaction overtakes the stream, its next page fails with
+//! [`Error::Compacted`]; [`RangeStream::next_pinned_page`] prevents that.
 //!
-//! A sort target without a sort order means ascending. The whole range is sorted for the first page, and its order is kept.
-//! (etcd sorts each chunk separately and resumes after the last key sent, so it skips some keys and repeats others.)
+//! A sort target without a sort order means ascending. The whole range is sorted for the first page, and its
+//! order is kept. (etcd sorts each chunk separately and resumes after the last key sent, so it skips some
+//! keys and repeats others.)
 
 use super::{Selection, cursor::Cursor, options, view::View};
 use crate::{
@@ -62,8 +63,8 @@ struct Sorted {
 }
 
 impl Store {
-    /// Starts a stream. The request must pass [`check::range_stream`](crate::check::range_stream): sort order and
-    /// filters are ignored.
+    /// Starts a stream. The request must pass [`check::range_stream`](crate::check::range_stream): sort order
+    /// and filters are ignored.
     ///
     /// # Errors
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for a revision out of range.
@@ -94,8 +95,8 @@ impl Store {
 }
 
 impl RangeStream {
-    /// Limits the pages of an unsorted stream: a page ends with the record that reaches `page_bytes`, which is clamped
-    /// to between 1 and 16 MiB.
+    /// Limits the pages of an unsorted stream: a page ends with the record that reaches `page_bytes`, which
+    /// is clamped to between 1 and 16 MiB.
     #[must_use]
     pub fn with_page_bytes(self, page_bytes: usize) -> Self {
         RangeStream { page_bytes, ..self }
@@ -128,14 +129,15 @@ impl RangeStream {
         self.page(keys_max, false, &Work::paced(pause))
     }
 
-    /// As [`next_page`](Self::next_page), but gives up with `None` once it has spent `budget`. The stream does not
-    /// advance then.
+    /// As [`next_page`](Self::next_page), but gives up with `None` once it has spent `budget`. The stream
+    /// does not advance then.
     ///
     /// # Errors
     /// As [`next_page`](Self::next_page).
     pub fn try_next_page(&mut self, keys_max: usize, budget: Budget) -> Result<Option<Option<RangePage>>> {
         if let Some(sorted) = &self.sorted {
-            // Computes the page's cost before reading it. Trying on a clone, as below, would copy all sorted locations.
+            // Computes the page's cost before reading it. Trying on a clone, as below, would copy all sorted
+            // locations.
             let count = |work: &Work<'_>| {
                 if let (true, Selection::Sorted { locations, .. }) =
                     (sorted.pieces.is_empty(), &sorted.unread)
@@ -163,8 +165,8 @@ impl RangeStream {
         self.page(keys_max, pin.revision() <= self.at, &Work::unlimited())
     }
 
-    /// The encoded length of the remaining records, and the stream's totals; `None` after the last page. The stream
-    /// does not advance. `pause` is called between batches, with no lock held.
+    /// The encoded length of the remaining records, and the stream's totals; `None` after the last page. The
+    /// stream does not advance. `pause` is called between batches, with no lock held.
     ///
     /// # Errors
     /// As [`next_pinned_page`](Self::next_pinned_page).

@@ -11,7 +11,8 @@ pub struct UnpinnedRange {
 }
 
 impl UnpinnedRange {
-    /// Selects the records of `request`. It does not count them, so a range in key order costs nothing until it is read.
+    /// Selects the records of `request`. It does not count them, so a range in key order costs nothing until
+    /// it is read.
     ///
     /// # Errors
     /// As [`Store::range`].
@@ -31,7 +32,8 @@ impl UnpinnedRange {
     /// Reads the next records, about 1 MiB of them, from the store that the range was made for.
     ///
     /// # Errors
-    /// [`Error::Compacted`] if a compaction has passed the range's revision. After any error the range must be dropped.
+    /// [`Error::Compacted`] if a compaction has passed the range's revision. After any error the range must
+    /// be dropped.
     pub fn next_part(&mut self, store: &Store) -> Result<EncodedKvs> {
         let _pin = store.shared.pins.pin(self.revision).ok_or(Error::Compacted)?;
         self.selection.next_part(&store.shared, part::SMALL_BYTES, &Work::paced(&|| {}))

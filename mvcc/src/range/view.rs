@@ -11,8 +11,8 @@ use crate::{
 };
 use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 
-/// The store at revision `current`: the last finished transaction's for readers, or the running transaction's own once
-/// it has written.
+/// The store at revision `current`: the last finished transaction's for readers, or the running transaction's
+/// own once it has written.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) shared: &'a Shared,

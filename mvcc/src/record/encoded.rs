@@ -1,8 +1,9 @@
 //! The records of a range response, in wire format.
 //!
-//! A response may hold a million records, so they are neither decoded nor collected in a list. Each is copied once,
-//! from the engine into a chunk of repeated field 2 of `RangeResponse` (tag, length, record). The concatenated chunks
-//! are part of the encoded response; the server adds the other fields before or after them.
+//! A response may hold a million records, so they are neither decoded nor collected in a list. Each is copied
+//! once, from the engine into a chunk of repeated field 2 of `RangeResponse` (tag, length, record). The
+//! concatenated chunks are part of the encoded response; the server adds the other fields before or after
+//! them.
 
 use crate::{
     Result,
@@ -38,7 +39,8 @@ impl EncodedKvs {
         self.len == 0
     }
 
-    /// The chunks, whose concatenation is the field `kvs` of an encoded `RangeResponse`. No record spans two chunks.
+    /// The chunks, whose concatenation is the field `kvs` of an encoded `RangeResponse`. No record spans two
+    /// chunks.
     pub fn chunks(&self) -> &[Bytes] {
         &self.chunks
     }

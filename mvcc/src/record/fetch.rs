@@ -7,7 +7,8 @@ use std::ops::ControlFlow;
 
 /// Records per engine lookup.
 pub(crate) const FETCH_RECORDS: usize = 256;
-/// Bytes of records per engine lookup. An engine may wait for the disk once for all of them, so even long records get many.
+/// Bytes of records per engine lookup. An engine may wait for the disk once for all of them, so even long
+/// records get many.
 pub(crate) const FETCH_BYTES: usize = 4 << 20;
 
 /// Passes the records of the puts at `revisions` to `visit`, in order.

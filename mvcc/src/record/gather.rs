@@ -1,7 +1,8 @@
 //! Reads many records in the engine's order, whatever order the response has.
 //!
-//! The engine keeps records by revision, so in key order each would cost a page. The index knows their lengths: the
-//! response is laid out first, and each record is then copied to its place as the engine's pages go by.
+//! The engine keeps records by revision, so in key order each would cost a page. The index knows their
+//! lengths: the response is laid out first, and each record is then copied to its place as the engine's pages
+//! go by.
 
 use super::{
     encoded::{self, CHUNK_BYTES, framed_len},
@@ -13,7 +14,8 @@ use oxetcd_storage::Buffer;
 
 /// More records than this are distributed over buckets before they are sorted.
 const SORT_RECORDS: usize = 4096;
-/// The base-2 logarithm of the number of buckets. The write positions of that many buckets stay in the CPU's cache.
+/// The base-2 logarithm of the number of buckets. The write positions of that many buckets stay in the CPU's
+/// cache.
 const BUCKET_BITS: u32 = 10;
 
 /// The revision and the length of a record.
@@ -89,7 +91,8 @@ pub(crate) fn visit<T: Copy>(
     Ok(())
 }
 
-/// A bucket sort: each bucket covers an equal span of revisions, and is small enough to be sorted in the CPU's cache.
+/// A bucket sort: each bucket covers an equal span of revisions, and is small enough to be sorted in the
+/// CPU's cache.
 fn in_revision_order<T: Copy>(mut wanted: Vec<(Location, T)>, work: &Work<'_>) -> Vec<(Location, T)> {
     let order = |a: &(Location, T), b: &(Location, T)| a.0.order().cmp(&b.0.order());
     if wanted.is_sorted_by_key(|(location, _)| location.order()) {

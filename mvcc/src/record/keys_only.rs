@@ -1,7 +1,7 @@
 //! Records without their values, for a keys-only range.
 //!
-//! The index has every field but the lease, of which it knows only whether there is one. So the records are made from the
-//! index, under its lock, and only those of leased keys are read afterwards.
+//! The index has every field but the lease, of which it knows only whether there is one. So the records are
+//! made from the index, under its lock, and only those of leased keys are read afterwards.
 
 use super::{
     encoded::{Encoder, framed_len},
@@ -79,7 +79,8 @@ pub(crate) fn framed_len_bound(key: KeyRef<'_>, key_version: &KeyVersion) -> usi
     framed_len(meta_len(key, key_version)) + if key_version.leased { LEASE_BYTES } else { 0 }
 }
 
-/// Passes to `add` the bytes that each of the `leased` records takes in a response. Each comes with its [`meta_len`].
+/// Passes to `add` the bytes that each of the `leased` records takes in a response. Each comes with its
+/// [`meta_len`].
 pub(crate) fn measure_leased(
     buffer: &Buffer,
     leased: Vec<(Location, usize)>,

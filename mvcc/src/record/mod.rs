@@ -1,11 +1,12 @@
 //! Encodes and decodes records without intermediate messages.
 //!
-//! A record is an encoded `mvccpb.KeyValue`, byte for byte what etcd writes: fields in numerical order, zero values
-//! omitted. These bytes are hashed and sent to watchers unchanged, so they are encoded once, into a buffer that also
-//! holds the record's revision. Decoding borrows single fields and copies nothing.
+//! A record is an encoded `mvccpb.KeyValue`, byte for byte what etcd writes: fields in numerical order, zero
+//! values omitted. These bytes are hashed and sent to watchers unchanged, so they are encoded once, into a
+//! buffer that also holds the record's revision. Decoding borrows single fields and copies nothing.
 //!
-//! The submodules read records from the engine: `fetch` by revision, `scan` in revision order, and `gather` in any order.
-//! `part` decides how many are gathered at once, `keys_only` leaves their values out, and `encoded` holds them as a response.
+//! The submodules read records from the engine: `fetch` by revision, `scan` in revision order, and `gather`
+//! in any order. `part` decides how many are gathered at once, `keys_only` leaves their values out, and
+//! `encoded` holds them as a response.
 
 pub(crate) mod encoded;
 pub(crate) mod fetch;
@@ -124,7 +125,8 @@ pub(crate) fn encode_tombstone(revision: Revision, key: KeyRef<'_>) -> Record {
 #[derive(Default)]
 pub(crate) struct Tombstones {
     bytes: Vec<u8>,
-    /// For each tombstone, its offsets in `bytes`: the end of its `rev_key`, the range of its key, and its own end.
+    /// For each tombstone, its offsets in `bytes`: the end of its `rev_key`, the range of its key, and its
+    /// own end.
     marks: Vec<(usize, Range<usize>, usize)>,
 }
 

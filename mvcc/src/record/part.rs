@@ -1,8 +1,9 @@
 //! A *part* is a batch of a response's records that is read in one pass over the engine.
 //!
-//! A small part stays in the CPU's cache and holds little memory. But scattered records share the engine's pages only
-//! if many are read together. So a part of scattered records may grow, and the shorter the records, the larger the
-//! part. Long ones share no pages, but still fill one lookup, whose seeks an engine can overlap.
+//! A small part stays in the CPU's cache and holds little memory. But scattered records share the engine's
+//! pages only if many are read together. So a part of scattered records may grow, and the shorter the
+//! records, the larger the part. Long ones share no pages, but still fill one lookup, whose seeks an engine
+//! can overlap.
 
 use super::{
     fetch::{FETCH_BYTES, FETCH_RECORDS},
@@ -22,8 +23,8 @@ pub(crate) const SMALL_BYTES: usize = 1 << 20;
 pub(crate) const LARGE_BYTES: usize = 16 << 20;
 /// Bytes that selecting and sorting take for each record.
 const SORT_BYTES: usize = 64;
-/// The density of seeks, in bytes of records per seek, at which a part grows to its full size. With half as many seeks,
-/// the part is half as large.
+/// The density of seeks, in bytes of records per seek, at which a part grows to its full size. With half as
+/// many seeks, the part is half as large.
 const BYTES_PER_SEEK: usize = 1 << 10;
 
 /// Collects records in response order: either stored ones, or ones made from the index.

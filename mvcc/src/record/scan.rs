@@ -1,8 +1,9 @@
 //! Scans records in revision order, in batches.
 //!
-//! A scan of the write buffer first copies the handles of all pending changes between its bounds, so wide bounds are
-//! expensive for a few records. The density of records is unknown: after a compaction a million revisions may hold
-//! none. So the window widens while it yields little, and shrinks when it holds more than was requested.
+//! A scan of the write buffer first copies the handles of all pending changes between its bounds, so wide
+//! bounds are expensive for a few records. The density of records is unknown: after a compaction a million
+//! revisions may hold none. So the window widens while it yields little, and shrinks when it holds more than
+//! was requested.
 
 use crate::{Error, Result};
 use oxetcd_api::Revision;

@@ -1,7 +1,7 @@
 //! The bump marker: the empty record that a restore with `--bump-revision` writes to raise the revision.
 //!
-//! etcd indexes it as a put of the empty key, which no request can name. So the newest marker survives every compaction and
-//! counts in every hash. Here it stays out of the index, and the store remembers its revision.
+//! etcd indexes it as a put of the empty key, which no request can name. So the newest marker survives every
+//! compaction and counts in every hash. Here it stays out of the index, and the store remembers its revision.
 
 use super::shared::Shared;
 use crate::{Result, Store};
@@ -26,8 +26,9 @@ impl Store {
         self.shared.bump_revision()
     }
 
-    /// Rewrites a bump marker that an earlier release of this crate compacted away, so that hashes equal etcd's again.
-    /// Returns `false` and changes nothing if the store has a marker, or if `revision` is in use or not compacted.
+    /// Rewrites a bump marker that an earlier release of this crate compacted away, so that hashes equal
+    /// etcd's again. Returns `false` and changes nothing if the store has a marker, or if `revision` is in
+    /// use or not compacted.
     ///
     /// # Errors
     /// [`Error::Storage`](crate::Error::Storage).
@@ -37,7 +38,8 @@ impl Store {
             && step.buffer().get(Table::Key, &rev_key)?.is_none()
             && self.shared.bump.set(revision).is_ok();
         if restores {
-            // Invalidates the index cache: a start from the cache reads only newer records, and would miss the marker.
+            // Invalidates the index cache: a start from the cache reads only newer records, and would miss
+            // the marker.
             if let Some(engine) = step.buffer().engine().resumable() {
                 let _token = self.shared.drift.lock();
                 engine.set_token(None)?;

@@ -12,8 +12,8 @@ use std::sync::{Arc, atomic::Ordering};
 
 /// A multi-version key-value store over a write buffer. Clones are handles to the same store.
 ///
-/// Any thread may read. Writes come from one thread at a time: the holder of the buffer's [`Step`](oxetcd_storage::Step).
-/// They are lost with the store unless the caller runs [`Buffer::commit`].
+/// Any thread may read. Writes come from one thread at a time: the holder of the buffer's
+/// [`Step`](oxetcd_storage::Step). They are lost with the store unless the caller runs [`Buffer::commit`].
 ///
 /// # Examples
 /// ```
@@ -52,9 +52,9 @@ impl Store {
         self.shared.pins.compacted()
     }
 
-    /// Sets how many bytes of short, scattered records a large read fetches in one pass over the engine: 16 MiB by default, and
-    /// at least 1 MiB. Sorting them takes up to as much again. Records above 1 KiB get less, in inverse proportion to their length,
-    /// but 256 records or 4 MiB if `bytes` allows that.
+    /// Sets how many bytes of short, scattered records a large read fetches in one pass over the engine:
+    /// 16 MiB by default, and at least 1 MiB. Sorting them takes up to as much again. Records above 1 KiB get
+    /// less, in inverse proportion to their length, but 256 records or 4 MiB if `bytes` allows that.
     pub fn set_part_bytes(&self, bytes: usize) {
         self.shared.set_part_bytes(bytes.max(crate::record::part::SMALL_BYTES));
     }

@@ -1,7 +1,7 @@
 //! Pinned revisions: those that open readers still need.
 //!
-//! A compaction takes effect at once: no new read can start below its revision. Records are removed later, when no
-//! earlier reader has a pin below it.
+//! A compaction takes effect at once: no new read can start below its revision. Records are removed later,
+//! when no earlier reader has a pin below it.
 
 use parking_lot::Mutex;
 use std::{
@@ -55,8 +55,8 @@ impl Pins {
         Pin { pins: self.clone(), revision }
     }
 
-    /// Pins all changes from `revision` on, which also holds back a compaction at `revision` itself. `None` if some are
-    /// already compacted.
+    /// Pins all changes from `revision` on, which also holds back a compaction at `revision` itself. `None`
+    /// if some are already compacted.
     pub(crate) fn pin_from(self: &Arc<Self>, revision: i64) -> Option<Pin> {
         let mut pinned = self.pinned.lock();
         let compacted = self.compacted();
@@ -76,8 +76,8 @@ impl Pins {
     }
 }
 
-/// Keeps a revision readable. While it exists, later compactions are scheduled but remove nothing, so do not hold it
-/// for long.
+/// Keeps a revision readable. While it exists, later compactions are scheduled but remove nothing, so do not
+/// hold it for long.
 pub struct Pin {
     pins: Arc<Pins>,
     revision: i64,

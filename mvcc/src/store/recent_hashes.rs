@@ -21,12 +21,12 @@ pub struct KeyValueHash {
 pub struct HashPair {
     /// etcd's hash.
     pub etcd: KeyValueHash,
-    /// The hash that treats a [bump marker](crate::Store::bump_revision) as a tombstone. It is the same whether or not
-    /// the marker was compacted away, and equals etcd's in a store without one.
+    /// The hash that treats a [bump marker](crate::Store::bump_revision) as a tombstone. It is the same
+    /// whether or not the marker was compacted away, and equals etcd's in a store without one.
     pub legacy: u32,
-    /// Both hashes as etcd's other code path computes them. They differ only for a revision that deletes the last key:
-    /// etcd then counts the records from before the last compaction in `HashKV`, but not while it compacts that
-    /// revision.
+    /// Both hashes as etcd's other code path computes them. They differ only for a revision that deletes the
+    /// last key: etcd then counts the records from before the last compaction in `HashKV`, but not while it
+    /// compacts that revision.
     pub(crate) alternatives: [u32; 2],
     pub(crate) is_emptied: bool,
 }

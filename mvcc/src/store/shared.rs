@@ -12,7 +12,8 @@ use std::sync::{
     atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
 };
 
-/// The ways in which the index may differ from the stored records. They decide whether the index can be cached.
+/// The ways in which the index may differ from the stored records. They decide whether the index can be
+/// cached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Drift {
     /// The revision of the newest compaction that may have begun.
@@ -29,9 +30,11 @@ pub(crate) struct Shared {
     pub(crate) index: Index,
     pub(crate) pins: Arc<Pins>,
     pub(crate) hashes: Hashes,
-    /// Whether a compaction has begun and not finished. A compaction prunes the index before it deletes the records.
+    /// Whether a compaction has begun and not finished. A compaction prunes the index before it deletes the
+    /// records.
     pub(crate) has_unindexed_records: AtomicBool,
-    /// How the index differs from the records. This lock also serializes changes of the engine's index cache token.
+    /// How the index differs from the records. This lock also serializes changes of the engine's index cache
+    /// token.
     pub(crate) drift: Mutex<Drift>,
     /// Revision of the newest bump marker.
     pub(crate) bump: OnceLock<i64>,

@@ -1,7 +1,7 @@
 //! Applies put and delete requests from the log.
 //!
-//! Every request is fully validated before its first change, because there is no rollback. Response headers carry only
-//! the revision; the server fills in the rest.
+//! Every request is fully validated before its first change, because there is no rollback. Response headers
+//! carry only the revision; the server fills in the rest.
 
 use crate::{Error, LeaseBinding, Result, Store, WriteTxn};
 use oxetcd_api::{
@@ -21,8 +21,9 @@ impl Store {
     /// Applies a put.
     ///
     /// # Errors
-    /// [`Error::LeaseNotFound`], or [`Error::KeyNotFound`] when `ignore_value` or `ignore_lease` is set and the key
-    /// does not exist; nothing is changed then. After [`Error::Storage`] and [`Error::Corrupt`] the member must stop.
+    /// [`Error::LeaseNotFound`], or [`Error::KeyNotFound`] when `ignore_value` or `ignore_lease` is set and
+    /// the key does not exist; nothing is changed then. After [`Error::Storage`] and [`Error::Corrupt`] the
+    /// member must stop.
     pub fn apply_put(
         &self,
         step: &Step<'_>,
@@ -66,7 +67,8 @@ pub(crate) fn check_put(txn: &WriteTxn<'_>, request: &PutRequest) -> Result<()> 
 pub(crate) fn put(txn: &mut WriteTxn<'_>, request: &PutRequest) -> Result<PutResponse> {
     let wants_old = request.prev_kv || request.ignore_value || request.ignore_lease;
     let old = if wants_old { txn.get(&request.key)? } else { None };
-    // A transaction can delete the key and then put it with `ignore_value`. The value is then empty, on every member.
+    // A transaction can delete the key and then put it with `ignore_value`. The value is then empty, on every
+    // member.
     let gone = KeyValue::default();
     let kept = old.as_ref().unwrap_or(&gone);
     let value = if request.ignore_value { &kept.value } else { &request.value };

@@ -34,8 +34,8 @@ pub(crate) fn all(view: &View<'_>, compares: &[Compare]) -> Result<bool> {
     Ok(true)
 }
 
-/// Whether the comparison holds for every live key of its range. If there is none, a value comparison fails and numbers
-/// compare as 0.
+/// Whether the comparison holds for every live key of its range. If there is none, a value comparison fails
+/// and numbers compare as 0.
 fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
     let is_value = compare.target == CompareTarget::Value as i32;
     let is_lease = compare.target == CompareTarget::Lease as i32;
@@ -43,7 +43,8 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
     let mut all = true;
     let mut wanted = Vec::new();
     let needs_record = |key_version: &KeyVersion| is_value || is_lease && key_version.leased;
-    // A leaf's summary can decide for all its keys: if the minimum and the maximum compare alike, so does every key.
+    // A leaf's summary can decide for all its keys: if the minimum and the maximum compare alike, so does
+    // every key.
     let holds_for_leaf = |Summary { min, max, .. }: &Summary| {
         any.set(true);
         let order = known(compare, min);
@@ -95,8 +96,8 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
     Ok(all && stored_meet(view, compare, wanted)?)
 }
 
-/// Returns a revision such that every key last modified before it satisfies `compare`, or 0 if none is known. The walk
-/// may skip those keys, even all of them, because such a comparison also holds for an empty range.
+/// Returns a revision such that every key last modified before it satisfies `compare`, or 0 if none is known.
+/// The walk may skip those keys, even all of them, because such a comparison also holds for an empty range.
 fn holds_before(compare: &Compare) -> i64 {
     match (CompareTarget::try_from(compare.target), &compare.target_union) {
         (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(revision)))

@@ -5,8 +5,9 @@
 //! preceded each range. The proposer then reads the records as they were at that point inside the
 //! transaction's revision. A pin keeps compactions from removing those records in the meantime.
 //!
-//! A deletion with many previous values is likewise proposed without `prev_kv`. That option requires read permission,
-//! so a `count_only` read of the same range is appended to the branch to keep the permission check.
+//! A deletion with many previous values is likewise proposed without `prev_kv`. That option requires read
+//! permission, so a `count_only` read of the same range is appended to the branch to keep the permission
+//! check.
 
 use crate::{
     Budget, Error, Pin, RangeReader, Result, Store,
@@ -30,7 +31,8 @@ const PREVIOUS_BYTES: usize = 128 << 10;
 /// The budget for measuring previous values. If the budget runs out, they are deferred.
 const MEASURING: Budget = Budget::of_records(500);
 
-/// The reads of a transaction, to be completed after it has been applied. Holds back compactions until it is dropped.
+/// The reads of a transaction, to be completed after it has been applied. Holds back compactions until it is
+/// dropped.
 pub struct DeferredRanges {
     store: Store,
     pin: Arc<Pin>,
@@ -53,8 +55,9 @@ enum Read {
 }
 
 impl Store {
-    /// Makes the ranges of `request` that may be large `count_only`, and takes `prev_kv` from large deletions; `None` if there is
-    /// neither. Call it before the transaction is applied, and [`DeferredRanges::complete`] afterwards.
+    /// Makes the ranges of `request` that may be large `count_only`, and takes `prev_kv` from large
+    /// deletions; `None` if there is neither. Call it before the transaction is applied, and
+    /// [`DeferredRanges::complete`] afterwards.
     pub fn defer_ranges(&self, request: &mut TxnRequest) -> Option<DeferredRanges> {
         let mut singles = 0;
         let mut bytes = 0;
@@ -85,8 +88,8 @@ impl Store {
         Some(DeferredRanges { store: self.clone(), pin, reads: Reads::take(request, takes_previous) })
     }
 
-    /// Whether the range deletions of both branches would return over [`PREVIOUS_BYTES`] of previous values, or
-    /// measuring them spends the budget. `bytes` is the running total across nested transactions.
+    /// Whether the range deletions of both branches would return over [`PREVIOUS_BYTES`] of previous values,
+    /// or measuring them spends the budget. `bytes` is the running total across nested transactions.
     fn returns_many_previous(&self, request: &TxnRequest, bytes: &mut usize, work: &Work<'_>) -> bool {
         request.success.iter().chain(&request.failure).any(|operation| match &operation.request {
             Some(Request::RequestDeleteRange(delete)) if returns_range(delete) => {
@@ -175,17 +178,18 @@ impl DeferredRanges {
         (self.store, self.pin) = (store.clone(), Arc::new(store.shared.pins.pin_oldest()));
     }
 
-    /// Adds the records to the transaction's `response`. `pause` is called between batches, with no lock held.
+    /// Adds the records to the transaction's `response`. `pause` is called between batches, with no lock
+    /// held.
     ///
     /// # Errors
-    /// [`Error::Storage`] and [`Error::Corrupt`]. After [`move_to`](Self::move_to) also [`Error::Compacted`], and
-    /// [`Error::FutureRevision`] if the store has not applied the transaction.
+    /// [`Error::Storage`] and [`Error::Corrupt`]. After [`move_to`](Self::move_to) also [`Error::Compacted`],
+    /// and [`Error::FutureRevision`] if the store has not applied the transaction.
     pub fn complete(&self, response: &mut TxnResponse, pause: &dyn Fn()) -> Result<()> {
         self.fill(response, &Work::paced(pause))
     }
 
-    /// As [`complete`](Self::complete), but gives up with `false` once it has spent `budget`. It then keeps no records, and can be
-    /// repeated.
+    /// As [`complete`](Self::complete), but gives up with `false` once it has spent `budget`. It then keeps
+    /// no records, and can be repeated.
     ///
     /// # Errors
     /// As [`complete`](Self::complete).
@@ -197,8 +201,9 @@ impl DeferredRanges {
         Ok(is_done)
     }
 
-    /// Returns readers for the deferred records, instead of adding the records to `response`. The result has an element
-    /// for each operation of `response`, depth first, a nested transaction before its own operations.
+    /// Returns readers for the deferred records, instead of adding the records to `response`. The result has
+    /// an element for each operation of `response`, depth first, a nested transaction before its own
+    /// operations.
     ///
     /// # Errors
     /// As [`complete`](Self::complete).
@@ -230,8 +235,8 @@ impl DeferredRanges {
         })
     }
 
-    /// Passes each operation's response to `visitor`, with its deferred read if it has one. `changes` counts the keys
-    /// that the transaction has changed so far.
+    /// Passes each operation's response to `visitor`, with its deferred read if it has one. `changes` counts
+    /// the keys that the transaction has changed so far.
     fn visit(
         &self,
         reads: &Reads,
@@ -267,8 +272,9 @@ impl DeferredRanges {
         Ok(())
     }
 
-    /// Determines the state that a deferred read sees. That is the request's revision, if it names one. Otherwise it is
-    /// the revision of `header`, after its first `changes` changes, or after all of them for `None`.
+    /// Determines the state that a deferred read sees. That is the request's revision, if it names one.
+    /// Otherwise it is the revision of `header`, after its first `changes` changes, or after all of them for
+    /// `None`.
     fn due<'a>(
         &self,
         request: &'a RangeRequest,

@@ -1,6 +1,7 @@
 //! Fetches the records that a batch of requests or events will read from a remote engine, in one round trip.
 //!
-//! The records are predicted from the current index. A record that the prediction misses is fetched when it is read.
+//! The records are predicted from the current index. A record that the prediction misses is fetched when it
+//! is read.
 
 use super::compare;
 use crate::{
@@ -33,7 +34,8 @@ pub struct Prefetch<'a> {
 }
 
 impl Store {
-    /// Starts to collect requests that are about to be applied. `None` if the engine is local, and so gains nothing.
+    /// Starts to collect requests that are about to be applied. `None` if the engine is local, and so gains
+    /// nothing.
     pub fn prefetch(&self) -> Option<Prefetch<'_>> {
         let remote = self.shared.buffer.engine().remote()?;
         Some(Prefetch { shared: &self.shared, remote, revisions: Vec::new() })

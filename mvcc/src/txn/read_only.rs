@@ -26,7 +26,8 @@ impl Store {
         self.read_txn_with_pauses(request, &|| {})
     }
 
-    /// As [`Store::read_txn`], for a transaction that takes long: `pause` is called as by [`Store::range_with_pauses`].
+    /// As [`Store::read_txn`], for a transaction that takes long: `pause` is called as by
+    /// [`Store::range_with_pauses`].
     ///
     /// # Errors
     /// As [`Store::read_txn`].

@@ -27,8 +27,8 @@ use std::sync::atomic::Ordering;
 
 /// Changes that become visible together, under one revision, when [`WriteTxn::end`] is called.
 ///
-/// There is no rollback: validate a request before writing any of it. A transaction that has written and is dropped
-/// without `end` leaves the store unusable, as after a storage failure.
+/// There is no rollback: validate a request before writing any of it. A transaction that has written and is
+/// dropped without `end` leaves the store unusable, as after a storage failure.
 pub struct WriteTxn<'a> {
     shared: &'a Shared,
     step: &'a Step<'a>,
@@ -128,7 +128,8 @@ impl<'a> WriteTxn<'a> {
         })
     }
 
-    /// Deletes those of `keys` that are live, in the given order, and returns their number. Sorted keys are fastest.
+    /// Deletes those of `keys` that are live, in the given order, and returns their number. Sorted keys are
+    /// fastest.
     ///
     /// # Errors
     /// As [`WriteTxn::delete_range`].
@@ -141,14 +142,15 @@ impl<'a> WriteTxn<'a> {
         })
     }
 
-    /// Calls `batch` until it returns `false`. Each call deletes some keys from the index, numbered from the revision
-    /// and sub-revision that it is given. Writes their tombstones, detaches their leases, and returns their number.
+    /// Calls `batch` until it returns `false`. Each call deletes some keys from the index, numbered from the
+    /// revision and sub-revision that it is given. Writes their tombstones, detaches their leases, and
+    /// returns their number.
     fn delete_batches(
         &mut self,
         mut batch: impl FnMut(i64, u32, &mut VisitDeleted<'_>) -> bool,
     ) -> Result<i64> {
-        // `leased` collects the deleted versions whose lease the `LeaseBinding` cannot name. Their records are read at
-        // the end.
+        // `leased` collects the deleted versions whose lease the `LeaseBinding` cannot name. Their records
+        // are read at the end.
         let before = self.events.len();
         let mut versions = Vec::new();
         let mut leased = Vec::new();

@@ -213,7 +213,8 @@ fn a_pin_keeps_its_revision_until_it_is_dropped() {
     assert_eq!(compaction.removed(), 1);
 }
 
-/// Writes, commits and compactions may run while a long read pauses. Its response is still of a single revision.
+/// Writes, commits and compactions may run while a long read pauses. Its response is still of a single
+/// revision.
 #[test]
 fn long_read_stays_at_one_revision_across_pauses() {
     use oxetcd_api::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};

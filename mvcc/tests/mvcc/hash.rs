@@ -1,5 +1,5 @@
-//! The hash over all tables, and those over revisions where keys are deleted and put again at once. (For others see the
-//! golden scripts.)
+//! The hash over all tables, and those over revisions where keys are deleted and put again at once. (For
+//! others see the golden scripts.)
 
 use bytes::Bytes;
 use oxetcd_api::{
@@ -42,7 +42,8 @@ fn covers_all_tables_in_order_of_their_names() {
     assert_ne!(put(Table::Cluster, "term", "t"), expected);
 }
 
-/// A transaction: whether it deletes every key first, and what it puts then. Without either it deletes the first key.
+/// A transaction: whether it deletes every key first, and what it puts then. Without either it deletes the
+/// first key.
 type Change = (bool, BTreeSet<u8>);
 
 fn apply(store: &Store, (delete_all, puts): &Change) {

@@ -1,4 +1,5 @@
-//! A reader is stopped between the index and the engine, while a writer replaces and compacts all that it wants.
+//! A reader is stopped between the index and the engine, while a writer replaces and compacts all that it
+//! wants.
 
 use bytes::Bytes;
 use oxetcd_api::{

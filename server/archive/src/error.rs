@@ -74,7 +74,8 @@ pub enum Error {
     /// The target is outside the archive, or in a gap. `before` and `after` are the nearest revisions in it.
     #[error("the archive does not hold that state{}", nearest(*before, *after))]
     NotArchived { before: Option<i64>, after: Option<i64> },
-    /// The target needs an object that is unusable. `reachable` is the last revision before it that can be restored.
+    /// The target needs an object that is unusable. `reachable` is the last revision before it that can be
+    /// restored.
     #[error("{damage}; {}", reach(*reachable))]
     Unreachable { damage: Damage, reachable: Option<i64> },
     #[error(transparent)]

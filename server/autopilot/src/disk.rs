@@ -6,8 +6,8 @@ use std::{collections::VecDeque, time::Duration};
 const WINDOW_ROUNDS: usize = 5;
 /// The fewest rounds that give an estimate.
 const MIN_ROUNDS: usize = 3;
-/// How long a member that has given up the leadership because of its disk is not chosen again. A disk may be slow only
-/// while its member leads.
+/// How long a member that has given up the leadership because of its disk is not chosen again. A disk may be
+/// slow only while its member leads.
 const DEMOTION: Duration = Duration::from_secs(600);
 /// How long a leader that an operator has chosen stays despite its disk.
 const PIN: Duration = Duration::from_secs(600);

@@ -30,7 +30,8 @@ pub(crate) struct Candidate<'a> {
     pub(crate) healthy_for: Duration,
 }
 
-/// Returns the successor's id and the reason, if the leader should transfer the leadership to one of the `candidates`.
+/// Returns the successor's id and the reason, if the leader should transfer the leadership to one of the
+/// `candidates`.
 pub(crate) fn choose(leader: &Running, candidates: &[Candidate<'_>]) -> Option<(u64, Handover)> {
     let would_be_deposed = |voter: &Running| {
         could_depose(leader, voter) || candidates.iter().any(|other| could_depose(other.state, voter))

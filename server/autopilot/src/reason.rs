@@ -134,6 +134,6 @@ pub enum Hold {
     "autopilot could not replace a member: --max-learners leaves no place beside the learners that it does not promote ({0}). Raise \
      it on all members, one at a time, while all voters are healthy"
 )]
-/// The leader's warning that a future replacement would exceed `--max-learners`. Holds the number of learners that
-/// autopilot does not promote.
+/// The leader's warning that a future replacement would exceed `--max-learners`. Holds the number of learners
+/// that autopilot does not promote.
 pub struct NoPlace(pub usize);

@@ -1,5 +1,5 @@
-//! Autopilot's file in the data directory. It is separate from the log and the database, so a member whose data has
-//! become unreadable still knows its id and its cluster.
+//! Autopilot's file in the data directory. It is separate from the log and the database, so a member whose
+//! data has become unreadable still knows its id and its cluster.
 //!
 //! A record passes through these states:
 //!
@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 pub struct Record {
     /// The member id that the data belongs to; without a cluster, the id that this founder has offered.
     pub id: u64,
-    /// The name of the founder that has offered `id`. A process with another name runs on a clone of that founder's
-    /// disk.
+    /// The name of the founder that has offered `id`. A process with another name runs on a clone of that
+    /// founder's disk.
     pub offered_by: String,
     /// The cluster that this member belongs to or has applied to; 0 for none.
     pub cluster_id: u64,
@@ -31,8 +31,8 @@ pub struct Record {
     pub fault: Option<String>,
     /// Whether the data lacks acknowledged entries, so that it must never vote again.
     pub is_lost: bool,
-    /// Whether this member has asked for its own replacement, and has not served since. Otherwise the removal of its id was an
-    /// operator's decision.
+    /// Whether this member has asked for its own replacement, and has not served since. Otherwise the removal
+    /// of its id was an operator's decision.
     pub has_applied: bool,
     /// The place that this member has taken. Kept until its log is created.
     pub seat: Option<Seat>,
@@ -52,14 +52,15 @@ pub struct Seat {
 }
 
 impl Record {
-    /// The record to save once a member has opened its data. If the old record [could start](Record::could_start) the
-    /// member, the new one must be durable before the member votes: otherwise the id could be used again after a loss
-    /// of the log.
+    /// The record to save once a member has opened its data. If the old record [could
+    /// start](Record::could_start) the member, the new one must be durable before the member votes: otherwise
+    /// the id could be used again after a loss of the log.
     pub fn reopened(&self, id: u64, cluster_id: u64, members: &[Listed]) -> Record {
         Record { has_applied: self.has_applied && self.id == id, ..Record::new(id, cluster_id, members) }
     }
 
-    /// Whether this record would let a process without data start as member `id`, by a seat or by a founder's offer.
+    /// Whether this record would let a process without data start as member `id`, by a seat or by a founder's
+    /// offer.
     pub fn could_start(&self, id: u64) -> bool {
         self.id == id && (self.seat.is_some() || self.cluster().is_none())
     }
@@ -69,7 +70,8 @@ impl Record {
         (self.cluster_id != 0).then_some(self.cluster_id)
     }
 
-    /// The id that this process has had as a member of a cluster. An id that a founder has only offered does not count.
+    /// The id that this process has had as a member of a cluster. An id that a founder has only offered does
+    /// not count.
     pub(crate) fn member_id(&self) -> Option<u64> {
         (self.cluster().is_some() && self.id != 0).then_some(self.id)
     }

@@ -1,8 +1,8 @@
-//! The status that a process reports to its peers. A report travels as JSON, and a missing field takes its safe
-//! default.
+//! The status that a process reports to its peers. A report travels as JSON, and a missing field takes its
+//! safe default.
 //!
-//! A member without autopilot serves no report. The host makes one up from that member's list of members, with the id
-//! 0.
+//! A member without autopilot serves no report. The host makes one up from that member's list of members,
+//! with the id 0.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,8 +32,8 @@ pub struct Waiting {
     pub is_empty: bool,
     /// The founders' names, sorted; empty if the process must not bootstrap a cluster.
     pub founders: Vec<String>,
-    /// The id of the first founder by name, if this process saw it empty in the last round; otherwise 0. This is the
-    /// process's consent to a bootstrap by that id.
+    /// The id of the first founder by name, if this process saw it empty in the last round; otherwise 0. This
+    /// is the process's consent to a bootstrap by that id.
     pub first_founder: u64,
     /// The member id of the process's unusable data; 0 if unknown.
     pub former_id: u64,
@@ -97,8 +97,8 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Whether the answer came from a URL that the process advertises, which proves that the process is reachable
-    /// there.
+    /// Whether the answer came from a URL that the process advertises, which proves that the process is
+    /// reachable there.
     pub fn is_direct(&self) -> bool {
         self.report.peer_urls.contains(&self.url)
     }
@@ -152,8 +152,8 @@ impl Running {
         self.members.iter().find(|member| member.id == id)
     }
 
-    /// Whether member `id` is listed at exactly these URLs. Until then a member keeps announcing its URLs to the
-    /// others, even while its own list is empty.
+    /// Whether member `id` is listed at exactly these URLs. Until then a member keeps announcing its URLs to
+    /// the others, even while its own list is empty.
     pub fn lists_at(&self, id: u64, peer_urls: &[String]) -> bool {
         self.member(id).is_some_and(|member| member.peer_urls == peer_urls)
     }

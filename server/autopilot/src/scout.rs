@@ -1,12 +1,13 @@
 //! Which processes an applicant asks, and whose answers it believes.
 //!
-//! Addresses are reused, so the process that answers at one may belong to another cluster. The scout groups a round's
-//! answers into *parties*: all members of one cluster, or one waiting process. It judges each party as a whole, by the
-//! best [`Proof`] among its answers.
+//! Addresses are reused, so the process that answers at one may belong to another cluster. The scout groups a
+//! round's answers into *parties*: all members of one cluster, or one waiting process. It judges each party
+//! as a whole, by the best [`Proof`] among its answers.
 //!
-//! A party is judged only if it has the recorded cluster id or includes a *contact*: a seed, a URL in the record, or a
-//! member that has dialed the applicant and lists its name. URLs learned from other answers are asked too, but prove
-//! nothing alone. No verdict outlasts its round: once a dialer is gone, so is all that was learned through it.
+//! A party is judged only if it has the recorded cluster id or includes a *contact*: a seed, a URL in the
+//! record, or a member that has dialed the applicant and lists its name. URLs learned from other answers are
+//! asked too, but prove nothing alone. No verdict outlasts its round: once a dialer is gone, so is all that
+//! was learned through it.
 
 use crate::{Answer, Identity, Record, Report, Stranger};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,8 @@ pub struct Findings {
     pub answers: Vec<Answer>,
     /// Why other answers from the applicant's contacts were ignored.
     pub strangers: Vec<Stranger>,
-    /// The URL of a stranger that has data, and might still be of the applicant's cluster. It forbids a bootstrap.
+    /// The URL of a stranger that has data, and might still be of the applicant's cluster. It forbids a
+    /// bootstrap.
     pub doubt: Option<String>,
 }
 
@@ -44,7 +46,8 @@ enum Proof {
     Listed,
     /// The party has the applicant's token, which is not the default.
     Token,
-    /// The party has the id in the applicant's record. That outranks the token, which an operator may be changing.
+    /// The party has the id in the applicant's record. That outranks the token, which an operator may be
+    /// changing.
     ClusterId,
 }
 
@@ -59,8 +62,8 @@ impl Party {
         self.answers[0].report.running.is_some()
     }
 
-    /// Whether the applicant acts on these answers. It belongs to one cluster only, so a cluster must also have the
-    /// best proof of all clusters. Waiting processes do not compete: each may be a fellow founder.
+    /// Whether the applicant acts on these answers. It belongs to one cluster only, so a cluster must also
+    /// have the best proof of all clusters. Waiting processes do not compete: each may be a fellow founder.
     fn is_believed(&self, best_cluster_proof: Option<Proof>) -> bool {
         let is_outranked = self.is_cluster() && Some(self.proof) != best_cluster_proof;
         self.proof >= Proof::SeedName && !is_outranked
@@ -73,7 +76,8 @@ impl Findings {
         match proof {
             Proof::Refuted => self.strangers.push(Stranger::OtherToken(url.clone())),
             Proof::Lacking => {
-                // The contact may hold this cluster's data after all. A bootstrap would then make a second cluster.
+                // The contact may hold this cluster's data after all. A bootstrap would then make a second
+                // cluster.
                 if !report.is_empty_applicant() {
                     self.doubt.get_or_insert_with(|| url.clone());
                 }
@@ -182,8 +186,8 @@ impl Scout {
         Some(if lists_applicant { Proof::Listed } else { Proof::SeedName })
     }
 
-    /// Whether the answer is from a seed, a recorded URL, or a dialer that lists the applicant's name. Any other dialer
-    /// is looking for a former owner of the applicant's address.
+    /// Whether the answer is from a seed, a recorded URL, or a dialer that lists the applicant's name. Any
+    /// other dialer is looking for a former owner of the applicant's address.
     fn is_contact(&self, contacts: &Contacts, record: &Record, Answer { url, report }: &Answer) -> bool {
         let knows_applicant = report.members().iter().any(|member| member.name == self.identity.name);
         contacts.seeds.contains_key(url)
@@ -191,7 +195,8 @@ impl Scout {
             || (contacts.dialers.contains(url) && knows_applicant)
     }
 
-    /// Whether the answer is from a seed's URL, and from the process that the applicant's settings expect there.
+    /// Whether the answer is from a seed's URL, and from the process that the applicant's settings expect
+    /// there.
     fn is_expected_seed(&self, contacts: &Contacts, answer: &Answer) -> bool {
         let Answer { url, report } = answer;
         let Some(seed_name) = contacts.seeds.get(url) else { return false };
@@ -199,7 +204,8 @@ impl Scout {
         let list = if report.has_autopilot() { &[][..] } else { report.members() };
         let listed_at_url = list.iter().find(|member| member.peer_urls.contains(url));
         let Some(name) = seed_name else {
-            // An SRV record gives only a host name. A stranger at that host's address advertises another host name.
+            // An SRV record gives only a host name. A stranger at that host's address advertises another host
+            // name.
             return listed_at_url.is_some()
                 || answer.is_direct()
                 || self.identity.founders.contains(&report.name);

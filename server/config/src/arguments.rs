@@ -1,7 +1,7 @@
 //! Parses the command line with the syntax of Go's `flag` package.
 //!
-//! Flags have one hyphen or two, as `-name=value` or `-name value`; a boolean flag takes a value only after `=`.
-//! Parsing stops at `--` or the first positional argument. If a flag is repeated, the last value wins.
+//! Flags have one hyphen or two, as `-name=value` or `-name value`; a boolean flag takes a value only after
+//! `=`. Parsing stops at `--` or the first positional argument. If a flag is repeated, the last value wins.
 
 use crate::{error::ConfigError, secrets::redacted_argument, settings::Settings, table};
 

@@ -11,7 +11,8 @@ use crate::{
 use oxetcd_logging::{Level, Notice};
 use std::net::IpAddr;
 
-/// Checks everything except logging, which is checked before, and TLS, which is checked after. Returns the first error.
+/// Checks everything except logging, which is checked before, and TLS, which is checked after. Returns the
+/// first error.
 pub(super) fn check(
     settings: &Settings,
     from_file: bool,
@@ -55,8 +56,8 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Early releases of etcd 3.5 treat an empty value as no restriction, so scripts that worked there now lock clients
-/// out.
+/// Early releases of etcd 3.5 treat an empty value as no restriction, so scripts that worked there now lock
+/// clients out.
 fn warn_of_empty_names(settings: &Settings, notices: &mut Vec<Notice>) {
     for name in ["client-cert-allowed-hostname", "peer-cert-allowed-hostname", "peer-cert-allowed-cn"] {
         if settings.list(name) == [""] {

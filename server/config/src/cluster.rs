@@ -163,8 +163,9 @@ impl ClusterConfig {
         Ok(members)
     }
 
-    /// When listening on `0.0.0.0`, replaces the default `localhost` advertise URLs by this host's IP address. Also
-    /// puts this member's name into the default initial cluster. Returns the IP address if it was used.
+    /// When listening on `0.0.0.0`, replaces the default `localhost` advertise URLs by this host's IP
+    /// address. Also puts this member's name into the default initial cluster. Returns the IP address if it
+    /// was used.
     pub(super) fn apply_host_defaults(
         &mut self,
         name: &str,
@@ -193,8 +194,8 @@ impl ClusterConfig {
     }
 }
 
-/// Parses `initial`, the value of `--initial-cluster`, for a new cluster with the member `name`, whose peer URLs are
-/// `advertised`. Startup and restore share this rule.
+/// Parses `initial`, the value of `--initial-cluster`, for a new cluster with the member `name`, whose peer
+/// URLs are `advertised`. Startup and restore share this rule.
 ///
 /// # Errors
 /// As [`ClusterConfig::members_for_bootstrap`].

@@ -1,11 +1,12 @@
-//! The defaults of the container images, and the check that a default data directory does not hide existing data.
+//! The defaults of the container images, and the check that a default data directory does not hide existing
+//! data.
 
 use crate::{Config, error::ConfigError, member::holds_wal, settings::Settings, table};
 use oxetcd_logging::{Level, Notice};
 use std::path::{Path, PathBuf};
 
-/// What `--container-defaults` sets. An image cannot give these as flags or as `ETCD_` variables, because a user's
-/// variable conflicts with the flag, and a user's flag with the variable.
+/// What `--container-defaults` sets. An image cannot give these as flags or as `ETCD_` variables, because a
+/// user's variable conflicts with the flag, and a user's flag with the variable.
 const CONTAINER: [(&str, &str); 3] = [
     ("data-dir", "/var/lib/etcd"),
     ("listen-client-urls", "http://0.0.0.0:2379"),
@@ -28,8 +29,8 @@ const CLIENT_TLS: [&str; 9] = [
 /// The default directory of a member without a name. Many installations keep a named member there too.
 const UNNAMED_DIR: &str = "default.etcd";
 
-/// Applies `--container-defaults` to the settings that no flag or variable has set. Refuses to open the default listener,
-/// which is plain HTTP on all addresses, for an operator who expects TLS.
+/// Applies `--container-defaults` to the settings that no flag or variable has set. Refuses to open the
+/// default listener, which is plain HTTP on all addresses, for an operator who expects TLS.
 pub(super) fn apply_container(settings: &mut Settings) -> Result<(), ConfigError> {
     if !settings.bool("container-defaults") {
         return Ok(());
@@ -48,12 +49,13 @@ pub(super) fn apply_container(settings: &mut Settings) -> Result<(), ConfigError
     Ok(())
 }
 
-/// Refuses to start empty in a default directory beside a member's data: clients would find their keys gone, and write
-/// to the wrong store. If the operator has chosen the directory, data within it only cause a warning.
+/// Refuses to start empty in a default directory beside a member's data: clients would find their keys gone,
+/// and write to the wrong store. If the operator has chosen the directory, data within it only cause a
+/// warning.
 ///
-/// The unit and the images run in `/var/lib/etcd`. The images keep their data right there, Debian's etcd in `default`,
-/// and a member without settings in `NAME.etcd`. `default.etcd` may be another member's, so it is left to
-/// [`Config::check_unnamed_dir`].
+/// The unit and the images run in `/var/lib/etcd`. The images keep their data right there, Debian's etcd in
+/// `default`, and a member without settings in `NAME.etcd`. `default.etcd` may be another member's, so it is
+/// left to [`Config::check_unnamed_dir`].
 pub(super) fn check_data_dir(
     config: &mut Config,
     is_chosen: bool,
@@ -82,8 +84,8 @@ pub(super) fn check_data_dir(
 }
 
 impl Config {
-    /// Refuses to start empty in a default directory if `default.etcd` holds this member's data. This crate reads no stores, so
-    /// `lists_member` says whether the store in a directory lists the member's name.
+    /// Refuses to start empty in a default directory if `default.etcd` holds this member's data. This crate
+    /// reads no stores, so `lists_member` says whether the store in a directory lists the member's name.
     ///
     /// # Errors
     /// [`ConfigError::EmptyBesideData`].

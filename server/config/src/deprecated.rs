@@ -1,4 +1,5 @@
-//! Released functions as wrappers of their successors: those with `String` errors, and the settings in `FeatureGates`.
+//! Released functions as wrappers of their successors: those with `String` errors, and the settings in
+//! `FeatureGates`.
 
 #![allow(deprecated)]
 
@@ -9,7 +10,8 @@ use crate::{
 use oxetcd_logging::{LogStyle, Notice};
 use std::{path::Path, time::Duration};
 
-// Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails cargo-semver-checks.
+// Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails
+// cargo-semver-checks.
 #[deprecated(note = "use `ConfigError`")]
 #[derive(Debug, PartialEq)]
 pub enum Refused {

@@ -11,7 +11,8 @@ use std::{
 };
 
 impl ConfigError {
-    /// What `etcd` prints for `--help`, `--version` and a malformed command line; `None` for errors that it logs.
+    /// What `etcd` prints for `--help`, `--version` and a malformed command line; `None` for errors that it
+    /// logs.
     pub fn usage_exit(&self) -> Option<Exit> {
         match self {
             ConfigError::Help => Some(Exit { code: 0, stdout: help::flags(), stderr: help::usage() }),
@@ -57,8 +58,8 @@ impl Exit {
         ExitCode::from(self.code)
     }
 
-    /// Names `commit` if this is the output of `--version`. The program supplies it, so that a new commit does not
-    /// rebuild this crate and its dependents.
+    /// Names `commit` if this is the output of `--version`. The program supplies it, so that a new commit
+    /// does not rebuild this crate and its dependents.
     #[doc(hidden)]
     #[must_use]
     pub fn with_commit(mut self, commit: &str) -> Self {

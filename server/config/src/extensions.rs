@@ -67,8 +67,8 @@ impl ExtensionConfig {
         self.console_disabled = !enabled;
     }
 
-    /// Timeout for exporting an etcd-compatible database at shutdown (`--stop-export-timeout`); zero disables the
-    /// export.
+    /// Timeout for exporting an etcd-compatible database at shutdown (`--stop-export-timeout`); zero disables
+    /// the export.
     pub fn stop_export_timeout(&self) -> Duration {
         let flag = || crate::table::flags().find(|flag| flag.name == "stop-export-timeout");
         self.stop_export_timeout
@@ -121,8 +121,8 @@ pub struct AutoDefragConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AutopilotConfig {
-    /// The sorted names of the initial members, which bootstrap the cluster. If the list is empty, all members
-    /// of `--initial-cluster` do.
+    /// The sorted names of the initial members, which bootstrap the cluster. If the list is empty, all
+    /// members of `--initial-cluster` do.
     pub founders: Vec<String>,
     /// How long a voter must be unreachable before it is removed in favour of a new member.
     pub remove_after: Option<Duration>,

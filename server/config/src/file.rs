@@ -1,8 +1,9 @@
-//! The configuration file: applies the keys of a YAML tree to the settings, as Go's JSON decoder does for etcd.
+//! The configuration file: applies the keys of a YAML tree to the settings, as Go's JSON decoder does for
+//! etcd.
 //!
-//! Every error names file, line and key. Unknown keys have no effect, as in etcd, because files outlive versions; but
-//! they are logged ([`UNKNOWN_KEY`]), and a configuration check treats them as errors, since a misspelt setting is
-//! otherwise noticed too late.
+//! Every error names file, line and key. Unknown keys have no effect, as in etcd, because files outlive
+//! versions; but they are logged ([`UNKNOWN_KEY`]), and a configuration check treats them as errors, since a
+//! misspelt setting is otherwise noticed too late.
 
 use crate::{
     error::ConfigError,
@@ -115,7 +116,8 @@ impl Reader<'_> {
                 return Err(at(node.line, Problem::Value { key: path.to_owned(), source }));
             }
         };
-        // etcd ignores `section.key: value`. It works here, but first, so that it cannot override what etcd reads.
+        // etcd ignores `section.key: value`. It works here, but first, so that it cannot override what etcd
+        // reads.
         let (dotted, plain): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.key.contains('.'));
         for entry in dotted.into_iter().chain(plain) {
             self.budget.charge(&entry.key).map_err(|error| at(entry.line, error))?;

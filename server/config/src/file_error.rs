@@ -8,7 +8,8 @@ use crate::{
 
 /// An error in the content of a configuration file, displayed as `file:line: key: cause`.
 ///
-/// The cause is available only as the error's source, which keeps the YAML parser's types out of the public API.
+/// The cause is available only as the error's source, which keeps the YAML parser's types out of the public
+/// API.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {source}{hint}", location(.file, *.line))]
 pub struct FileError {

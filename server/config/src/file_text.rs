@@ -25,7 +25,8 @@ pub(super) fn decoded(bytes: &[u8]) -> Result<String, EncodingError> {
     }
 }
 
-/// A hint to append to an error in line `number` (from 1), for causes that the parser's message does not name.
+/// A hint to append to an error in line `number` (from 1), for causes that the parser's message does not
+/// name.
 pub(super) fn hint(text: &str, number: u64) -> &'static str {
     let line_at =
         |back| (number as usize).checked_sub(back).and_then(|at| text.lines().nth(at)).unwrap_or_default();

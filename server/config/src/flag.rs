@@ -1,5 +1,5 @@
-//! Flag definitions. Parsing, the environment variable, the file key, the help text and any warning all derive from one
-//! [`Flag`].
+//! Flag definitions. Parsing, the environment variable, the file key, the help text and any warning all
+//! derive from one [`Flag`].
 
 /// One flag of the server.
 #[derive(Clone, Copy, Debug)]
@@ -97,8 +97,9 @@ pub enum Effect {
     Deprecated(&'static str),
 }
 
-/// The first sentence of an [`Effect::Deprecated`] message, for `--help` and the reference. The logged message is
-/// etcd's, and its other sentences describe what etcd does with the flag, which may differ from what we do.
+/// The first sentence of an [`Effect::Deprecated`] message, for `--help` and the reference. The logged
+/// message is etcd's, and its other sentences describe what etcd does with the flag, which may differ from
+/// what we do.
 pub(super) fn deprecation_summary(message: &str) -> &str {
     message.split_once(". ").map_or(message, |(first, _)| first)
 }

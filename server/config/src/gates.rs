@@ -135,7 +135,8 @@ pub struct FeatureGates {
     gates: BTreeMap<&'static str, bool>,
     /// The gates that were set by name, not by their stage.
     named: BTreeSet<&'static str>,
-    /// The storage behind `Config::extensions`. A new field in `Config` would break programs that construct it.
+    /// The storage behind `Config::extensions`. A new field in `Config` would break programs that construct
+    /// it.
     pub(super) extensions: ExtensionConfig,
 }
 
@@ -205,8 +206,8 @@ impl FeatureGates {
         self.named.contains(name)
     }
 
-    /// A corruption check interval below one minute selects etcd's behaviour: a corrupt member starts and then gets the
-    /// alarm. `InitialCorruptCheck` is then off unless set explicitly.
+    /// A corruption check interval below one minute selects etcd's behaviour: a corrupt member starts and
+    /// then gets the alarm. `InitialCorruptCheck` is then off unless set explicitly.
     pub(super) fn with_check_times(mut self, times: [Duration; 2]) -> Self {
         if times.iter().any(|time| !time.is_zero() && *time < Duration::from_secs(60)) {
             self.gates.entry("InitialCorruptCheck").or_insert(false);

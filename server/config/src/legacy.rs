@@ -1,7 +1,7 @@
 //! Settings of etcd 3.5 and 3.6: migrates them to their current names, and rejects the unsupported ones.
 //!
-//! Conflicts between an old and a new name have the messages of etcd 3.6. etcd 3.7 ignores old variables and keys, so
-//! members run with both names: that is no conflict while the values agree.
+//! Conflicts between an old and a new name have the messages of etcd 3.6. etcd 3.7 ignores old variables and
+//! keys, so members run with both names: that is no conflict while the values agree.
 
 use crate::{
     duration::GoDuration,
@@ -131,8 +131,8 @@ fn needs_missing_feature(settings: &Settings, name: &str) -> bool {
     }
 }
 
-/// etcd reads `--discovery` only to bootstrap, so old members keep the flag for years. A new member would silently form a
-/// cluster of its own.
+/// etcd reads `--discovery` only to bootstrap, so old members keep the flag for years. A new member would
+/// silently form a cluster of its own.
 pub(super) fn check_v2_discovery(settings: &Settings, member: &MemberConfig) -> Result<(), ConfigError> {
     match settings.given("discovery").map(Value::to_string) {
         Some(url) if !url.is_empty() && !member.has_wal() => Err(unsupported(find("discovery"), url)),
@@ -140,7 +140,8 @@ pub(super) fn check_v2_discovery(settings: &Settings, member: &MemberConfig) -> 
     }
 }
 
-/// etcd 3.7 refuses the flag `--v2-deprecation=not-yet`, and so do we for a new member that does not ask for the v2 API.
+/// etcd 3.7 refuses the flag `--v2-deprecation=not-yet`, and so do we for a new member that does not ask for
+/// the v2 API.
 pub(super) fn check_v2_stage(on_command_line: &Settings, settings: &Settings) -> Result<(), ConfigError> {
     let is_refused = on_command_line.text("v2-deprecation") == "not-yet"
         && !settings.is_given("enable-v2")

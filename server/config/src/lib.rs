@@ -153,8 +153,8 @@ impl Config {
         &mut self.extensions_mut().datastore
     }
 
-    /// Loads the configuration from a command line (starting with the program name), an environment, and the file that
-    /// either may name.
+    /// Loads the configuration from a command line (starting with the program name), an environment, and the
+    /// file that either may name.
     ///
     /// # Errors
     /// When the program should print something and exit: help, the version, or an error.
@@ -171,7 +171,8 @@ impl Config {
         Config::parse(args, env, &mut notices).map_err(|error| Exit::of(&error, &notices, args))
     }
 
-    /// Parses flags of the `etcd` binary, such as `["--name=a", "--data-dir=/srv/a"]`, ignoring the environment.
+    /// Parses flags of the `etcd` binary, such as `["--name=a", "--data-dir=/srv/a"]`, ignoring the
+    /// environment.
     ///
     /// # Errors
     /// When a flag is invalid, or is `--help` or `--version`.
@@ -193,7 +194,8 @@ impl Config {
         Config::parse_relocated(args, env, notices, None)
     }
 
-    /// [`Config::parse`] for another process's settings. `locate` turns each of its paths into one that this process can open.
+    /// [`Config::parse`] for another process's settings. `locate` turns each of its paths into one that this
+    /// process can open.
     ///
     /// # Errors
     /// As [`Config::parse`].
@@ -237,7 +239,8 @@ impl Config {
         Ok((config, style))
     }
 
-    /// Validates flags (without the program name) and an environment. Opens no socket and does not read `--config-file`.
+    /// Validates flags (without the program name) and an environment. Opens no socket and does not read
+    /// `--config-file`.
     ///
     /// # Errors
     /// With the first invalid setting.

@@ -3,8 +3,8 @@
 use crate::{settings::Settings, table};
 use oxetcd_logging::{Level, Notice};
 
-/// Names each flag and variable that is ignored because the settings come from `file`. The values are left out, since they
-/// may be secrets.
+/// Names each flag and variable that is ignored because the settings come from `file`. The values are left
+/// out, since they may be secrets.
 pub(super) fn warnings(on_command_line: &Settings, env: &[(String, String)], file: &str) -> Vec<Notice> {
     let mut ignored = Vec::new();
     for flag in table::accepted().filter(|flag| !["config-file", "version"].contains(&flag.name)) {

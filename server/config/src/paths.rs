@@ -1,4 +1,5 @@
-//! Rewrites the settings that name files, for a reader with another root or working directory than the member's.
+//! Rewrites the settings that name files, for a reader with another root or working directory than the
+//! member's.
 
 use crate::{member::MemberConfig, settings::Settings, table, value::Value};
 

@@ -1,6 +1,7 @@
 //! Generates the configuration reference and the sample file from the table of flags.
 //!
-//! Both are committed, as `docs/configuration.md` and `packaging/etcd.conf.yml`; tests check that they are up to date.
+//! Both are committed, as `docs/configuration.md` and `packaging/etcd.conf.yml`; tests check that they are up
+//! to date.
 
 use crate::{
     duration::GoDuration,

@@ -30,8 +30,8 @@ fn is_database_url(text: &str) -> bool {
     text.starts_with("postgres:") || text.starts_with("postgresql:")
 }
 
-/// Redacts the password of a database URL or connection string. The text may be malformed, so every part that could
-/// belong to a password is redacted.
+/// Redacts the password of a database URL or connection string. The text may be malformed, so every part that
+/// could belong to a password is redacted.
 pub(super) fn redacted_url(url: &str) -> String {
     let parameter = url.match_indices('=').map(|(at, _)| at).find(|at| {
         let name = url[..*at].trim_end().rsplit(['?', '&', ' ']).next().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Reads a YAML file of named sections, such as etcdctl's contexts, with the parser of the configuration file.
+//! Reads a YAML file of named sections, such as etcdctl's contexts, with the parser of the configuration
+//! file.
 
 use crate::{
     file_error::{FileError, Problem},

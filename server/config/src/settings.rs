@@ -25,7 +25,8 @@ const IN_TABLE: &str = "only flags of the table are looked up";
 const OF_KIND: &str = "the flag has this type in the table";
 
 impl Settings {
-    /// Every setting of the server at its default. Flags of older releases have a value only once they are given.
+    /// Every setting of the server at its default. Flags of older releases have a value only once they are
+    /// given.
     pub(super) fn defaults() -> Self {
         Settings::defaults_of(table::flags().chain(table::FILE_ONLY))
     }

@@ -78,8 +78,8 @@ fn positive_or(number: i64, default: usize) -> usize {
 }
 
 impl AutoCompaction {
-    /// An integer means hours or revisions, depending on the mode; anything else is a duration. As in etcd, a duration
-    /// in revision mode counts as its number of nanoseconds.
+    /// An integer means hours or revisions, depending on the mode; anything else is a duration. As in etcd, a
+    /// duration in revision mode counts as its number of nanoseconds.
     fn parse(mode: &str, retention: &str) -> Result<Self, ConfigError> {
         let number = retention.parse::<i64>().ok().filter(|number| *number >= 0);
         let revisions = mode == "revision";

@@ -36,7 +36,8 @@ impl Url {
         matches!(self.scheme(), "https" | "unixs")
     }
 
-    /// The host, without the brackets of an IPv6 address. A Unix socket's authority is split like a host and a port.
+    /// The host, without the brackets of an IPv6 address. A Unix socket's authority is split like a host and
+    /// a port.
     pub fn host(&self) -> &str {
         self.0.host_and_port().map_or(self.0.host(), |(host, _)| host)
     }

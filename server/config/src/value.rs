@@ -13,7 +13,8 @@ use oxetcd_gotext::{
 };
 use std::{collections::BTreeSet, fmt};
 
-/// Why a flag's value does not parse. The messages are what etcd prints after `invalid value "x" for flag -y:`.
+/// Why a flag's value does not parse. The messages are what etcd prints after
+/// `invalid value "x" for flag -y:`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ValueError {

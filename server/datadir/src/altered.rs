@@ -1,7 +1,8 @@
 //! A database file with in-memory changes applied, as written by restore, defragmentation and migration.
 //!
-//! The file itself is never modified. Its records are merged with the changes and streamed into a new file or an
-//! engine. Small tables are edited in memory; the key table may be large, so it only accepts one appended record.
+//! The file itself is never modified. Its records are merged with the changes and streamed into a new file or
+//! an engine. Small tables are edited in memory; the key table may be large, so it only accepts one appended
+//! record.
 
 use crate::{DatadirError, import::BatchWriter, replace_file};
 use oxetcd_storage::{Engine, Table};

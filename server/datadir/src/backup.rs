@@ -1,7 +1,7 @@
 //! Copies a stopped member into the data directory of a new single-member cluster.
 //!
-//! The v2 tree is kept, and optionally the v3 data. The membership is dropped and new ids are assigned. The copy is in
-//! etcd's format, whatever the source engine:
+//! The v2 tree is kept, and optionally the v3 data. The membership is dropped and new ids are assigned. The
+//! copy is in etcd's format, whatever the source engine:
 //!
 //! ```text
 //!   member/snap/db             the data, applied up to entry A
@@ -61,8 +61,8 @@ impl Backup {
     /// Makes the backup. Waits up to `wait` for a locked database file.
     ///
     /// # Errors
-    /// When the member is running, its files are damaged or missing, or the target exists or cannot be written. No
-    /// partial backup is left behind.
+    /// When the member is running, its files are damaged or missing, or the target exists or cannot be
+    /// written. No partial backup is left behind.
     pub fn execute(&self, wait: Duration) -> Result<(), DatadirError> {
         let wal_dir = self.backup_wal_dir.clone().unwrap_or_else(|| self.backup_dir.join("member/wal"));
         let mut new = NewDir::begin(&self.backup_dir, &wal_dir)?;

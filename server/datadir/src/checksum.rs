@@ -4,7 +4,8 @@ use crate::{DatadirError, altered::Progress};
 use oxetcd_storage_bolt::checksum::{self, Verdict};
 use std::{fs::File, path::Path};
 
-/// Verifies a database file's checksum, if it has one: a saved snapshot does, a copy of a member's file does not.
+/// Verifies a database file's checksum, if it has one: a saved snapshot does, a copy of a member's file does
+/// not.
 ///
 /// # Errors
 /// When the file cannot be read, the checksum is wrong, or the file has the length of neither.

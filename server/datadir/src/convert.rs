@@ -4,7 +4,8 @@
 //!
 //! 1. The old engine's records are written to `db`.
 //! 2. The new engine's directory is built from `db`, under a temporary name.
-//! 3. Two renames take the old directory out of use and put the new one in its place. Then the old one is removed.
+//! 3. Two renames take the old directory out of use and put the new one in its place. Then the old one is
+//!    removed.
 //!
 //! A failure or an interruption leaves the member on the old engine. The exception is an interruption between
 //! the two renames. No engine's directory is then in place, so the member starts on `bolt`, from `db`, with
@@ -35,16 +36,18 @@ use std::{
 pub struct Converted {
     /// The previous engine.
     pub source: &'static str,
-    /// The bytes that the quota counts, before and after. `None` if the data was in the target engine already.
+    /// The bytes that the quota counts, before and after. `None` if the data was in the target engine
+    /// already.
     pub in_use_bytes: Option<(u64, u64)>,
 }
 
-/// Converts the data in `data_dir` to the engine `target`, and returns the name of the previous engine. `progress`
-/// receives the completed and total bytes of each copy.
+/// Converts the data in `data_dir` to the engine `target`, and returns the name of the previous engine.
+/// `progress` receives the completed and total bytes of each copy.
 ///
 /// # Errors
-/// When `target` is not a persistent engine, the data is damaged or stays locked for longer than `wait`, the old
-/// engine's directory is a symbolic link or a mount point, or a copy cannot be written. The data stays in the old engine.
+/// When `target` is not a persistent engine, the data is damaged or stays locked for longer than `wait`, the
+/// old engine's directory is a symbolic link or a mount point, or a copy cannot be written. The data stays in
+/// the old engine.
 pub fn convert_engine(
     data_dir: &Path,
     target: &str,
@@ -180,7 +183,8 @@ impl Conversion<'_> {
         Ok(old.map_or(Ok(()), |old| old.file().retire())?)
     }
 
-    /// Builds the target's directory, and returns its bytes in use. Calls `retire` just before it is put in place.
+    /// Builds the target's directory, and returns its bytes in use. Calls `retire` just before it is put in
+    /// place.
     fn import(
         &mut self,
         database: &Reader,

@@ -53,8 +53,8 @@ pub(crate) fn is_mount_point(path: &Path) -> bool {
             return about.stx_attributes.contains(StatxAttributes::MOUNT_ROOT);
         }
     }
-    // Only directories are compared: on overlayfs a file's device differs from its parent's. A failed rename catches
-    // the rest.
+    // Only directories are compared: on overlayfs a file's device differs from its parent's. A failed rename
+    // catches the rest.
     let own = path.symlink_metadata();
     let parent = path.with_file_name(".").metadata();
     matches!((own, parent), (Ok(own), Ok(parent)) if own.is_dir() && own.dev() != parent.dev())

@@ -68,8 +68,8 @@ enum Layout {
     Volatile,
 }
 
-/// All built-in engines, in the order in which messages list them. An engine that is not compiled in keeps its row, so
-/// that its name and its directory are still recognized.
+/// All built-in engines, in the order in which messages list them. An engine that is not compiled in keeps
+/// its row, so that its name and its directory are still recognized.
 const ENGINES: &[BuiltIn] = &[
     BuiltIn {
         name: BOLT,
@@ -156,8 +156,8 @@ pub fn record_footprint(name: &str, bytes: u64) -> u64 {
     find(name).map_or(bytes, |engine| (engine.record_footprint)(bytes))
 }
 
-/// Estimates the free disk space that a member on the engine `name` needs beside `data_bytes` of its files. sled and
-/// RocksDB cannot survive a failed write, so they refuse writes before the disk is full.
+/// Estimates the free disk space that a member on the engine `name` needs beside `data_bytes` of its files.
+/// sled and RocksDB cannot survive a failed write, so they refuse writes before the disk is full.
 pub fn reserve_bytes(name: &str, data_bytes: u64) -> u64 {
     find(name).map_or(0, |engine| (engine.reserve_bytes)(data_bytes))
 }
@@ -222,7 +222,8 @@ fn rocksdb_options(
     const BYTES_PER_FILE: usize = 1 << 20;
     let mut options = oxetcd_storage_rocksdb::Options::default();
     let limit_bytes = tuning.cache_limit_bytes;
-    // The block cache grows slowly with a large budget, because the page cache holds the same data compressed.
+    // The block cache grows slowly with a large budget, because the page cache holds the same data
+    // compressed.
     if limit_bytes != usize::MAX {
         options.cache_bytes = options.cache_bytes.max(limit_bytes / 32);
     }

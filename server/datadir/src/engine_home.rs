@@ -53,7 +53,8 @@ pub struct EngineHome {
 type Factory = Arc<AssertUnwindSafe<Arc<dyn EngineFactory>>>;
 
 impl EngineHome {
-    /// The directories of engine `name` in `snap_dir`. `auto` selects the engine that has data there, or else `bolt`.
+    /// The directories of engine `name` in `snap_dir`. `auto` selects the engine that has data there, or else
+    /// `bolt`.
     ///
     /// # Errors
     /// When the engine is unknown, or the directory holds another engine's data.
@@ -199,8 +200,8 @@ impl EngineHome {
         Ok(self.generations()?.into_iter().find(|path| path.is_symlink() || is_mount_point(path)))
     }
 
-    /// Installs the database file at `path`, which is in the same directory, as the data of `bolt`. An open engine
-    /// keeps reading the old data.
+    /// Installs the database file at `path`, which is in the same directory, as the data of `bolt`. An open
+    /// engine keeps reading the old data.
     ///
     /// # Errors
     /// When the file is damaged or cannot be renamed. The old data is kept.
@@ -208,7 +209,8 @@ impl EngineHome {
         self.installed(path, Bolt::adopt(path, self.snap_dir.join(DATABASE)))
     }
 
-    /// As [`EngineHome::install_file`], and adds the file's records to `index` in the same pass that checks its pages.
+    /// As [`EngineHome::install_file`], and adds the file's records to `index` in the same pass that checks
+    /// its pages.
     ///
     /// # Errors
     /// As [`EngineHome::install_file`].
@@ -244,8 +246,8 @@ impl EngineHome {
         Ok(temporary)
     }
 
-    /// Builds a new generation with `fill`, syncs it and opens it. `index` is its raft index. An open engine keeps reading
-    /// the old data.
+    /// Builds a new generation with `fill`, syncs it and opens it. `index` is its raft index. An open engine
+    /// keeps reading the old data.
     ///
     /// # Errors
     /// The errors of `fill`, the engine or the file system. No new generation is left behind.

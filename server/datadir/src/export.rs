@@ -1,8 +1,8 @@
-//! Exports an engine's checkpoint as a database in etcd's file format: for clients, for lagging members, and for a
-//! return to etcd.
+//! Exports an engine's checkpoint as a database in etcd's file format: for clients, for lagging members, and
+//! for a return to etcd.
 //!
-//! The raft configuration, the members and the applied index come from the same checkpoint as the keys, so the database
-//! is consistent and self-contained.
+//! The raft configuration, the members and the applied index come from the same checkpoint as the keys, so
+//! the database is consistent and self-contained.
 
 use crate::{DatadirError, conf_state, v2_membership};
 use oxetcd_consensus::raftpb::{Snapshot, SnapshotMetadata};
@@ -96,7 +96,8 @@ impl Export {
         write(&buckets(), layout, out, |at, visit| self.scan(Table::ALL[at], visit))
     }
 
-    /// Plans a snapshot in the cheaper of two ways: as a copy of the engine's file, or as [`Export::plan`] does.
+    /// Plans a snapshot in the cheaper of two ways: as a copy of the engine's file, or as [`Export::plan`]
+    /// does.
     ///
     /// # Errors
     /// As [`Export::plan`].

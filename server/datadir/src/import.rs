@@ -1,6 +1,8 @@
-//! Imports a database in etcd's file format into an engine: a snapshot from the leader, or an official member's file.
+//! Imports a database in etcd's file format into an engine: a snapshot from the leader, or an official
+//! member's file.
 //!
-//! The tables have the buckets' names and hold the same records, so this is a copy, in batches of bounded size.
+//! The tables have the buckets' names and hold the same records, so this is a copy, in batches of bounded
+//! size.
 
 use crate::DatadirError;
 use bytes::BytesMut;

@@ -26,7 +26,8 @@ pub enum Marker {
     Disputed,
     /// The majority has another history, so these data may hold writes that exist nowhere else.
     Diverged,
-    /// A committed entry differs from a leader's. No hash can disprove that: it covers neither leases, nor users, nor v2 keys.
+    /// A committed entry differs from a leader's. No hash can disprove that: it covers neither leases, nor
+    /// users, nor v2 keys.
     ConflictingLog,
     /// This member bootstrapped its cluster alone, and not from a backup.
     FoundedEmpty,

@@ -1,7 +1,7 @@
 //! Changes the storage version of a stopped member's data.
 //!
-//! Versions 3.5 to 3.7 differ only in that 3.6 and later record the version in the data. A downgrade also requires that
-//! the WAL holds no entry that the older version cannot read.
+//! Versions 3.5 to 3.7 differ only in that 3.6 and later record the version in the data. A downgrade also
+//! requires that the WAL holds no entry that the older version cannot read.
 
 use crate::export::FIRST_RECORDED_VERSION;
 use crate::{
@@ -39,8 +39,8 @@ pub enum Migrated {
 /// Migrates the data in `data_dir` to storage version `target`, which is at least 3.5.
 ///
 /// # Errors
-/// When the current version cannot be detected or, unless `force` is set, the target version could not read the data or
-/// the WAL.
+/// When the current version cannot be detected or, unless `force` is set, the target version could not read
+/// the data or the WAL.
 pub fn migrate_schema(
     data_dir: &Path,
     target: (u64, u64),

@@ -5,8 +5,8 @@
 //!   <data dir>/member/snap/        created exclusively, for a process that comes after that
 //! ```
 //!
-//! A killed process leaves the marker behind, unlocked. The server checks for it, or it would take the directory for a
-//! new member's and start an empty cluster.
+//! A killed process leaves the marker behind, unlocked. The server checks for it, or it would take the
+//! directory for a new member's and start an empty cluster.
 
 use crate::{
     DatadirError, OwnershipError,
@@ -183,8 +183,9 @@ impl Drop for NewDir {
     }
 }
 
-/// Whether `dir` is a directory with nothing but what mounting volumes leaves: `lost+found`, `wal_dir`, and a `member` that
-/// holds no more than those. The marker of a member that was refused for having no data does not count either.
+/// Whether `dir` is a directory with nothing but what mounting volumes leaves: `lost+found`, `wal_dir`, and a
+/// `member` that holds no more than those. The marker of a member that was refused for having no data does
+/// not count either.
 pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
     let real_wal_dir = wal_dir.canonicalize().ok();
     let is_expected = |entry: fs::DirEntry| {

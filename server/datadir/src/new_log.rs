@@ -1,5 +1,5 @@
-//! The initial WAL of a restored member: its identity, one entry per initial member, and a snapshot record at the last
-//! of these entries.
+//! The initial WAL of a restored member: its identity, one entry per initial member, and a snapshot record at
+//! the last of these entries.
 
 use crate::{DatadirError, cluster_id, encode_state, new_dir::NewDir, v2_membership};
 use oxetcd_api::etcdserverpb::Metadata;
@@ -34,7 +34,8 @@ impl InitialCluster {
         InitialCluster { members, me, applied, conf_state }
     }
 
-    /// Writes the WAL, and the snapshot file that etcd 3.6 and older start from. `tree` is the data's v2 tree.
+    /// Writes the WAL, and the snapshot file that etcd 3.6 and older start from. `tree` is the data's v2
+    /// tree.
     ///
     /// # Errors
     /// When a WAL exists, or a file cannot be written.
@@ -58,8 +59,8 @@ impl InitialCluster {
         Ok(wal.close()?)
     }
 
-    /// The v2 store for the snapshot file. It omits the old cluster version: etcd 3.5 would refuse to start with a
-    /// newer one, although it can read the data.
+    /// The v2 store for the snapshot file. It omits the old cluster version: etcd 3.5 would refuse to start
+    /// with a newer one, although it can read the data.
     fn membership(&self, tree: &Tree) -> Result<Vec<u8>, DatadirError> {
         let buffer = Buffer::new(Arc::new(Memory::new()));
         let members = Members::open(&buffer)?;

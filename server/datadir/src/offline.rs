@@ -17,7 +17,8 @@ use std::{
 /// Retry interval for a locked file.
 const RETRY_EVERY: Duration = Duration::from_millis(50);
 
-/// The current data of a stopped member: the engine or the database file, whichever has the higher applied index.
+/// The current data of a stopped member: the engine or the database file, whichever has the higher applied
+/// index.
 pub enum Offline {
     /// In an engine, which no other process can open while this is held.
     Engine(Opened),

@@ -1,9 +1,10 @@
 //! Removes `member/snap/db` once an engine with a directory of its own has all its data.
 //!
-//! The file is current only until the member applies another entry. Left in place, it would restore without the later
-//! writes, and take the disk space that a snapshot from the leader needs.
+//! The file is current only until the member applies another entry. Left in place, it would restore without
+//! the later writes, and take the disk space that a snapshot from the leader needs.
 //!
-//! The file stays unless it is proven to be redundant: if it is damaged or locked, for example, or ahead of the engine.
+//! The file stays unless it is proven to be redundant: if it is damaged or locked, for example, or ahead of
+//! the engine.
 
 use crate::{Database, DatadirError, EngineHome, FileAccess, dirs::is_mount_point, replace_file, sync_name};
 use oxetcd_machine::meta;
@@ -24,8 +25,8 @@ pub struct OldExport {
 }
 
 impl OldExport {
-    /// Returns the `db` of `home` if it is redundant, after syncing `engine`. The caller must hold the WAL's lock, and
-    /// `engine` must be a generation that no failure of the start would remove.
+    /// Returns the `db` of `home` if it is redundant, after syncing `engine`. The caller must hold the WAL's
+    /// lock, and `engine` must be a generation that no failure of the start would remove.
     ///
     /// # Errors
     /// When the engine cannot be read or synced.
@@ -52,8 +53,8 @@ impl OldExport {
         FileAccess::of(&self.path, &self.metadata)
     }
 
-    /// Removes the file durably. A symbolic link or a mount point is the operator's, and is only emptied. A failure is
-    /// logged.
+    /// Removes the file durably. A symbolic link or a mount point is the operator's, and is only emptied. A
+    /// failure is logged.
     pub fn remove(self) {
         if self.path.is_symlink() || is_mount_point(&self.path) {
             return self.empty();
@@ -61,7 +62,8 @@ impl OldExport {
         self.log(fs::remove_file(&self.path).and_then(|()| sync_name(&self.path)).map_err(Into::into));
     }
 
-    /// Leaves an empty file with the same owner and permissions, which counts as no database. A failure is logged.
+    /// Leaves an empty file with the same owner and permissions, which counts as no database. A failure is
+    /// logged.
     pub fn empty(self) {
         if self.database.is_none() {
             return;

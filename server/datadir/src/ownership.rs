@@ -2,10 +2,11 @@
 //!
 //! Engines create files in libraries and threads of their own, so there are two steps:
 //!
-//! 1. On Linux, root works under the owner's effective ids with its own capabilities. Every file belongs to the owner from
-//!    its creation, even if the process is killed, and paths that only root may enter stay reachable.
-//! 2. Afterwards each file gets the owner, group and mode of the file that it replaces, or else those of the data. That
-//!    undoes the caller's umask, and covers systems where the first step is not possible.
+//! 1. On Linux, root works under the owner's effective ids with its own capabilities. Every file belongs to
+//!    the owner from its creation, even if the process is killed, and paths that only root may enter stay
+//!    reachable.
+//! 2. Afterwards each file gets the owner, group and mode of the file that it replaces, or else those of the
+//!    data. That undoes the caller's umask, and covers systems where the first step is not possible.
 
 use crate::{OwnershipError, engine::directory_engines};
 use oxetcd_storage::{Ownership, without_digits};
@@ -21,11 +22,12 @@ use std::{
 const GROUP_WRITE: u32 = 0o020;
 const SET_GROUP_ID: u32 = 0o2000;
 
-/// Runs `work` and preserves the owners and modes of the stopped member's files in `data_dir`. `work` must close what
-/// it opens. Threads that it starts keep the owner's effective ids.
+/// Runs `work` and preserves the owners and modes of the stopped member's files in `data_dir`. `work` must
+/// close what it opens. Threads that it starts keep the owner's effective ids.
 ///
 /// # Errors
-/// When root fails to restore a file's owner; a refusal is only logged. Other users cannot change owners, and preserve only group and mode.
+/// When root fails to restore a file's owner; a refusal is only logged. Other users cannot change owners, and
+/// preserve only group and mode.
 pub fn keep_ownership<T>(data_dir: &Path, work: impl FnOnce() -> T) -> Result<T, OwnershipError> {
     let snap_dir = data_dir.join("member/snap");
     let before: BTreeMap<PathBuf, Metadata> = data_files(&snap_dir).into_iter().collect();
@@ -51,8 +53,9 @@ pub fn keep_ownership<T>(data_dir: &Path, work: impl FnOnce() -> T) -> Result<T,
     warn_if_refused(outcome).map(|()| done)
 }
 
-/// Turns a refusal to change an owner into a warning. Root may lack that right: in a container without capabilities, in a user
-/// namespace, or on NFS with `root_squash`. The files are complete, and may well be usable as they are.
+/// Turns a refusal to change an owner into a warning. Root may lack that right: in a container without
+/// capabilities, in a user namespace, or on NFS with `root_squash`. The files are complete, and may well be
+/// usable as they are.
 pub(crate) fn warn_if_refused(outcome: Result<(), OwnershipError>) -> Result<(), OwnershipError> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     match outcome {

@@ -1,14 +1,15 @@
-//! Estimates the data loss from restarting a cluster that has lost its quorum from one of the surviving members.
-//! `--force-new-cluster` keeps one member, and only the entries that it knew to be committed. Other members may have
-//! known of more. So each surviving member has two ranges of the log that would be discarded:
+//! Estimates the data loss from restarting a cluster that has lost its quorum from one of the surviving
+//! members. `--force-new-cluster` keeps one member, and only the entries that it knew to be committed. Other
+//! members may have known of more. So each surviving member has two ranges of the log that would be
+//! discarded:
 //!
 //! ```text
 //!   1 .. kept | kept+1 .. committed anywhere | .. the end of the most complete log
 //!             | lost: acknowledged           | in doubt: possibly acknowledged
 //! ```
 //!
-//! Entries that no surviving log holds cannot be counted. Every acknowledged entry is on a majority of the voters, so
-//! none is missed if fewer than a majority are gone.
+//! Entries that no surviving log holds cannot be counted. Every acknowledged entry is on a majority of the
+//! voters, so none is missed if fewer than a majority are gone.
 
 use crate::{DatadirError, Survivor};
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, RequestOp, request_op::Request};
@@ -115,8 +116,8 @@ impl Recovery {
     }
 }
 
-/// The last index of a log, if that is before the index `applied` of its database. A member refuses to start with such a
-/// log: it has lost acknowledged entries, or is a stale copy.
+/// The last index of a log, if that is before the index `applied` of its database. A member refuses to start
+/// with such a log: it has lost acknowledged entries, or is a stale copy.
 #[doc(hidden)]
 pub fn short_log_end(snapshot_index: u64, entries: &[Entry], applied: u64) -> Option<u64> {
     Some(entries.last().map_or(snapshot_index, Entry::index)).filter(|last| *last < applied)

@@ -2,10 +2,12 @@
 //!
 //! * The old file is never written, so its readers and its hard links keep their contents.
 //! * A symbolic link stays, and the file that it names is replaced.
-//! * The new file gets the old one's owner, group, mode, ACL and SELinux label, as far as the process may set them.
-//! * If a failed rename may have removed the old file, as on an SMB share, the new one is kept, and the error names it.
-//! * In a shared directory such as `/tmp`, another user's file or link is replaced without any of that: anybody could have
-//!   put it there.
+//! * The new file gets the old one's owner, group, mode, ACL and SELinux label, as far as the process may set
+//!   them.
+//! * If a failed rename may have removed the old file, as on an SMB share, the new one is kept, and the error
+//!   names it.
+//! * In a shared directory such as `/tmp`, another user's file or link is replaced without any of that:
+//!   anybody could have put it there.
 
 use crate::{DatadirError, ReplaceError, dirs::is_mount_point, sync_name};
 use oxetcd_storage::{Ownership, folder};
@@ -29,7 +31,8 @@ const SHARED: u32 = 0o1002;
 /// bbolt's magic number, which follows the header of a database's first page.
 const BOLT_MAGIC: u32 = 0xED0C_DAED;
 
-/// The new version of a file, which need not exist yet. Dropped before [`Replacement::commit`], it is removed.
+/// The new version of a file, which need not exist yet. Dropped before [`Replacement::commit`], it is
+/// removed.
 #[derive(Debug)]
 pub struct Replacement {
     file: File,
@@ -40,8 +43,9 @@ pub struct Replacement {
 }
 
 impl Replacement {
-    /// Creates the temporary file `<prefix><file name><suffix>` beside `path`, removing one left by a killed process.
-    /// A file of that name which is no database stays, and the name gets the further suffix `.oxetcd`.
+    /// Creates the temporary file `<prefix><file name><suffix>` beside `path`, removing one left by a killed
+    /// process. A file of that name which is no database stays, and the name gets the further suffix
+    /// `.oxetcd`.
     ///
     /// # Errors
     /// When the file is a mount point or being replaced already, or its directory cannot be written.
@@ -128,11 +132,12 @@ impl Drop for Replacement {
     }
 }
 
-/// Atomically and durably replaces the database file at `path` with what `write` writes. Links, owner and mode are
-/// preserved as by [`Replacement`].
+/// Atomically and durably replaces the database file at `path` with what `write` writes. Links, owner and
+/// mode are preserved as by [`Replacement`].
 ///
 /// # Errors
-/// The errors of `write` or the file system. The old file is left unchanged, except as by [`ReplaceError::Pending`].
+/// The errors of `write` or the file system. The old file is left unchanged, except as by
+/// [`ReplaceError::Pending`].
 pub fn replace_file(
     path: &Path,
     write: impl FnOnce(&File) -> Result<(), DatadirError>,
@@ -151,7 +156,8 @@ pub(crate) fn write_and_commit<E: From<ReplaceError>>(
     Ok(new.commit()?)
 }
 
-/// Follows symbolic links. Returns the path to replace and, if it is a regular file to inherit from, its metadata.
+/// Follows symbolic links. Returns the path to replace and, if it is a regular file to inherit from, its
+/// metadata.
 fn resolve(path: &Path) -> Result<(PathBuf, Option<Metadata>), ReplaceError> {
     let failed = |source| ReplaceError::Open { path: path.to_owned(), source };
     let mut target = path.to_owned();
@@ -174,7 +180,8 @@ fn is_trusted(path: &Path, entry: &Metadata) -> bool {
             .is_ok_and(|dir| dir.mode() & SHARED != SHARED || dir.uid() == entry.uid())
 }
 
-/// Whether `path` is a regular file that cannot be a partly written database, which begins with bbolt's header or with zeros.
+/// Whether `path` is a regular file that cannot be a partly written database, which begins with bbolt's
+/// header or with zeros.
 #[doc(hidden)]
 pub fn is_foreign(path: &Path) -> bool {
     let mut head = [0; 20];
@@ -185,7 +192,8 @@ pub fn is_foreign(path: &Path) -> bool {
 
 /// Creates and locks a file. Fails with `WouldBlock` if another process has done so.
 fn create(path: &Path) -> io::Result<File> {
-    // On a file system without locks, the check in `commit` still keeps another writer's file from being renamed.
+    // On a file system without locks, the check in `commit` still keeps another writer's file from being
+    // renamed.
     let lock = |file: &File| match flock(file, FlockOperation::NonBlockingLockExclusive) {
         Err(Errno::WOULDBLOCK) => Err(io::Error::from(Errno::WOULDBLOCK)),
         _ => Ok(()),
@@ -228,7 +236,8 @@ impl FileAccess {
         for (name, value) in &self.attributes {
             set_attribute(file, name, value);
         }
-        // Only root may change the owner, and some file systems have none. Neither is a reason to fail a backup.
+        // Only root may change the owner, and some file systems have none. Neither is a reason to fail a
+        // backup.
         let _ = self.ownership.apply(file);
     }
 }

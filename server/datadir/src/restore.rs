@@ -1,8 +1,9 @@
-//! Restores a snapshot into a new data directory: the data of the old cluster with the membership of a new one.
+//! Restores a snapshot into a new data directory: the data of the old cluster with the membership of a new
+//! one.
 //!
-//! Keys, leases, users, roles and alarms are kept, and so is the v2 tree if oxetcd made the snapshot. The membership
-//! and the applied index are reset. The data is written to `member/snap/db`, which etcd and oxetcd both open, or
-//! directly into the chosen engine.
+//! Keys, leases, users, roles and alarms are kept, and so is the v2 tree if oxetcd made the snapshot. The
+//! membership and the applied index are reset. The data is written to `member/snap/db`, which etcd and oxetcd
+//! both open, or directly into the chosen engine.
 
 use crate::{
     Altered, DatadirError, EngineHome, EngineOptions,
@@ -38,8 +39,8 @@ const FINISHED: &[u8] = b"finishedCompactRev";
 pub struct Restore {
     /// The snapshot.
     pub snapshot: PathBuf,
-    /// The data directory to create. It may exist if it holds nothing but `lost+found` and the WAL directory, also in
-    /// `member`; its owner then owns the new files.
+    /// The data directory to create. It may exist if it holds nothing but `lost+found` and the WAL directory,
+    /// also in `member`; its owner then owns the new files.
     pub data_dir: PathBuf,
     /// The WAL directory. It may exist if it holds no WAL.
     pub wal_dir: PathBuf,
@@ -56,12 +57,12 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Creates the data directory. `progress` receives byte counts, which cover the snapshot twice: once for the
-    /// checksum and once for the copy.
+    /// Creates the data directory. `progress` receives byte counts, which cover the snapshot twice: once for
+    /// the checksum and once for the copy.
     ///
     /// # Errors
-    /// When the snapshot is damaged, the data directory is not empty, or a write fails. No partial data directory is
-    /// left behind.
+    /// When the snapshot is damaged, the data directory is not empty, or a write fails. No partial data
+    /// directory is left behind.
     pub fn execute(&self, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
         self.check_target()?;
         let source = RestoreSource::open(&self.snapshot, self.skip_hash_check, progress)?;
@@ -208,7 +209,8 @@ impl RestoreSource {
         Ok(RestoreSource { path: path.into(), reader })
     }
 
-    /// The source's tables without members or valid lease checkpoints, and with `bump_revision` revisions skipped and compacted.
+    /// The source's tables without members or valid lease checkpoints, and with `bump_revision` revisions
+    /// skipped and compacted.
     ///
     /// # Errors
     /// When it is damaged, or the revision overflows.

@@ -1,7 +1,7 @@
 //! Reads an engine's directory without changing it.
 //!
-//! Opening LMDB, sled or RocksDB writes: lock tables, recovery, clean-up. So the directory is copied to `$TMPDIR` and the copy
-//! is opened, while a shared lock keeps members away from the original.
+//! Opening LMDB, sled or RocksDB writes: lock tables, recovery, clean-up. So the directory is copied to
+//! `$TMPDIR` and the copy is opened, while a shared lock keeps members away from the original.
 
 use crate::DatadirError;
 use bytes::Bytes;
@@ -87,8 +87,8 @@ fn copy_contents(from: &Path, to: &Path) -> std::result::Result<(), DatadirError
     Ok(())
 }
 
-/// An engine or checkpoint with the copy that it reads. Fields drop in order, so it is closed before its files are
-/// removed.
+/// An engine or checkpoint with the copy that it reads. Fields drop in order, so it is closed before its
+/// files are removed.
 struct OnScratch<T> {
     inner: T,
     scratch: Arc<Scratch>,

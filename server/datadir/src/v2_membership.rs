@@ -93,7 +93,8 @@ pub(crate) fn save(tree: &Tree, cluster: &str) -> Result<Vec<u8>, DatadirError> 
     Ok(tree.to_snapshot(Some(cluster))?.into_bytes())
 }
 
-/// The members and the cluster version as directory `/0` of a serialised v2 store, and the highest index used.
+/// The members and the cluster version as directory `/0` of a serialised v2 store, and the highest index
+/// used.
 pub(crate) fn cluster(members: &Members) -> (String, u64) {
     let mut index = 0;
     let mut next = || {

@@ -1,7 +1,7 @@
 //! Rebuilds the v2 tree of an etcd 3.4 or 3.5 member from its files.
 //!
-//! Such a member keeps the tree in memory. On disk are a copy in the newest `.snap` file and the later requests in the
-//! WAL. Nothing is modified, so the member can be started again afterwards.
+//! Such a member keeps the tree in memory. On disk are a copy in the newest `.snap` file and the later
+//! requests in the WAL. Nothing is modified, so the member can be started again afterwards.
 
 use crate::{
     DatadirError,
@@ -30,7 +30,8 @@ pub fn load_v2_tree(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Tree, Dat
 
 /// As [`load_v2_tree`], but with the writes after the stored commit index, and their number.
 ///
-/// That index is stored lazily, so the last writes of a killed member follow it although they were acknowledged.
+/// That index is stored lazily, so the last writes of a killed member follow it although they were
+/// acknowledged.
 ///
 /// # Errors
 /// As [`load_v2_tree`].

@@ -1,4 +1,5 @@
-//! The syncs that make the files of a data directory durable. The tests start child processes, and so are a program of their own.
+//! The syncs that make the files of a data directory durable. The tests start child processes, and so are a
+//! program of their own.
 
 mod smb;
 

@@ -15,8 +15,8 @@ use std::time::Duration;
 /// Maximum exponent of the retry backoff.
 const MAX_BACKOFF_EXPONENT: u32 = 8;
 
-/// Registers the member `id` with its name and peer URLs (`a=http://x:2380,a=http://y:2380`), waits until the cluster
-/// is complete, and returns its members in the format of `--initial-cluster`.
+/// Registers the member `id` with its name and peer URLs (`a=http://x:2380,a=http://y:2380`), waits until the
+/// cluster is complete, and returns its members in the format of `--initial-cluster`.
 ///
 /// Failed requests are retried indefinitely with exponential backoff.
 ///

@@ -27,7 +27,8 @@ pub struct Service {
     pub security: Security,
 }
 
-/// TLS settings of the connection. As in etcd, setting any file or `insecure_skip_verify` enables TLS regardless of `insecure_transport`.
+/// TLS settings of the connection. As in etcd, setting any file or `insecure_skip_verify` enables TLS
+/// regardless of `insecure_transport`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Security {
     /// Client certificate.

@@ -54,7 +54,8 @@ pub(crate) struct Round {
 impl Round {
     /// The first pause between two rounds.
     pub(crate) const PAUSE: Duration = Duration::from_millis(200);
-    /// A pause lasts at least this many scans, so that repeated rounds leave disks and official members mostly free.
+    /// A pause lasts at least this many scans, so that repeated rounds leave disks and official members
+    /// mostly free.
     const SCANS_PER_PAUSE: u32 = 4;
 
     /// The pause before the next round, which is `least` or longer.

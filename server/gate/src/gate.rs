@@ -191,8 +191,8 @@ impl Gate {
             Some(_) if is_fresh => Ok(Admission::AsLeader),
             Some(peer) => self.admission_of_member(host, peer, sender).await,
             // Fresh data have nothing to lose, and raft itself guards a sole voter against unlisted peers.
-            // This member will not stay fresh or alone, so the admission is for one message only. A lasting one
-            // would let the peer in unchecked once the cluster has grown.
+            // This member will not stay fresh or alone, so the admission is for one message only. A lasting
+            // one would let the peer in unchecked once the cluster has grown.
             None if is_fresh || other_voters.is_empty() => Ok(Admission::Once),
             None => self.admission_of_unlisted(host, sender, &members).await,
         }

@@ -168,7 +168,8 @@ pub trait Host: Sync {
     fn position_of<'a>(&'a self, peer: &'a Peer, limit: Duration) -> BoxFuture<'a, Option<Position>>;
     /// Whether `peer` has applied the removal of member `id`; `None` without a clear answer within `limit`.
     fn has_removed<'a>(&'a self, peer: &'a Peer, id: u64, limit: Duration) -> BoxFuture<'a, Option<bool>>;
-    /// Whether `peer` completes a linearizable read, and so has applied every entry that was committed before this call.
+    /// Whether `peer` completes a linearizable read, and so has applied every entry that was committed before
+    /// this call.
     fn catches_up<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;
     /// As [`Host::catches_up`], but waits through elections, without a time limit.
     fn gets_leader<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;

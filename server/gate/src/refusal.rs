@@ -103,7 +103,8 @@ pub struct Stored {
     /// Whether this member bootstrapped its cluster as the only voter, with an empty store and not from a
     /// backup.
     pub is_founded_empty: bool,
-    /// Present if the last start had `--force-new-cluster`: its [address](crate::boot::ForceFlag::address), or empty if that is unknown.
+    /// Present if the last start had `--force-new-cluster`: its [address](crate::boot::ForceFlag::address),
+    /// or empty if that is unknown.
     pub forced_at: Option<String>,
 }
 

@@ -1,6 +1,7 @@
 //! Translates a protobuf message to JSON while its bytes arrive, without building the message.
 //!
-//! It supports the field types of etcd's responses, and relies on the elements of a repeated field being adjacent.
+//! It supports the field types of etcd's responses, and relies on the elements of a repeated field being
+//! adjacent.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use prost::encoding::decode_varint;

@@ -1,8 +1,8 @@
 //! Parses requests from JSON, using their descriptors. Responses are written by [`crate::encoder`].
 //!
-//! The format is etcd's: names as in the .proto files, 64-bit numbers as strings, bytes in base64, enums by name, zero
-//! values omitted. Input may also have camel case names, unquoted numbers and unknown fields. [`validate`] handles input
-//! that Go parses differently from the library.
+//! The format is etcd's: names as in the .proto files, 64-bit numbers as strings, bytes in base64, enums by
+//! name, zero values omitted. Input may also have camel case names, unquoted numbers and unknown fields.
+//! [`validate`] handles input that Go parses differently from the library.
 
 use crate::validate::validate;
 use bytes::Bytes;

@@ -42,7 +42,8 @@ impl Gateway {
         Gateway { grpc: Box::new(grpc), max_message_bytes }
     }
 
-    /// Serves a request whose path it [`serves`], over a WebSocket if the request [asks for one](wants_websocket).
+    /// Serves a request whose path it [`serves`], over a WebSocket if the request [asks for
+    /// one](wants_websocket).
     pub fn handle(self: Arc<Self>, request: Request<Body>, remote: Remote) -> ResponseFuture {
         boxed(async move {
             match wants_websocket(request.headers()) {
@@ -52,8 +53,8 @@ impl Gateway {
         })
     }
 
-    /// Serves JSON that was sent to the path of a gRPC method. The caller has the credentials of a gRPC call, its client
-    /// certificate included, so pass only requests that would be accepted as gRPC.
+    /// Serves JSON that was sent to the path of a gRPC method. The caller has the credentials of a gRPC call,
+    /// its client certificate included, so pass only requests that would be accepted as gRPC.
     pub fn handle_call(self: Arc<Self>, mut request: Request<Body>, remote: Remote) -> ResponseFuture {
         let Some(uri) = routes::of_method(request.uri().path()) else {
             return boxed(async { error_response(&Status::not_found("Not Found")) });
@@ -116,7 +117,8 @@ async fn respond(gateway: Arc<Gateway>, request: Request<Body>, remote: Remote) 
     response.unwrap_or_else(|status| error_response(&status))
 }
 
-/// Awaits a response until `deadline`. Timers are coarse, so the clock is checked again when the response is ready.
+/// Awaits a response until `deadline`. Timers are coarse, so the clock is checked again when the response is
+/// ready.
 async fn until<T>(deadline: Instant, response: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     let response = tokio::time::timeout_at(deadline.into(), response)
         .await
@@ -183,7 +185,8 @@ async fn unary_response(mut responses: Responses) -> Result<Response<Body>, Stat
     Ok(json_response(StatusCode::OK, Full::new(first)))
 }
 
-/// The response of a server-streaming method. The headers wait for the first message, because an error decides the HTTP status.
+/// The response of a server-streaming method. The headers wait for the first message, because an error
+/// decides the HTTP status.
 async fn stream_response(mut responses: Responses) -> Response<Body> {
     let first = match responses.next().await {
         Ok(Some(first)) => first,

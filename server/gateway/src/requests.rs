@@ -28,11 +28,11 @@ pub(super) async fn collect(
     })
 }
 
-/// Converts a stream of JSON values to gRPC frames. It ends with the body or at invalid JSON, which half-closes the call:
-/// responses continue. A body that breaks off fails the call.
+/// Converts a stream of JSON values to gRPC frames. It ends with the body or at invalid JSON, which
+/// half-closes the call: responses continue. A body that breaks off fails the call.
 ///
-/// Until an HTTP/1 request has ended, only its reader notices that the client has gone. With `reads_to_end`, for a call that
-/// outlasts its requests, whatever follows invalid JSON is therefore read and discarded.
+/// Until an HTTP/1 request has ended, only its reader notices that the client has gone. With `reads_to_end`,
+/// for a call that outlasts its requests, whatever follows invalid JSON is therefore read and discarded.
 pub(super) fn stream(
     body: Body,
     descriptor: MessageDescriptor,
@@ -82,7 +82,8 @@ impl Values {
                 Ok(None) | Err(NotAnObject) => return Ok(None),
             }
             if self.scan.depth == 0 {
-                // Only whitespace is left. An idle stream must not keep the allocation of its largest request.
+                // Only whitespace is left. An idle stream must not keep the allocation of its largest
+                // request.
                 (self.pending, self.scan) = (BytesMut::new(), Scan::default());
             }
             let Some(data) = self.read().await? else { return Ok(None) };

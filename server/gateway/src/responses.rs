@@ -1,9 +1,10 @@
 //! The messages of a gRPC response as JSON, in bounded pieces.
 //!
-//! The gRPC response is read only as fast as the client takes the JSON, and the worker is yielded after each full piece.
+//! The gRPC response is read only as fast as the client takes the JSON, and the worker is yielded after each
+//! full piece.
 //!
-//! A stream over HTTP/1.1 is the exception. Each piece becomes an HTTP chunk there, and clients such as etcd3gw parse each
-//! chunk by itself. So a line is assembled whole, in memory that is reserved for it.
+//! A stream over HTTP/1.1 is the exception. Each piece becomes an HTTP chunk there, and clients such as
+//! etcd3gw parse each chunk by itself. So a line is assembled whole, in memory that is reserved for it.
 
 use crate::encoder::{Encoder, Stop};
 use bytes::{Buf, Bytes};
@@ -159,8 +160,8 @@ impl Responses {
         status.filter(|status| status.code() != Code::Ok).map_or(Ok(false), Err)
     }
 
-    /// A body of `first` and the remaining pieces. A failure between two lines becomes the line that `error_line` makes.
-    /// Any other aborts the body, so that the client cannot take it for complete.
+    /// A body of `first` and the remaining pieces. A failure between two lines becomes the line that
+    /// `error_line` makes. Any other aborts the body, so that the client cannot take it for complete.
     pub(super) fn into_frames(
         self,
         first: Bytes,

@@ -1,4 +1,5 @@
-//! Maps paths to gRPC methods. Request and response bodies are always whole messages, so a route needs nothing more.
+//! Maps paths to gRPC methods. Request and response bodies are always whole messages, so a route needs
+//! nothing more.
 
 use oxetcd_api::DESCRIPTORS;
 use prost_reflect::{DescriptorPool, MethodDescriptor};

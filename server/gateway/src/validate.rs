@@ -1,8 +1,10 @@
-//! Checks JSON before the library parses it, for input that Go's protojson (and so etcd) rejects or reads differently.
+//! Checks JSON before the library parses it, for input that Go's protojson (and so etcd) rejects or reads
+//! differently.
 //!
-//! prost-reflect builds the message, but it accepts duplicate fields and the numbers `"+1"` and `"01"`, and rejects `"1e1"`. So
-//! each object is first walked with its descriptor: errors get protojson's messages with line and column, integers are
-//! normalized to plain digits, and base64 loses its line breaks. Other values stay slices of the text and are not decoded.
+//! prost-reflect builds the message, but it accepts duplicate fields and the numbers `"+1"` and `"01"`, and
+//! rejects `"1e1"`. So each object is first walked with its descriptor: errors get protojson's messages with
+//! line and column, integers are normalized to plain digits, and base64 loses its line breaks. Other values
+//! stay slices of the text and are not decoded.
 
 use crate::json_error::{JsonError, Position};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
@@ -13,8 +15,8 @@ use serde::{
 use serde_json::value::RawValue;
 use std::{borrow::Cow, collections::HashSet, fmt};
 
-/// The deepest nesting that is validated. Each level is parsed once for every enclosing level, so it must be bounded. Deeper
-/// messages are left to prost-reflect, which has its own limit.
+/// The deepest nesting that is validated. Each level is parsed once for every enclosing level, so it must be
+/// bounded. Deeper messages are left to prost-reflect, which has its own limit.
 const MAX_DEPTH: usize = 40;
 
 /// Validates the first JSON value of `text`, and returns it with normalized integers and base64.

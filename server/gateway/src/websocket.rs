@@ -1,8 +1,10 @@
-//! The gateway over a WebSocket. Browsers need it for watches, because they cannot stream a request and its response.
+//! The gateway over a WebSocket. Browsers need it for watches, because they cannot stream a request and its
+//! response.
 //!
-//! Each client message is a JSON value, and each server message one line of the response. Otherwise the request is handled like
-//! a `POST` without a WebSocket. A method without a request stream uses only the first message. Browsers cannot set headers
-//! on a WebSocket, so the auth token may be sent as a subprotocol: `Bearer, TOKEN`.
+//! Each client message is a JSON value, and each server message one line of the response. Otherwise the
+//! request is handled like a `POST` without a WebSocket. A method without a request stream uses only the
+//! first message. Browsers cannot set headers on a WebSocket, so the auth token may be sent as a subprotocol:
+//! `Bearer, TOKEN`.
 
 use crate::{Gateway, MAX_JSON_FACTOR, respond, routes};
 use bytes::Bytes;
@@ -152,15 +154,16 @@ async fn serve<S>(
     }
 }
 
-/// Sends each line of a response as a message, and closes the socket. A line of several pieces is fragmented, because the
-/// library's write buffer would keep the size of the largest frame.
+/// Sends each line of a response as a message, and closes the socket. A line of several pieces is fragmented,
+/// because the library's write buffer would keep the size of the largest frame.
 async fn send_lines<S: Sink<Message> + Unpin>(mut body: Body, out: &mut S) -> Result<(), S::Error> {
     let fragment =
         |piece, data, is_final| Message::Frame(frame::Frame::message(piece, OpCode::Data(data), is_final));
     let mut data = Data::Text;
     while let Some(frame) = body.frame().await {
         let Ok(Ok(piece)) = frame.map(Frame::into_data) else {
-            // A line that was cut short stays unfinished. Browsers drop it, so only the close code shows the failure.
+            // A line that was cut short stays unfinished. Browsers drop it, so only the close code shows the
+            // failure.
             let failure = CloseFrame { code: CloseCode::Error, reason: "the response was cut short".into() };
             return out.send(Message::Close(Some(failure))).await;
         };

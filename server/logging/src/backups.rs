@@ -10,7 +10,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-/// The backups of `etcd.log` are named like `etcd-2026-11-22T17-00-00.000.log`, with `.gz` if they are compressed.
+/// The backups of `etcd.log` are named like `etcd-2026-11-22T17-00-00.000.log`, with `.gz` if they are
+/// compressed.
 #[derive(Clone)]
 pub(super) struct Backups {
     directory: PathBuf,
@@ -29,7 +30,8 @@ impl Backups {
         Backups { directory: directory.to_owned(), prefix, suffix, rule, style }
     }
 
-    /// A path for the next backup, whose time is after `previous`: several rotations may happen within one millisecond.
+    /// A path for the next backup, whose time is after `previous`: several rotations may happen within one
+    /// millisecond.
     pub(super) fn next_path(&self, previous: &mut SystemTime) -> PathBuf {
         loop {
             *previous = SystemTime::now().max(*previous + Duration::from_millis(1));
@@ -52,7 +54,8 @@ impl Backups {
         (shape == "0000-00-00T00-00-00.000").then(|| stamp.to_owned())
     }
 
-    /// Removes the backups beyond the limits, and then compresses the others, including those that earlier attempts left.
+    /// Removes the backups beyond the limits, and then compresses the others, including those that earlier
+    /// attempts left.
     ///
     /// # Errors
     /// Returns the first failure, after processing the other backups too.
@@ -86,7 +89,8 @@ fn compressed(path: &Path) -> PathBuf {
     name.into()
 }
 
-/// Replaces a file by its compressed copy. A copy that is there already is from an attempt that was interrupted.
+/// Replaces a file by its compressed copy. A copy that is there already is from an attempt that was
+/// interrupted.
 fn compress(path: &Path) -> io::Result<()> {
     let mut original = File::open(path)?;
     let target = compressed(path);

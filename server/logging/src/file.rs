@@ -1,4 +1,5 @@
-//! A log file that follows its path: when it is moved, removed or replaced, the next lines go to the file at the path.
+//! A log file that follows its path: when it is moved, removed or replaced, the next lines go to the file at
+//! the path.
 
 use crate::line_writer::LineWriter;
 use rustix::{
@@ -52,7 +53,8 @@ impl LogFile {
         LogFile { path: path.to_owned(), writer: writer(path, file), is_astray: false }
     }
 
-    /// Appends `lines` to the file that is at the path now, or to the previous one while that cannot be opened.
+    /// Appends `lines` to the file that is at the path now, or to the previous one while that cannot be
+    /// opened.
     ///
     /// # Errors
     /// When the write fails. `lines` then holds the lines that are lost.
@@ -105,7 +107,8 @@ impl LogFile {
     }
 }
 
-/// Opens `path`, but fails with `ENXIO` instead of waiting for the reader of a named pipe. Writes block as usual.
+/// Opens `path`, but fails with `ENXIO` instead of waiting for the reader of a named pipe. Writes block as
+/// usual.
 fn open_at_once(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
     let file = options.custom_flags(OFlags::NONBLOCK.bits().cast_signed()).open(path)?;
     fcntl_setfl(&file, fcntl_getfl(&file)? - OFlags::NONBLOCK)?;
@@ -125,7 +128,8 @@ fn writer(path: &Path, file: File) -> LineWriter<File> {
     writer
 }
 
-/// Opens or creates a file for appending, with the mode, group and owner of `model` as far as this process may set them.
+/// Opens or creates a file for appending, with the mode, group and owner of `model` as far as this process
+/// may set them.
 pub(super) fn create_like(path: &Path, model: Option<&Metadata>) -> io::Result<File> {
     let file = open_at_once(OpenOptions::new().append(true).create(true).mode(0o600), path)?;
     if let Some(model) = model {

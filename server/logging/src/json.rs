@@ -1,7 +1,7 @@
 //! Lists and objects as field values.
 //!
-//! `tracing` supports only numbers, booleans, strings and errors. A JSON value is passed as an error, the only kind of
-//! value that a subscriber can downcast, so user input cannot be mistaken for one.
+//! `tracing` supports only numbers, booleans, strings and errors. A JSON value is passed as an error, the
+//! only kind of value that a subscriber can downcast, so user input cannot be mistaken for one.
 
 use serde::Serialize;
 use serde_json::Value;

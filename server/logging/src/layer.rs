@@ -25,8 +25,8 @@ use tracing_subscriber::layer::{Context, Layer};
 
 /// Target of fatal errors, after which the process exits: `tracing::error!(target: FATAL, ...)`.
 pub const FATAL: &str = "fatal";
-/// Target of errors after which the process exits, but which etcd does not log as `fatal`. They have level `error`, and
-/// are logged at every log level.
+/// Target of errors after which the process exits, but which etcd does not log as `fatal`. They have level
+/// `error`, and are logged at every log level.
 pub const EXIT: &str = "exit";
 
 /// State shared by the layer and the `Logging` handle.

@@ -1,7 +1,7 @@
 //! Writes whole lines to a descriptor that may fail in the middle of one, as a full disk does.
 //!
-//! The rest of a torn line is kept and written first, so that every line stays valid JSON. Cutting the torn part off instead
-//! would make log collectors read the file again from its start.
+//! The rest of a torn line is kept and written first, so that every line stays valid JSON. Cutting the torn
+//! part off instead would make log collectors read the file again from its start.
 
 use rustix::{fs::fstat, io::retry_on_intr};
 use std::{io, os::fd::AsFd};

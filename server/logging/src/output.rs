@@ -53,7 +53,8 @@ impl Target for LogFile {
     }
 }
 
-/// The systemd journal: a datagram for each line, in its native protocol. Lines that it does not take go to stderr.
+/// The systemd journal: a datagram for each line, in its native protocol. Lines that it does not take go to
+/// stderr.
 struct Journal {
     socket: UnixDatagram,
     path: PathBuf,

@@ -1,7 +1,7 @@
 //! Log file rotation by size.
 //!
-//! While a rotation fails, lines go to the file that is open. A thread of its own cleans up the [`Backups`], at startup and
-//! after each rotation, so that no line waits for a compression.
+//! While a rotation fails, lines go to the file that is open. A thread of its own cleans up the [`Backups`],
+//! at startup and after each rotation, so that no line waits for a compression.
 
 use crate::{LogStyle, Rotation, backups::Backups, file::LogFile, target::Target};
 use crossbeam_channel::{Receiver, Sender, bounded};

@@ -1,5 +1,5 @@
-//! Sampling keeps one call site from flooding the log. As in etcd, its first 100 lines per second are written, and then
-//! every 100th.
+//! Sampling keeps one call site from flooding the log. As in etcd, its first 100 lines per second are
+//! written, and then every 100th.
 
 use std::{
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},

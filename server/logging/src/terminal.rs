@@ -11,8 +11,8 @@ const HIDDEN: [&str; 5] = ["ts", "level", "msg", "caller", "local-member-id"];
 /// The settings that the startup line shows.
 const SETTINGS: [&str; 4] = ["etcd-version", "name", "data-dir", "backend"];
 
-/// Whether a person reads stderr, or it is a terminal with a size. Harnesses that parse the log, etcd's own among them,
-/// open a terminal without a size and without `TERM`.
+/// Whether a person reads stderr, or it is a terminal with a size. Harnesses that parse the log, etcd's own
+/// among them, open a terminal without a size and without `TERM`.
 pub(super) fn wants_text() -> bool {
     hint::is_enabled() || rustix::termios::tcgetwinsize(io::stderr()).is_ok_and(|size| size.ws_col > 0)
 }

@@ -1,7 +1,7 @@
 //! Active alarms: a set of (member, type), stored in table `alarm` under the encoded pair.
 //!
-//! `NOSPACE` rejects requests that would grow the store, `CORRUPT` rejects every write. An alarm stays active until an
-//! operator disarms exactly that pair.
+//! `NOSPACE` rejects requests that would grow the store, `CORRUPT` rejects every write. An alarm stays active
+//! until an operator disarms exactly that pair.
 
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{AlarmMember, AlarmType};

@@ -1,7 +1,7 @@
 //! A downgrade in progress, and its target version.
 //!
-//! A downgrade is started and ended through the log, so every member learns of it. It is stored as in etcd: JSON in
-//! table `cluster` under `downgrade`.
+//! A downgrade is started and ended through the log, so every member learns of it. It is stored as in etcd:
+//! JSON in table `cluster` under `downgrade`.
 
 use oxetcd_storage::{Buffer, Error, Result, Step, Table};
 use serde::{Deserialize, Serialize};

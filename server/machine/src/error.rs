@@ -1,7 +1,8 @@
 //! The two kinds of errors, which must never be confused.
 //!
-//! An [`ApplyError`] is deterministic: every member gets it for the same entry, returns it as the response, and
-//! continues. A [`Failure`] is local, such as a disk error, and stops the member, which would otherwise diverge.
+//! An [`ApplyError`] is deterministic: every member gets it for the same entry, returns it as the response,
+//! and continues. A [`Failure`] is local, such as a disk error, and stops the member, which would otherwise
+//! diverge.
 
 use crate::MemberRefusal;
 use oxetcd_auth::AuthError;

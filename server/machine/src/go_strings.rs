@@ -1,8 +1,8 @@
 //! Decodes log entries whose strings are not UTF-8.
 //!
-//! etcd 3.6 and older log any bytes in a `string` field, also for requests that then fail. prost refuses such a message, and an
-//! entry that cannot be decoded stops the member at every start. So after a failure the strings are converted, and the message is
-//! decoded again:
+//! etcd 3.6 and older log any bytes in a `string` field, also for requests that then fail. prost refuses such
+//! a message, and an entry that cannot be decoded stops the member at every start. So after a failure the
+//! strings are converted, and the message is decoded again:
 //!
 //! * Names and passwords of users and roles are escaped without loss (see [`oxetcd_auth::name`]).
 //! * etcd stores v2 keys, v2 values and members as JSON, which replaces invalid bytes. So does this module.
@@ -38,7 +38,8 @@ fn string_fields(number: u32) -> Option<&'static [u32]> {
     match number {
         // The header, and `downgrade_info_set`.
         100 | 1302 => Some(&[2]),
-        // `authenticate`, and changes of users: all their length-delimited fields are strings, but for the options.
+        // `authenticate`, and changes of users: all their length-delimited fields are strings, but for the
+        // options.
         1012 | 1101..=1105 => Some(&[1, 2, 3]),
         1100 => Some(&[1, 2, 4]),
         // Role requests and version requests. Only field 1 is a string: the keys in role requests are

@@ -1,7 +1,7 @@
 //! The replicated list of members.
 //!
-//! A member is added by a configuration change with its id and peer URLs, and publishes its name and client URLs once
-//! it serves. Both are stored as in etcd: JSON in table `members` under the id in hex.
+//! A member is added by a configuration change with its id and peer URLs, and publishes its name and client
+//! URLs once it serves. Both are stored as in etcd: JSON in table `members` under the id in hex.
 
 use crate::{Downgrade, Member, MemberChange, Roster, meta};
 use oxetcd_storage::{Buffer, Result, Step, Table};

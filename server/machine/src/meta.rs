@@ -1,7 +1,7 @@
 //! The member's metadata in table `meta`: applied index, raft configuration and storage version.
 //!
-//! The applied index is written in the same step as the data that it covers. After a crash the log is replayed from
-//! there, so every entry is applied exactly once.
+//! The applied index is written in the same step as the data that it covers. After a crash the log is
+//! replayed from there, so every entry is applied exactly once.
 
 use oxetcd_storage::{Batch, Buffer, Engine, Result, Step, Table};
 

@@ -1,8 +1,8 @@
 //! Permission checks, made when a request is applied.
 //!
-//! A request carries its user's name and the auth revision at which the user was authenticated, so every member decides
-//! the same. A transaction is checked as a whole before it runs: its comparisons, both branches and all nested
-//! transactions, whichever would execute.
+//! A request carries its user's name and the auth revision at which the user was authenticated, so every
+//! member decides the same. A transaction is checked as a whole before it runs: its comparisons, both
+//! branches and all nested transactions, whichever would execute.
 
 use bytes::Bytes;
 use oxetcd_api::{
@@ -66,7 +66,8 @@ impl<'a> Permissions<'a> {
         self.store.may_read(&self.caller, key, range_end)
     }
 
-    /// Checks a put. Attaching a key to a lease requires write access to the lease's other keys, as revoking it does.
+    /// Checks a put. Attaching a key to a lease requires write access to the lease's other keys, as revoking
+    /// it does.
     pub(crate) fn put_with(&self, put: &PutRequest, keys_of: KeysOf<'_>) -> Verdict {
         self.store.may_write(&self.caller, &put.key, &[])?;
         self.revoke(put.lease, keys_of)?;

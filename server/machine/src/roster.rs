@@ -5,7 +5,8 @@
 //! check is authoritative. It runs once all earlier entries are applied, and before raft applies the change
 //! to its own configuration.
 //!
-//! The rules are exactly etcd's: a member that accepted a change which another rejects would have different voters.
+//! The rules are exactly etcd's: a member that accepted a change which another rejects would have different
+//! voters.
 
 use crate::{Member, MemberChange, MemberRefusal};
 use std::collections::{BTreeMap, BTreeSet};

@@ -130,9 +130,9 @@ impl Machine {
 }
 
 impl Turn<'_> {
-    /// Applies the entry at `at`, which holds an encoded request, or nothing (a new leader's first entry). Returns the
-    /// request's id and outcome. `awaited` says whether a local client waits for the response to an id; if not, data
-    /// needed only for the response is not computed.
+    /// Applies the entry at `at`, which holds an encoded request, or nothing (a new leader's first entry).
+    /// Returns the request's id and outcome. `awaited` says whether a local client waits for the response to
+    /// an id; if not, data needed only for the response is not computed.
     ///
     /// # Errors
     /// When this member must stop.
@@ -232,7 +232,8 @@ impl Turn<'_> {
                 write_outcome(store.apply_put(&self.step, put, bindings), Response::Put, effects)
             }
             Request::Txn(txn) => {
-                // Ranges change no state, so a member may skip them if no local client waits for the response.
+                // Ranges change no state, so a member may skip them if no local client waits for the
+                // response.
                 let ranges = if awaited() { Ranges::Execute } else { Ranges::Skip };
                 write_outcome(store.apply_txn(&self.step, txn, bindings, ranges), Response::Txn, effects)
             }

@@ -58,8 +58,8 @@ pub(crate) fn members_changed(machine: &Machine, step: &Step<'_>, changes: &[Els
     V2Records::store(step, &mut tree);
 }
 
-/// Replays a normal log entry on a tree that was loaded from an earlier snapshot. For configuration changes see
-/// [`of_change`].
+/// Replays a normal log entry on a tree that was loaded from an earlier snapshot. For configuration changes
+/// see [`of_change`].
 pub fn replay(tree: &mut Tree, data: &Bytes, is_member: impl Fn(u64) -> bool) {
     let counted = match v2_request::cluster_change(data) {
         V2Change::Attributes { id, .. } => is_member(id),

@@ -1,8 +1,8 @@
 //! Persistence of the v2 tree, as records in table `meta`.
 //!
-//! There are no records until a client writes to the tree. Until then only its index is stored, which membership
-//! changes also advance. The records are in `meta` so that every snapshot includes them without a new table: etcd
-//! ignores unknown keys there.
+//! There are no records until a client writes to the tree. Until then only its index is stored, which
+//! membership changes also advance. The records are in `meta` so that every snapshot includes them without a
+//! new table: etcd ignores unknown keys there.
 
 use oxetcd_storage::{Buffer, Checkpoint, Result, Step, Table};
 use oxetcd_v2::{Change, DecodeError, Tree};

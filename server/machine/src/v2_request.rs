@@ -1,10 +1,10 @@
 //! Decodes the v2 entries that etcd 3.5 and older write to the log.
 //!
-//! Such an entry is a bare `Request` without a type tag. It is recognised by its second field: a method name, where an
-//! `InternalRaftRequest` has nothing (or, in theory, a nested `Request`).
+//! Such an entry is a bare `Request` without a type tag. It is recognised by its second field: a method name,
+//! where an `InternalRaftRequest` has nothing (or, in theory, a nested `Request`).
 //!
-//! Two of them concern every member: a member publishes its name and client URLs by a put below `/0/members`, and the
-//! leader the cluster version by a put to `/0/version`. All others affect only the v2 store.
+//! Two of them concern every member: a member publishes its name and client URLs by a put below `/0/members`,
+//! and the leader the cluster version by a put to `/0/version`. All others affect only the v2 store.
 
 use crate::go_strings::{decode_request, decode_v2_request};
 use bytes::Bytes;
@@ -64,8 +64,8 @@ pub fn v2_request(data: &Bytes) -> Option<Request> {
     decode(data)?.ok()
 }
 
-/// Whether an entry's data is a request for the v2 tree, which etcd 3.6 and later cannot read. They do read v2 requests
-/// for member attributes and the cluster version.
+/// Whether an entry's data is a request for the v2 tree, which etcd 3.6 and later cannot read. They do read
+/// v2 requests for member attributes and the cluster version.
 pub fn v2_is_for_tree(data: &Bytes) -> bool {
     decode(data).is_some_and(|request| request.is_ok_and(|request| change(&request) == V2Change::None))
 }

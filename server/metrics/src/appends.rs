@@ -1,7 +1,7 @@
 //! Statistics of Raft append messages, for `/v2/stats/self` and `/v2/stats/leader`.
 //!
-//! A follower's latency runs from an append to the next acknowledgement, so it includes the follower's disk. etcd
-//! measures only the write to the socket.
+//! A follower's latency runs from an append to the next acknowledgement, so it includes the follower's disk.
+//! etcd measures only the write to the socket.
 
 use parking_lot::Mutex;
 use std::{

@@ -78,7 +78,8 @@ impl GrpcMetrics {
         GrpcMetrics { by_path }
     }
 
-    /// The handles of the method at `path`, as in `/etcdserverpb.KV/Put`; `None` when there is no such method.
+    /// The handles of the method at `path`, as in `/etcdserverpb.KV/Put`; `None` when there is no such
+    /// method.
     pub fn method(&self, path: &str) -> Option<&Arc<GrpcMethod>> {
         self.by_path.get(path)
     }

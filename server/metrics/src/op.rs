@@ -45,8 +45,8 @@ ops! {
 
 /// One histogram for each kind of request and outcome.
 ///
-/// As in etcd, a series is created at first use: sixty empty histograms of twenty buckets would dominate a scrape.
-/// After that it is found by index.
+/// As in etcd, a series is created at first use: sixty empty histograms of twenty buckets would dominate a
+/// scrape. After that it is found by index.
 #[derive(Debug)]
 pub(super) struct Outcomes {
     family: HistogramVec,

@@ -1,7 +1,8 @@
 //! `--metrics-prefixes`: metrics of the keys under configured prefixes.
 //!
-//! Changes are counted when they are applied, so every member counts all puts, transactions and lease expiries. Reads
-//! are counted by the member that serves them. Prefixes may be nested; a key counts for each one that it matches.
+//! Changes are counted when they are applied, so every member counts all puts, transactions and lease
+//! expiries. Reads are counted by the member that serves them. Prefixes may be nested; a key counts for each
+//! one that it matches.
 
 use crate::registrar::Registrar;
 use oxetcd_api::{Event, EventKind};

@@ -1,7 +1,7 @@
 //! Queue lengths and rejected requests: metrics that etcd does not have.
 //!
-//! A member is a pipeline of queues: requests wait for the WAL, entries to be applied, changes for the storage engine,
-//! and events for watch connections. A long queue shows which stage is the bottleneck.
+//! A member is a pipeline of queues: requests wait for the WAL, entries to be applied, changes for the
+//! storage engine, and events for watch connections. A long queue shows which stage is the bottleneck.
 
 use crate::{
     OverloadMetrics,

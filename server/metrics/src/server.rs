@@ -62,8 +62,8 @@ pub struct ServerMetrics {
     families: Families,
 }
 
-/// Maximum number of distinct client versions. Clients choose the header's value, so without a limit they could exhaust
-/// memory with new series.
+/// Maximum number of distinct client versions. Clients choose the header's value, so without a limit they
+/// could exhaust memory with new series.
 const CLIENT_VERSIONS: usize = 16;
 
 /// Metrics with labels.

@@ -3,7 +3,8 @@
 use crate::registrar::Registrar;
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
 
-/// Handles of `etcd_debugging_store_*`. The label of reads and writes is the action: `get`, `set`, `create` ...
+/// Handles of `etcd_debugging_store_*`. The label of reads and writes is the action: `get`, `set`, `create`
+/// ...
 #[derive(Debug)]
 pub struct StoreMetrics {
     /// All reads.

@@ -1,7 +1,7 @@
 //! The Prometheus text format 0.0.4.
 //!
-//! The library's encoder is not used because of the `le` label of buckets, which recording rules compare as a string:
-//! it must be formatted as Go does, with a million as `1e+06`.
+//! The library's encoder is not used because of the `le` label of buckets, which recording rules compare as a
+//! string: it must be formatted as Go does, with a million as `1e+06`.
 
 use prometheus::proto::{LabelPair, Metric, MetricFamily, MetricType};
 use std::fmt::Write;

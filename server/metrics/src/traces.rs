@@ -1,8 +1,8 @@
 //! Distributed tracing: one span per gRPC call, exported to a collector over OTLP.
 //!
-//! A call with a `traceparent` header follows the caller's sampling decision; others are sampled at the configured
-//! rate. A background thread exports spans in batches and drops them when its queue is full, so a slow or unreachable
-//! collector delays no request. When tracing is disabled, a call costs one atomic load.
+//! A call with a `traceparent` header follows the caller's sampling decision; others are sampled at the
+//! configured rate. A background thread exports spans in batches and drops them when its queue is full, so a
+//! slow or unreachable collector delays no request. When tracing is disabled, a call costs one atomic load.
 
 use crate::{SpanValue, TracesError};
 use http::HeaderMap;

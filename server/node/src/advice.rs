@@ -13,7 +13,8 @@ pub(crate) fn replace_member(id: u64) -> String {
     )
 }
 
-/// What follows from a stored `finding`, and how to overrule it. Deleting its file alone would only make the check find it again.
+/// What follows from a stored `finding`, and how to overrule it. Deleting its file alone would only make the
+/// check find it again.
 pub(crate) fn overrule(finding: Finding, snap_dir: &Path) -> String {
     let skip_check = match finding {
         Finding::Outvoted => "start it once with --force-new-cluster, after stopping the others".to_owned(),

@@ -1,7 +1,7 @@
 //! This member's view of its cluster: the member list, its own role in it, and its connections to the others.
 //!
-//! The member list is a part of the state machine, so it is as current as this member's applied index. Changes
-//! to it go through the log, and [`crate::coordination`] proposes them.
+//! The member list is a part of the state machine, so it is as current as this member's applied index.
+//! Changes to it go through the log, and [`crate::coordination`] proposes them.
 
 use crate::{
     Error,

@@ -1,8 +1,10 @@
-//! The API of earlier releases, over today's. Nothing in this workspace uses it, and no new code belongs here.
+//! The API of earlier releases, over today's. Nothing in this workspace uses it, and no new code belongs
+//! here.
 //!
-//! First come `MemberError` and the old methods of types that still exist, then one module per formerly public module, in
-//! alphabetical order. Each item re-exports, or converts arguments and errors. Types that moved to `oxetcd-transport`
-//! (`net`) are defined again, because cargo-semver-checks cannot follow a re-export from another crate.
+//! First come `MemberError` and the old methods of types that still exist, then one module per formerly
+//! public module, in alphabetical order. Each item re-exports, or converts arguments and errors. Types that
+//! moved to `oxetcd-transport` (`net`) are defined again, because cargo-semver-checks cannot follow a
+//! re-export from another crate.
 
 use self::state::Shared;
 use crate::{
@@ -29,7 +31,8 @@ fn to_status(error: impl Into<Error>) -> Status {
     Status::new(Code::from(error.kind() as i32), error.to_string())
 }
 
-// Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails cargo-semver-checks.
+// Hidden by its module and its re-export: rustdoc omits the auto traits of a hidden type, which fails
+// cargo-semver-checks.
 #[deprecated(note = "use `FatalError`")]
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {

@@ -60,7 +60,8 @@ pub enum Error {
     /// A user or role name is too long to be stored.
     #[error("etcdserver: {0} name is longer than {limit} bytes", limit = limits::AUTH_NAME_BYTES)]
     NameTooLong(&'static str),
-    /// A grant would leave a right in force that it omits. The text says what to do. etcd reports success instead.
+    /// A grant would leave a right in force that it omits. The text says what to do. etcd reports success
+    /// instead.
     #[doc(hidden)]
     #[error("etcdserver: the role would keep its earlier permission on this range; {0}")]
     PermissionKept(String),
@@ -105,7 +106,8 @@ pub enum Error {
     /// The request timed out, and other members were unreachable while it waited.
     #[error("etcdserver: request timed out, possibly due to connection lost")]
     TimeoutDisconnected,
-    /// The call has had no effect and will have none, so it may be repeated. clientv3 recognizes the text, and does so.
+    /// The call has had no effect and will have none, so it may be repeated. clientv3 recognizes the text,
+    /// and does so.
     #[doc(hidden)]
     #[error("there is no connection available")]
     Withdrawn,
@@ -211,7 +213,8 @@ pub enum Error {
     Panicked,
 }
 
-/// The class of an [`Error`], by the names and numbers of gRPC's status codes. It is the one that etcd reports.
+/// The class of an [`Error`], by the names and numbers of gRPC's status codes. It is the one that etcd
+/// reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
@@ -280,7 +283,8 @@ impl Error {
     }
 }
 
-/// Whether a snapshot has failed because the shared database has lost records, so that a retry cannot succeed.
+/// Whether a snapshot has failed because the shared database has lost records, so that a retry cannot
+/// succeed.
 fn has_lost_records(failure: &oxetcd_datadir::ExportFailure) -> bool {
     matches!(failure, oxetcd_datadir::ExportFailure::Scan(cause) if cause.is_lost_records())
 }

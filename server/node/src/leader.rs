@@ -1,6 +1,8 @@
-//! The leader as this member knows it: used to wait for a leader, and to tell a client why its request failed.
+//! The leader as this member knows it: used to wait for a leader, and to tell a client why its request
+//! failed.
 //!
-//! The raft loop writes it on every leader change that raft reports; other tasks read it, or wait for the next change.
+//! The raft loop writes it on every leader change that raft reports; other tasks read it, or wait for the
+//! next change.
 
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -69,8 +71,9 @@ impl Leadership {
         *self.seen.borrow()
     }
 
-    /// Whether there is no leader, and was none within the last election timeout. A follower forgets a dead leader at the
-    /// moment when that leader's clients arrive, and they give up their watches if they are told that there is none.
+    /// Whether there is no leader, and was none within the last election timeout. A follower forgets a dead
+    /// leader at the moment when that leader's clients arrive, and they give up their watches if they are
+    /// told that there is none.
     pub(crate) fn is_leaderless(&self) -> bool {
         let LeaderView { leader, lost, .. } = self.seen();
         leader == 0 && lost.is_none_or(|lost| lost.elapsed() >= self.election)
@@ -92,8 +95,8 @@ impl Leadership {
         found
     }
 
-    /// Runs `call`, which waits for `leader`, and abandons it as soon as another member is known to lead. While there is
-    /// no leader it goes on, because nobody else could answer.
+    /// Runs `call`, which waits for `leader`, and abandons it as soon as another member is known to lead.
+    /// While there is no leader it goes on, because nobody else could answer.
     pub(crate) async fn unless_replaced<T>(&self, leader: u64, call: impl Future<Output = T>) -> Option<T> {
         let replaced = async {
             // It cannot fail: `self` owns the sender.

@@ -1,5 +1,5 @@
-//! Lease renewals and TTL queries, which need the leader's lease book. Served here if this member is the leader,
-//! otherwise forwarded to it.
+//! Lease renewals and TTL queries, which need the leader's lease book. Served here if this member is the
+//! leader, otherwise forwarded to it.
 //!
 //! The decisions are those of [`Lessor`], whose host in the server is here.
 
@@ -163,8 +163,8 @@ impl LeaseManager {
         .await
     }
 
-    /// Calls `answer` with the leader (`None` for this member), retrying until the request timeout. A call that
-    /// still waits when the leader is replaced starts again at its successor.
+    /// Calls `answer` with the leader (`None` for this member), retrying until the request timeout. A call
+    /// that still waits when the leader is replaced starts again at its successor.
     async fn at_leader<'a, T>(
         &'a self,
         answer: impl Fn(Option<u64>) -> BoxFuture<'a, Result<T, LessorError>>,

@@ -91,7 +91,8 @@ impl Node {
         self.progress().leader == 0 && self.0.log.leadership().is_leaderless()
     }
 
-    /// Fails if the caller is to be redirected. For the start of a call of several requests, which cannot be redirected later.
+    /// Fails if the caller is to be redirected. For the start of a call of several requests, which cannot be
+    /// redirected later.
     #[doc(hidden)]
     pub async fn admit(&self, context: &Context) -> Result<(), Error> {
         self.0.health.redirection().admit(context.retries).await

@@ -28,7 +28,8 @@ impl Secure {
         check_cipher_suites(&security.cipher_suites)?;
         let client = options(config, &security.client, "client", &listen.client)?;
         let mut peer = options(config, &security.peer, "peer", &listen.peer)?;
-        // As in etcd, peers found by DNS discovery are verified against the domain, unless a trusted CA is configured.
+        // As in etcd, peers found by DNS discovery are verified against the domain, unless a trusted CA is
+        // configured.
         if peer.trusted_ca_file.is_none() && !config.cluster.discovery.srv.is_empty() {
             peer.server_name = Some(config.cluster.discovery.srv.clone());
         }
@@ -61,7 +62,8 @@ impl Secure {
         Ok(Secure { client: client.map(Arc::new), peer: peer.map(Arc::new), dialer })
     }
 
-    /// TLS of the metrics listeners: that of clients, but as in etcd a certificate must match the caller's address.
+    /// TLS of the metrics listeners: that of clients, but as in etcd a certificate must match the caller's
+    /// address.
     pub fn for_metrics(&self, config: &Config) -> Option<Arc<ServerTls>> {
         let tls =
             self.client.as_ref()?.with_address_check(config.security.client.options.check_caller_address);
@@ -69,8 +71,8 @@ impl Secure {
     }
 }
 
-/// The source address for peer connections if `SetMemberLocalAddr` is on: the first advertised one. On a multi-homed host,
-/// peers that check addresses against certificates need that.
+/// The source address for peer connections if `SetMemberLocalAddr` is on: the first advertised one. On a
+/// multi-homed host, peers that check addresses against certificates need that.
 fn local_address(config: &Config) -> Option<IpAddr> {
     if !config.features.enabled("SetMemberLocalAddr") {
         return None;

@@ -29,8 +29,8 @@ enum Untrusted {
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Srv {
-    /// Looks up the members, each with its URL scheme. Unless `insecure`, keeps only those with a certificate for the domain
-    /// that chains to the CAs in `ca_file`, or by default to the system's.
+    /// Looks up the members, each with its URL scheme. Unless `insecure`, keeps only those with a certificate
+    /// for the domain that chains to the CAs in `ca_file`, or by default to the system's.
     pub(crate) async fn discover(
         &self,
         ca_file: Option<&Path>,

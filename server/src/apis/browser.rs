@@ -1,8 +1,9 @@
-//! What the console needs beyond the JSON gateway: calls as the user of a client certificate, and refusals that leave
-//! the login of a reverse proxy intact.
+//! What the console needs beyond the JSON gateway: calls as the user of a client certificate, and refusals
+//! that leave the login of a reverse proxy intact.
 //!
-//! The gateway refuses certificates that name a user, and gRPC accepts them. A browser can send a gRPC request but cannot
-//! read its trailers. So the console sends the gateway's JSON to the gRPC method's own path, with a gRPC content type.
+//! The gateway refuses certificates that name a user, and gRPC accepts them. A browser can send a gRPC
+//! request but cannot read its trailers. So the console sends the gateway's JSON to the gRPC method's own
+//! path, with a gRPC content type.
 //!
 //! Invariant: such a call grants no additional access. It has the same path, checks and credentials as the
 //! call in protobuf.
@@ -22,7 +23,8 @@ fn certificate_user<B>(request: &Request<B>) -> Option<&str> {
     request.extensions().get::<Arc<Identity>>()?.common_name.as_deref()
 }
 
-/// The request's path, except that a browser which opens `/` is sent to the console. Other clients get etcd's 404 there.
+/// The request's path, except that a browser which opens `/` is sent to the console. Other clients get etcd's
+/// 404 there.
 pub(super) fn console_path<B>(request: &Request<B>) -> &str {
     let is_html = |value: &HeaderValue| value.to_str().is_ok_and(|types| types.contains("text/html"));
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);

@@ -1,7 +1,7 @@
 //! Verifies the member's own certificates and the dry run's, by handshakes with itself in memory.
 //!
-//! Connections outlive their certificates, so a healthy member may be unable to connect again after a restart. Peers are assumed to
-//! have this member's TLS settings.
+//! Connections outlive their certificates, so a healthy member may be unable to connect again after a
+//! restart. Peers are assumed to have this member's TLS settings.
 
 use super::{
     options::Options,
@@ -83,8 +83,8 @@ pub(super) async fn is_trusted(listener: &TlsOptions, ca: Option<PathBuf>) -> bo
     fault(&options, Role::Server).await.is_none_or(|fault| !fault.ends_with(UNKNOWN_ISSUER))
 }
 
-/// The file that `options` present in `role`, and why their own CA rejects it. `None` also with auto TLS, which nobody verifies, and
-/// for unusable files, which the check of the settings reports.
+/// The file that `options` present in `role`, and why their own CA rejects it. `None` also with auto TLS,
+/// which nobody verifies, and for unusable files, which the check of the settings reports.
 async fn fault(options: &TlsOptions, role: Role) -> Option<String> {
     let (cert_file, key_file) = match role {
         Role::Client if options.client_cert_file.is_some() => {

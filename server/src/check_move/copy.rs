@@ -1,8 +1,8 @@
 //! Copies a member's data, as a crash at one moment would have left them.
 //!
-//! A running member rewrites its database in place, so that comes from its Snapshot call. The `.snap` files and the WAL are copied
-//! afterwards, up to the first raft snapshot that is newer than the database. If the member has purged the older ones by then,
-//! the copy begins again.
+//! A running member rewrites its database in place, so that comes from its Snapshot call. The `.snap` files
+//! and the WAL are copied afterwards, up to the first raft snapshot that is newer than the database. If the
+//! member has purged the older ones by then, the copy begins again.
 
 use super::{
     error::Obstacle, live::LiveMember, process::Process, report::progress, resources::disk_shortage,
@@ -112,7 +112,8 @@ impl MemberDirs {
             let applied = buffer.and_then(|buffer| read_applied_index(&buffer)).ok();
             progress("copying the raft snapshots and the log");
             match self.copy_raft_files(copy, applied.unwrap_or(u64::MAX)).await {
-                // etcd 3.5 can leave its database behind its own raft snapshot. Startup refuses such data, and a shortened log would hide it.
+                // etcd 3.5 can leave its database behind its own raft snapshot. Startup refuses such data,
+                // and a shortened log would hide it.
                 Ok(()) if applied.is_some_and(|applied| applied < earlier_snapshot) => {}
                 Ok(()) if applied.is_none_or(|applied| self.is_fair(copy, applied)) => return Ok(()),
                 Ok(()) => {}
@@ -126,7 +127,8 @@ impl MemberDirs {
     }
 
     async fn copy_raft_files(&self, copy: &MemberDirs, applied: u64) -> Result<(), Obstacle> {
-        // The log's end is fixed first: a `.snap` file is written before its record, so the listing then has all that the log names.
+        // The log's end is fixed first: a `.snap` file is written before its record, so the listing then has
+        // all that the log names.
         let segments = Wal::prefix_for(&OsDisk, &self.wal_dir, applied)?;
         for (term, index) in self.snapshots().into_iter().filter(|(_, index)| *index <= applied) {
             copy_file(
@@ -142,7 +144,8 @@ impl MemberDirs {
         Ok(())
     }
 
-    /// Whether a refusal of `copy` would be the member's fault, and not that of the moment at which it was copied.
+    /// Whether a refusal of `copy` would be the member's fault, and not that of the moment at which it was
+    /// copied.
     fn is_fair(&self, copy: &MemberDirs, applied: u64) -> bool {
         let may_have_purged = self.snapshots().iter().any(|(_, index)| *index > applied);
         match Wal::read_indexed(Arc::new(OsDisk), &copy.wal_dir) {
@@ -197,7 +200,8 @@ async fn copy_file(path: &Path, len: u64, to: &Path) -> Result<(), Obstacle> {
     }
 }
 
-/// A new file that is written in small, synced steps, because the disk may be the one on which the member syncs its log.
+/// A new file that is written in small, synced steps, because the disk may be the one on which the member
+/// syncs its log.
 struct PacedFile {
     path: PathBuf,
     file: File,

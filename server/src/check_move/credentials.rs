@@ -32,7 +32,8 @@ pub(super) async fn complete(config: &Config, options: &mut Options, report: &mu
     report.add(Kind::Note, "credentials", format!("the dry run presents {cert}, and trusts {ca}"));
 }
 
-/// `None` stands for the system's CAs. The last resort, the member's certificate itself, may not cover the other members.
+/// `None` stands for the system's CAs. The last resort, the member's certificate itself, may not cover the
+/// other members.
 async fn trusted_ca(security: &SecurityConfig) -> Option<PathBuf> {
     let client = &security.client.options;
     let peer = &security.peer.options;

@@ -48,7 +48,8 @@ pub(super) async fn examine(endpoints: &[String], options: &Options, report: &mu
             "critical" if REFUSALS.contains(&&*check) => Kind::Refusal,
             "critical" | "warning" => Kind::Risk,
             "ok" => Kind::Note,
-            // k3s and RKE2 serve metrics only on loopback. Leaders, alarms and releases are known from the status.
+            // k3s and RKE2 serve metrics only on loopback. Leaders, alarms and releases are known from the
+            // status.
             _ if check == "metrics" => Kind::Note,
             _ => Kind::Unchecked,
         };

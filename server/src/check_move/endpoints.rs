@@ -5,7 +5,8 @@ use oxetcd_config::{Config, Url};
 use oxetcd_node::Served;
 use std::{collections::HashSet, net::IpAddr};
 
-/// Where the member may serve gRPC. `ETCDCTL_ENDPOINTS` comes last, since it usually names the whole cluster or a load balancer.
+/// Where the member may serve gRPC. `ETCDCTL_ENDPOINTS` comes last, since it usually names the whole cluster
+/// or a load balancer.
 pub(super) fn of_member(config: &Config, options: &Options) -> Vec<String> {
     let mut own: Vec<&Url> = config.listen.client.iter().chain(&config.cluster.advertise_client).collect();
     // Only over TLS can a certificate name the user.

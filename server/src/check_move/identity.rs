@@ -1,4 +1,5 @@
-//! Runs checks with another process's user, groups and capabilities, so that the kernel judges file access as it does for that process.
+//! Runs checks with another process's user, groups and capabilities, so that the kernel judges file access as
+//! it does for that process.
 
 use std::{io, thread};
 

@@ -28,8 +28,8 @@ pub(super) struct LiveMember {
 }
 
 impl LiveMember {
-    /// Connects to the member that runs on `source`; `None` if it is stopped. It must be this very member, because
-    /// etcd leaves some stored records stale, and they differ between members.
+    /// Connects to the member that runs on `source`; `None` if it is stopped. It must be this very member,
+    /// because etcd leaves some stored records stale, and they differ between members.
     pub(super) async fn find(
         source: &MemberDirs,
         config: &Config,
@@ -84,8 +84,8 @@ impl LiveMember {
         self.timeout.max(LONG_TIMEOUT)
     }
 
-    /// Runs `read` only while the database is well below its quota. A long read keeps freed pages from being reused, so every write
-    /// grows the file, and a NOSPACE alarm would stop the writes of the whole cluster.
+    /// Runs `read` only while the database is well below its quota. A long read keeps freed pages from being
+    /// reused, so every write grows the file, and a NOSPACE alarm would stop the writes of the whole cluster.
     pub(super) async fn within_quota<T>(
         &self,
         read: impl Future<Output = Result<T, Obstacle>>,

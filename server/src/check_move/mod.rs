@@ -1,7 +1,8 @@
 //! `etcd check-move`: a dry run of a member's migration from etcd. etcd has no such command.
 //!
-//! It checks the settings, copies the member's data into a scratch directory, has a child process open the copy as startup would,
-//! and runs doctor for the cluster. Towards the member it is only a client and a reader of files; see `docs/design/takeover.md`.
+//! It checks the settings, copies the member's data into a scratch directory, has a child process open the
+//! copy as startup would, and runs doctor for the cluster. Towards the member it is only a client and a
+//! reader of files; see `docs/design/takeover.md`.
 
 mod certificates;
 mod copy;
@@ -71,7 +72,8 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     report.into_exit(options.is_json)
 }
 
-/// Makes a write beyond `ulimit -f` fail, instead of killing the process and leaving the copy. The handler outlives its runtime.
+/// Makes a write beyond `ulimit -f` fail, instead of killing the process and leaving the copy. The handler
+/// outlives its runtime.
 fn survive_file_size_limit() {
     if let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_io().build() {
         let _entered = runtime.enter();
@@ -79,7 +81,8 @@ fn survive_file_size_limit() {
     }
 }
 
-/// Runs `work`, unless a signal asks the process to end. Then `work` is dropped, which removes the copy, and the signal's number is returned.
+/// Runs `work`, unless a signal asks the process to end. Then `work` is dropped, which removes the copy, and
+/// the signal's number is returned.
 fn until_signal(work: impl Future<Output = ()>) -> io::Result<Option<u8>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcome = runtime.block_on(async {
@@ -195,7 +198,8 @@ async fn compare_hashes(served: &Served, live: &LiveMember, options: &Options, r
         Err(obstacle) => {
             let summary = format!("the copy's hash was not compared with the member's: {obstacle}");
             match obstacle {
-                // These errors also occur on healthy members. The copy had the right checksum, and doctor compares the voters.
+                // These errors also occur on healthy members. The copy had the right checksum, and doctor
+                // compares the voters.
                 Obstacle::Learner | Obstacle::Compacted | Obstacle::TooLarge => {
                     report.add(Kind::Note, "hash", summary);
                 }

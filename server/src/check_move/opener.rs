@@ -30,7 +30,8 @@ pub(super) enum Opened {
     Failed(String),
 }
 
-/// Runs the child on `copy`. Also returns the warnings that startup would log. All messages name the `member`'s paths.
+/// Runs the child on `copy`. Also returns the warnings that startup would log. All messages name the
+/// `member`'s paths.
 pub(super) async fn open(
     copy: &MemberDirs,
     member: &MemberDirs,

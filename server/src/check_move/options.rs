@@ -53,7 +53,8 @@ pub(super) struct Options {
 }
 
 impl Options {
-    /// Takes the dry run's flags out of `args`; they override variables. Asks for the password of a user who has none.
+    /// Takes the dry run's flags out of `args`; they override variables. Asks for the password of a user who
+    /// has none.
     pub(super) fn parse(args: &[String], env: &[(String, String)]) -> Result<Self, UsageError> {
         let shared = || TEXTS.into_iter().chain(SECRETS).chain(SWITCHES).chain(TIMEOUTS);
         let mut given = BTreeMap::new();
@@ -158,8 +159,8 @@ impl Options {
         Ok(config)
     }
 
-    /// Gives `etcdctl` these settings without the endpoints, and no others. Flags stay flags, so that doctor's remedies repeat them. But
-    /// secrets go into the environment, which other users cannot read.
+    /// Gives `etcdctl` these settings without the endpoints, and no others. Flags stay flags, so that
+    /// doctor's remedies repeat them. But secrets go into the environment, which other users cannot read.
     pub(super) fn pass_to(&self, etcdctl: &mut Command) {
         for (name, _) in
             std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCDCTL_"))

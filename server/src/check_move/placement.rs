@@ -1,4 +1,5 @@
-//! Checks that a restart would find the data that the member serves. The copy does not show that, since its database comes from a call.
+//! Checks that a restart would find the data that the member serves. The copy does not show that, since its
+//! database comes from a call.
 
 use super::{
     copy::MemberDirs,
@@ -74,7 +75,8 @@ fn replaced_data(member: &MemberDirs, process: &Process) -> Option<PathBuf> {
     differs(&member.snap_dir, |path| path.ends_with("snap/db")).then(|| member.database())
 }
 
-/// Whether `dir` is on the root mount of another container than the dry run's. Its own root may be a whole machine's.
+/// Whether `dir` is on the root mount of another container than the dry run's. Its own root may be a whole
+/// machine's.
 fn is_in_container_layer(dir: &Path, process: &Process) -> bool {
     let root = &process.root;
     let is_container = root.join(".dockerenv").exists()

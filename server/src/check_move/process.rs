@@ -1,4 +1,5 @@
-//! A running member, as `/proc/PID` shows it. Nothing here enters a namespace of the member or sends it a signal.
+//! A running member, as `/proc/PID` shows it. Nothing here enters a namespace of the member or sends it a
+//! signal.
 
 use super::error::UsageError;
 use std::{
@@ -106,7 +107,8 @@ impl Process {
     }
 }
 
-/// Follows `path` from `at`, within the member's root. The kernel would resolve an absolute link against this process's root.
+/// Follows `path` from `at`, within the member's root. The kernel would resolve an absolute link against this
+/// process's root.
 fn resolve(root: &Path, at: &mut PathBuf, path: &Path, links_left: &mut usize) {
     for part in path.components() {
         match part {

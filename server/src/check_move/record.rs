@@ -12,7 +12,8 @@ use tokio::{net::lookup_host, time::timeout};
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 const STEP: &str = "Give the dry run and oxetcd all of the member's settings, unless the difference is intended, as behind NAT or a proxy.";
 
-/// Adds the contradictions with the record of member `id`. Settings that `are_in_effect` work as well after a migration as before.
+/// Adds the contradictions with the record of member `id`. Settings that `are_in_effect` work as well after a
+/// migration as before.
 pub(super) async fn examine(
     config: &Config,
     are_in_effect: bool,

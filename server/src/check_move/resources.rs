@@ -1,4 +1,5 @@
-//! Keeps the dry run from taking the disk space or the memory that the member needs, and checks that its disks have room for the migration.
+//! Keeps the dry run from taking the disk space or the memory that the member needs, and checks that its
+//! disks have room for the migration.
 
 use super::{
     copy::MemberDirs,
@@ -19,7 +20,8 @@ use std::{
 const SEGMENTS_BYTES: u64 = 128 << 20;
 /// The memory that is left to the member, and also what opening an empty database takes.
 const RESERVE_BYTES: u64 = 32 << 20;
-/// The usual size of a database over that of its key index. Small values need more, which [`Resources::shortage`] catches.
+/// The usual size of a database over that of its key index. Small values need more, which
+/// [`Resources::shortage`] catches.
 const BYTES_PER_INDEX_BYTE: u64 = 16;
 /// Another engine keeps the file, and takes up to this many times its size.
 const IMPORT_FACTOR: u64 = 4;
@@ -54,7 +56,8 @@ impl Sizes {
     }
 }
 
-/// Reports the member's own disks if they lack room for startup. The copy, which may be on another disk, does not show that.
+/// Reports the member's own disks if they lack room for startup. The copy, which may be on another disk, does
+/// not show that.
 pub(super) fn examine_member_disks(
     member: &MemberDirs,
     live: Option<&LiveMember>,
@@ -78,7 +81,8 @@ pub(super) fn examine_member_disks(
     }
 }
 
-/// Returns once the disk of the member's database is about to fall below its reserve. While the member sends that file, it reuses no pages.
+/// Returns once the disk of the member's database is about to fall below its reserve. While the member sends
+/// that file, it reuses no pages.
 pub(super) async fn disk_shortage(free_bytes: impl Fn() -> Option<u64>) -> Obstacle {
     let mut before_bytes = 0_u64;
     loop {
@@ -130,7 +134,8 @@ impl Resources {
         }
     }
 
-    /// Returns once the estimate has proved too low. Kubernetes kills all processes of a container that is out of memory.
+    /// Returns once the estimate has proved too low. Kubernetes kills all processes of a container that is
+    /// out of memory.
     pub(super) async fn shortage(&self) -> Obstacle {
         loop {
             tokio::time::sleep(WATCH_INTERVAL).await;

@@ -1,4 +1,5 @@
-//! The private directory of the copy, which holds all of a cluster's secrets and must not outlive the dry run.
+//! The private directory of the copy, which holds all of a cluster's secrets and must not outlive the dry
+//! run.
 
 use super::{copy::MemberDirs, error::Obstacle, report::progress};
 use rustix::fs::{FlockOperation, flock};
@@ -24,7 +25,8 @@ pub(super) struct Scratch {
 }
 
 impl Scratch {
-    /// Creates the directory in `parent`, after removing the directories that killed dry runs have left there.
+    /// Creates the directory in `parent`, after removing the directories that killed dry runs have left
+    /// there.
     pub(super) fn create(parent: &Path, member: &MemberDirs) -> Result<Self, Obstacle> {
         let parent = parent.canonicalize().map_err(Obstacle::writing(parent))?;
         let own_dirs = [&member.data_dir, &member.snap_dir, &member.wal_dir];

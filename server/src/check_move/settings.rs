@@ -61,7 +61,8 @@ impl Settings {
             .chain(self.process.as_ref().map(|process| format!("--pid={}", process.pid)))
     }
 
-    /// Whether the member is known to run with exactly these settings. A file may have changed since the member started.
+    /// Whether the member is known to run with exactly these settings. A file may have changed since the
+    /// member started.
     pub(super) fn are_in_effect(&self) -> bool {
         self.process.is_some() && self.given.is_empty() && self.file.is_none()
     }
@@ -79,7 +80,8 @@ impl Settings {
         }
     }
 
-    /// Adds the findings of `etcd check-config`, and returns the configuration if it parses. Fails on a malformed command line.
+    /// Adds the findings of `etcd check-config`, and returns the configuration if it parses. Fails on a
+    /// malformed command line.
     pub(super) fn examine(&self, report: &mut Report) -> Result<Option<Config>, Exit> {
         let (config, findings) =
             self.with_paths(|locate| Findings::of_settings(&self.command, &self.env, locate, false))?;
@@ -117,7 +119,8 @@ impl Settings {
         Ok(findings)
     }
 
-    /// How to turn the v2 API off. With a file, flags are ignored, and a flag that repeats a variable stops the member.
+    /// How to turn the v2 API off. With a file, flags are ignored, and a flag that repeats a variable stops
+    /// the member.
     pub(super) fn how_to_disable_v2(&self) -> String {
         match &self.file {
             Some(file) => format!("add `enable-v2: false` to {file}, in place of any line with that key"),

@@ -50,8 +50,8 @@ impl Access {
 
     /// The response to a request on a peer or metrics port that must not be routed: a refusal or a redirect.
     ///
-    /// Members and probes call these ports by names that `--host-whitelist` need not list, so only browsers are
-    /// checked. A browser sends no `Origin` with a GET to its own page's host, but names itself.
+    /// Members and probes call these ports by names that `--host-whitelist` need not list, so only browsers
+    /// are checked. A browser sends no `Origin` with a GET to its own page's host, but names itself.
     pub(crate) fn intercept<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
         let agent = request.headers().get(header::USER_AGENT);
         let is_browser = request.headers().contains_key(header::ORIGIN)
@@ -81,8 +81,8 @@ impl Access {
         Some(Text::error(StatusCode::MISDIRECTED_REQUEST, text))
     }
 
-    /// The response to a write or a WebSocket handshake from an origin that is neither this server nor allowed. Browsers
-    /// send both without a preflight, so CORS headers alone would not prevent them.
+    /// The response to a write or a WebSocket handshake from an origin that is neither this server nor
+    /// allowed. Browsers send both without a preflight, so CORS headers alone would not prevent them.
     fn foreign_write<B>(&self, request: &Request<B>) -> Option<Text> {
         let origin = foreign_origin(request)?;
         let reads = request.method().is_safe() && !request.headers().contains_key(header::SEC_WEBSOCKET_KEY);
@@ -90,8 +90,8 @@ impl Access {
         (!allowed).then(|| Text::error(StatusCode::FORBIDDEN, "this origin is not on the list of --cors"))
     }
 
-    /// Whether the request comes with a client certificate from a foreign origin that is not listed by name. A browser
-    /// presents its certificate for every page that it has open, so `*` does not count here.
+    /// Whether the request comes with a client certificate from a foreign origin that is not listed by name.
+    /// A browser presents its certificate for every page that it has open, so `*` does not count here.
     pub(crate) fn borrows_certificate<B>(&self, request: &Request<B>) -> bool {
         foreign_origin(request).is_some_and(|origin| has_certificate(request) && !self.lists(origin))
     }
@@ -110,9 +110,9 @@ impl Access {
         self.origins.iter().any(|listed| listed != ANY && same_origin(listed, origin))
     }
 
-    /// The response to a JSON gateway request whose certificate names a user. The gateway authenticates by token;
-    /// treating the request as anonymous, or as that user's, would each surprise some clients. Call this only while
-    /// auth is enabled.
+    /// The response to a JSON gateway request whose certificate names a user. The gateway authenticates by
+    /// token; treating the request as anonymous, or as that user's, would each surprise some clients. Call
+    /// this only while auth is enabled.
     pub(crate) fn ambiguity<B>(request: &Request<B>) -> Option<Text> {
         let identity = request.extensions().get::<Arc<Identity>>()?;
         identity.common_name.as_ref()?;

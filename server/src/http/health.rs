@@ -20,7 +20,8 @@ const READYZ: &[&str] =
 /// The check that only members with autopilot have.
 const REACHED: &str = "reached_by_peers";
 
-/// The decoded values of the query parameter `name`. As in Go, pairs with a `;` or an invalid escape are skipped.
+/// The decoded values of the query parameter `name`. As in Go, pairs with a `;` or an invalid escape are
+/// skipped.
 fn parameters<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = String> {
     query.split('&').filter(|pair| !pair.contains(';')).filter_map(move |pair| {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -123,8 +124,8 @@ pub(crate) async fn check_all(member: &Node) {
     }
 }
 
-/// Serves `/livez` and `/readyz`, all their checks but the excluded ones, and the paths of single checks, such as
-/// `/readyz/linearizable_read`. `None` for any other path.
+/// Serves `/livez` and `/readyz`, all their checks but the excluded ones, and the paths of single checks,
+/// such as `/readyz/linearizable_read`. `None` for any other path.
 pub(crate) async fn probe(member: &Node, path: &str, query: &str, get: bool) -> Option<Text> {
     let (kind, single) = match path.strip_prefix('/')?.split_once('/') {
         Some((kind, single)) => (kind, Some(single)),

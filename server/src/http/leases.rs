@@ -1,5 +1,5 @@
-//! Lease requests that followers forward to the leader: renewals and remaining TTL. Requests and responses are protobuf
-//! messages, as in etcd.
+//! Lease requests that followers forward to the leader: renewals and remaining TTL. Requests and responses
+//! are protobuf messages, as in etcd.
 
 use super::Text;
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! `PUT /config/local/log`: changes the log level at run time.
 //!
-//! The path and its body are those of etcd 3.4, which later versions have dropped. It requires administrator rights,
-//! which every client has while auth is off.
+//! The path and its body are those of etcd 3.4, which later versions have dropped. It requires administrator
+//! rights, which every client has while auth is off.
 
 use super::{Text, context};
 use http::{Method, Request, StatusCode};

@@ -67,7 +67,8 @@ impl Http {
         request: Request<Drained>,
         remote: Remote,
     ) -> http::Response<tonic::body::Body> {
-        // Lease requests are audited by the member that forwards them, autopilot logs its own actions, and a report only reads.
+        // Lease requests are audited by the member that forwards them, autopilot logs its own actions, and a
+        // report only reads.
         let is_exempt =
             [LEASE_RENEW, LEASE_TIME_TO_LIVE, AUTOPILOT, MEMBER_REPORT].contains(&request.uri().path());
         let audit = self.audit.as_ref().filter(|_| !request.method().is_safe() && !is_exempt);

@@ -1,5 +1,5 @@
-//! Plain HTTP endpoints for peers, and tools that act as one: the member list, this member's version, and the hash of
-//! its data. Raft messages are handled by the transport.
+//! Plain HTTP endpoints for peers, and tools that act as one: the member list, this member's version, and the
+//! hash of its data. Raft messages are handled by the transport.
 
 use super::{Text, autopilot, internal, leases, promote, version};
 use http::{Method, StatusCode};

@@ -23,7 +23,8 @@ pub(crate) enum RootPassword {
     Malformed(Error),
 }
 
-/// The password in the file; `None` without the flag. `warn` is told of characters that are probably not meant to be in it.
+/// The password in the file; `None` without the flag. `warn` is told of characters that are probably not
+/// meant to be in it.
 pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<Option<RootPassword>, Error> {
     let Some(path) = config.extensions().root_password_file() else { return Ok(None) };
     let error = |source| Error::RootPassword { path: path.to_owned(), source };
@@ -43,7 +44,8 @@ pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<
     Ok(Some(RootPassword::Usable(password)))
 }
 
-/// Whether earlier releases, which took all but the final line breaks as the password, started with this file.
+/// Whether earlier releases, which took all but the final line breaks as the password, started with this
+/// file.
 fn was_accepted(bytes: &[u8]) -> bool {
     str::from_utf8(bytes)
         .is_ok_and(|text| (1..=MAX_PASSWORD_BYTES).contains(&text.trim_end_matches(['\r', '\n']).len()))

@@ -1,11 +1,12 @@
 //! The threads and tasks of one member, and their shutdown.
 //!
-//! Many tasks hold the member's state, and through it the engine. They all run on a runtime of the member's own, so that
-//! shutting it down releases files and sockets, even while the caller's runtime is blocked in `drop`.
+//! Many tasks hold the member's state, and through it the engine. They all run on a runtime of the member's
+//! own, so that shutting it down releases files and sockets, even while the caller's runtime is blocked in
+//! `drop`.
 //!
-//! A second runtime, `control`, carries the peers' connections and the member's own tasks, such as lease expiry. No client's
-//! request runs on it, so heartbeats and votes never queue behind one. A third, `renewals`, does the same for
-//! streams of lease renewals, which must not delay heartbeats either.
+//! A second runtime, `control`, carries the peers' connections and the member's own tasks, such as lease
+//! expiry. No client's request runs on it, so heartbeats and votes never queue behind one. A third,
+//! `renewals`, does the same for streams of lease renewals, which must not delay heartbeats either.
 
 use crate::Error;
 use oxetcd_node::Closer;

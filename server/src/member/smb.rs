@@ -1,4 +1,5 @@
-//! Names an SMB share as the likely cause of a failed startup, because its errors look like those of other problems.
+//! Names an SMB share as the likely cause of a failed startup, because its errors look like those of other
+//! problems.
 
 use crate::Error;
 use oxetcd_config::Config;

@@ -8,8 +8,8 @@ use oxetcd_transport::server::{Listener, bind_all, share_descriptors};
 use std::net::SocketAddr;
 use tokio::runtime::Handle;
 
-/// The TCP addresses that a member has bound. Where its configuration says port 0, these name the real port; the URLs
-/// that it advertises stay as configured.
+/// The TCP addresses that a member has bound. Where its configuration says port 0, these name the real port;
+/// the URLs that it advertises stay as configured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Addresses {

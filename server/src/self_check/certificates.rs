@@ -1,4 +1,5 @@
-//! Checks the dates of the member's own certificates. Other members and clients reject an expired one, but do not say why.
+//! Checks the dates of the member's own certificates. Other members and clients reject an expired one, but do
+//! not say why.
 
 use jiff::Timestamp;
 use oxetcd_config::{Config, Url};
@@ -95,7 +96,8 @@ struct Side {
     options: TlsOptions,
 }
 
-/// The sides whose certificate files are in use. The certificates of auto TLS are left out: peers do not verify them.
+/// The sides whose certificate files are in use. The certificates of auto TLS are left out: peers do not
+/// verify them.
 fn sides(config: &Config) -> Vec<Side> {
     let listen = &config.listen;
     let mut sides = vec![Side { prefix: "peer-", options: config.security.peer.options.clone() }];
@@ -136,13 +138,14 @@ impl Side {
     }
 }
 
-/// The certificates in a file. The TLS loader reports unusable files. A pipe is left to it, since that can be read only once.
+/// The certificates in a file. The TLS loader reports unusable files. A pipe is left to it, since that can be
+/// read only once.
 fn read(path: Option<&Path>) -> Vec<Expiry> {
     path.filter(|path| path.is_file()).and_then(|path| Expiry::of_file(path).ok()).unwrap_or_default()
 }
 
-/// The CA that has issued `chain`, or else the last one to expire. A bundle may hold unrelated CAs, and an old one beside its
-/// renewal, whose expiry does no harm.
+/// The CA that has issued `chain`, or else the last one to expire. A bundle may hold unrelated CAs, and an
+/// old one beside its renewal, whose expiry does no harm.
 fn relevant_authority(bundle: Vec<Expiry>, chain: &[Expiry]) -> Option<Expiry> {
     let is_issuer = |authority: &Expiry| chain.last().is_some_and(|top| top.issuer == authority.subject);
     bundle.into_iter().max_by_key(|authority| (is_issuer(authority), authority.not_after_s))

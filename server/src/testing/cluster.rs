@@ -15,8 +15,8 @@ const LEADER_POLL: Duration = Duration::from_millis(10);
 
 /// A cluster in this process, for testing how a program copes with faults. Any etcd client can connect to it.
 ///
-/// Methods name a member by its index in [`members`](TestCluster::members), and panic if there is none. Faults last until
-/// [`restart`](TestCluster::restart) or [`heal`](TestCluster::heal).
+/// Methods name a member by its index in [`members`](TestCluster::members), and panic if there is none.
+/// Faults last until [`restart`](TestCluster::restart) or [`heal`](TestCluster::heal).
 ///
 /// The [crate's front page](crate#test-against-a-cluster) has an example.
 #[non_exhaustive]
@@ -55,13 +55,14 @@ impl TestCluster {
         Ok(self.wait_for_leader().await?.0)
     }
 
-    /// Stops a member without transferring leadership or finishing requests. Its connections break, and its ports refuse
-    /// new ones. It keeps its data and URLs.
+    /// Stops a member without transferring leadership or finishing requests. Its connections break, and its
+    /// ports refuse new ones. It keeps its data and URLs.
     pub fn kill(&mut self, index: usize) {
         self.members[index].running = None;
     }
 
-    /// Starts killed members again, and resolves when they serve. That takes a majority, so name enough of them at once.
+    /// Starts killed members again, and resolves when they serve. That takes a majority, so name enough of
+    /// them at once.
     ///
     /// # Errors
     /// As [`TestMember::start`].
@@ -71,15 +72,15 @@ impl TestCluster {
         try_join_all(named.map(TestMember::launch)).await.map(drop)
     }
 
-    /// Cuts all raft traffic between these members and the others, instead of any earlier partition. Clients still reach
-    /// every member, and a follower forwards lease renewals until it misses its leader.
+    /// Cuts all raft traffic between these members and the others, instead of any earlier partition. Clients
+    /// still reach every member, and a follower forwards lease renewals until it misses its leader.
     pub fn partition(&self, indexes: &[usize]) {
         let apart = indexes.iter().map(|index| self.members[*index].number).collect();
         self.change(|faults| faults.apart = apart);
     }
 
-    /// Holds a member's traffic with clients and peers, as if it hung. Connections stay open, and nothing is lost: a request
-    /// that has timed out may still be applied after [`heal`](TestCluster::heal).
+    /// Holds a member's traffic with clients and peers, as if it hung. Connections stay open, and nothing is
+    /// lost: a request that has timed out may still be applied after [`heal`](TestCluster::heal).
     pub fn hold(&self, index: usize) {
         self.change(|faults| _ = faults.held.insert(self.members[index].number));
     }

@@ -13,8 +13,8 @@ const WORKERS: usize = 2;
 
 /// A member for a test: `TestMember::start().await?`, then connect to [`client_url`](TestMember::client_url).
 ///
-/// It has its own ports on 127.0.0.1, a temporary directory and the memory engine, and never syncs. Dropping it stops it and
-/// removes the directory. It runs on its own threads, so a blocking client can use it too.
+/// It has its own ports on 127.0.0.1, a temporary directory and the memory engine, and never syncs. Dropping
+/// it stops it and removes the directory. It runs on its own threads, so a blocking client can use it too.
 ///
 /// # Examples
 /// ```

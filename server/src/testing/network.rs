@@ -64,7 +64,8 @@ pub(super) struct Faults {
 /// The ends of a connection.
 #[derive(Clone, Copy)]
 pub(super) struct Link {
-    /// `None` for a client, and for a member's request that is no raft message: those do not name their sender.
+    /// `None` for a client, and for a member's request that is no raft message: those do not name their
+    /// sender.
     pub(super) from: Option<usize>,
     pub(super) to: usize,
 }

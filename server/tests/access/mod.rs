@@ -1,5 +1,5 @@
-//! Users and their rights, through the wire, with a server process: a matrix against a model of the rules, and by
-//! name the holes that etcd once had.
+//! Users and their rights, through the wire, with a server process: a matrix against a model of the rules,
+//! and by name the holes that etcd once had.
 
 #![allow(unreachable_pub)]
 

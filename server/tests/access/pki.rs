@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 /// Serial number of the certificate `revoked`.
 pub const REVOKED: u64 = 0xbad;
 
-/// A directory with `ca.crt`, `other-ca.crt`, `crl.pem`, and certificates of several kinds: `NAME.crt`, `NAME.key`.
+/// A directory with `ca.crt`, `other-ca.crt`, `crl.pem`, and certificates of several kinds: `NAME.crt`,
+/// `NAME.key`.
 pub struct Pki {
     pub dir: tempfile::TempDir,
     pub ca: Authority,

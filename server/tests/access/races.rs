@@ -147,7 +147,8 @@ async fn no_login_outlives_its_password() {
     );
 }
 
-/// The half of the stream that is told of the revocation is stopped, so the sending half must notice it alone.
+/// The half of the stream that is told of the revocation is stopped, so the sending half must notice it
+/// alone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_event_overtakes_a_revocation() {
     let world = World::new(&[]).await;

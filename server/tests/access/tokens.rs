@@ -232,8 +232,8 @@ fn invalid_token_options_fail_startup() {
     }
 }
 
-/// A user's writes race with that user's deletion. Each succeeds or fails with etcd's error, and none succeeds that
-/// began after the deletion was acknowledged.
+/// A user's writes race with that user's deletion. Each succeeds or fails with etcd's error, and none
+/// succeeds that began after the deletion was acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn deleted_user_cannot_write() {

@@ -106,7 +106,8 @@ async fn compacted_watcher_is_not_cancelled_again_on_revoke() {
     assert_eq!(watches.next().await.watch_id, -1);
 }
 
-/// The sending half is stopped while the id changes hands, so that it sees the end of the first watcher only afterwards.
+/// The sending half is stopped while the id changes hands, so that it sees the end of the first watcher only
+/// afterwards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watcher_with_a_reused_id_ends_with_its_permission() {
     // The first watcher is cancelled while it runs, or after it has ended as compacted.
@@ -141,7 +142,8 @@ async fn a_watcher_with_a_reused_id_ends_with_its_permission() {
     }
 }
 
-/// Neither half has noticed the revocation when the client cancels the watcher, whose event is then still queued.
+/// Neither half has noticed the revocation when the client cancels the watcher, whose event is then still
+/// queued.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cancellation_releases_no_event_from_after_a_revocation() {
     let world = World::new(&[]).await;

@@ -1,4 +1,5 @@
-//! Every linearizable call waits at a follower whose apply loop is stopped, and then sees what was written before it.
+//! Every linearizable call waits at a follower whose apply loop is stopped, and then sees what was written
+//! before it.
 
 use crate::cluster::harness::{
     ask,
@@ -93,7 +94,8 @@ async fn list_members_and_log_in(leader: &str, follower: &str, failpoints: &Fail
     resume_during(failpoints, vec![login, anonymous]).await;
 }
 
-/// The state machine accepts an administrator's old token, so a lagging follower must not propose its requests.
+/// The state machine accepts an administrator's old token, so a lagging follower must not propose its
+/// requests.
 async fn administer_with_a_revoked_token(leader: &str, follower: &str, failpoints: &Failpoints) {
     let token = ask_until(|| ask::log_in_as_root(follower, "secret")).await;
     let change = |password: &str| {

@@ -1,4 +1,5 @@
-//! Faults in random order. At most two of five members are faulty at a time, so clients must always make progress.
+//! Faults in random order. At most two of five members are faulty at a time, so clients must always make
+//! progress.
 //!
 //! `OXETCD_SEED` selects the limits, the faults and their order, though not their timing.
 //! `OXETCD_STEPS` says how many.

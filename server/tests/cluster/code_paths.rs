@@ -1,4 +1,5 @@
-//! Under small limits, members take every code path that otherwise needs a large store, and end with equal data.
+//! Under small limits, members take every code path that otherwise needs a large store, and end with equal
+//! data.
 //!
 //! Some paths depend on timing, so each step repeats its work until the members have reported its paths.
 
@@ -59,7 +60,8 @@ async fn burst(url: &str, value_bytes: usize) {
     futures::future::join_all((0..KEYS).map(put)).await;
 }
 
-/// Compacts and overwrites all keys while a client leaves their range unread. It must still get the old values.
+/// Compacts and overwrites all keys while a client leaves their range unread. It must still get the old
+/// values.
 async fn compact_beside_a_stalled_read(url: &str) {
     // Together, the values exceed the connection's buffers.
     const VALUE_BYTES: usize = 32 << 10;

@@ -1,4 +1,5 @@
-//! A member with a large store starts from its index cache, and checks its database afterwards. Its snapshots are copies of its file.
+//! A member with a large store starts from its index cache, and checks its database afterwards. Its snapshots
+//! are copies of its file.
 
 use crate::cluster::corruption::assert_never_serves;
 use crate::cluster::harness::{

@@ -25,7 +25,8 @@ fn read_log(member: &Member) -> Replay {
     Wal::read_newest(&OsDisk, &member.data_dir().join("member/wal")).expect("the log can be read")
 }
 
-/// Leaves a stopped member only a log with these entries, as a write that was torn before its hard state does.
+/// Leaves a stopped member only a log with these entries, as a write that was torn before its hard state
+/// does.
 fn replace_files(member: &Member, entries: &[Entry], hard_state: Option<&HardState>) {
     let metadata = read_log(member).metadata;
     fs::remove_dir_all(member.data_dir().join("member")).expect("removed");

@@ -1,4 +1,5 @@
-//! The random life of a cluster: everything that operators and accidents do to members, in random order and under load.
+//! The random life of a cluster: everything that operators and accidents do to members, in random order and
+//! under load.
 //!
 //! One life has each [`Event`] once. At its end no acknowledged write is missing and all members are equal.
 //! `cargo xtask soak life` sets these variables:

@@ -28,7 +28,8 @@ const FLAGS: [&str; 5] = [
 ];
 const TXN_OPS: usize = 600;
 const REQUEST_BYTES: usize = 1536 << 10;
-/// Most bytes that a log entry adds to a key or value. They count as part of the request, and their number varies.
+/// Most bytes that a log entry adds to a key or value. They count as part of the request, and their number
+/// varies.
 const ENVELOPE_BYTES: usize = 64;
 
 #[derive(Clone, Copy, Debug)]

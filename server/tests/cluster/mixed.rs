@@ -1,7 +1,9 @@
-//! Members of the official etcd and ours in one cluster: ours take over from them, and give back to them, while
-//! clients read and write. Once with new members that join, once on the data directories of the old ones.
+//! Members of the official etcd and ours in one cluster: ours take over from them, and give back to them,
+//! while clients read and write. Once with new members that join, once on the data directories of the old
+//! ones.
 //!
-//! `cargo xtask mixed` runs this: it fetches the official release and says in `OXETCD_OFFICIAL` in which directory it is.
+//! `cargo xtask mixed` runs this: it fetches the official release and says in `OXETCD_OFFICIAL` in which
+//! directory it is.
 
 use crate::cluster::harness::{
     cluster::{Cluster, program},

@@ -1,5 +1,5 @@
-//! Users and roles in a cluster of the official etcd and ours: whichever kind leads and whichever is asked, all members know the
-//! same users, let the same calls through, and believe each other's tokens.
+//! Users and roles in a cluster of the official etcd and ours: whichever kind leads and whichever is asked,
+//! all members know the same users, let the same calls through, and believe each other's tokens.
 //!
 //! `cargo xtask mixed` runs this, like [`super::mixed`].
 

@@ -1,4 +1,5 @@
-//! New clusters of official members and ours. Until the last founder has started, the cluster version is absent or provisional.
+//! New clusters of official members and ours. Until the last founder has started, the cluster version is
+//! absent or provisional.
 
 use crate::cluster::harness::{
     ask,
@@ -7,7 +8,8 @@ use crate::cluster::harness::{
 use futures::future::join_all;
 use std::path::{Path, PathBuf};
 
-/// Starts the `programs` in order. With `is_late`, the last one starts when the others have acknowledged a write.
+/// Starts the `programs` in order. With `is_late`, the last one starts when the others have acknowledged a
+/// write.
 async fn found(programs: [&Path; 3], is_late: bool) {
     let mut cluster = Cluster::planned(programs.len()).await;
     eprintln!("founders: {programs:?}, late: {is_late}");

@@ -1,8 +1,8 @@
-//! Data dirs with a random past, each step of it by the official programs or by ours: all members must hold the keys of a
-//! model, hash alike and raise no alarm.
+//! Data dirs with a random past, each step of it by the official programs or by ours: all members must hold
+//! the keys of a model, hash alike and raise no alarm.
 //!
-//! `cargo xtask mixed --only past` sets `OXETCD_CURRENT` (the directory of etcd 3.7), `OXETCD_PREVIOUS` (3.6, which then
-//! completes downgrades), `OXETCD_SEED` and `OXETCD_PASTS`.
+//! `cargo xtask mixed --only past` sets `OXETCD_CURRENT` (the directory of etcd 3.7), `OXETCD_PREVIOUS` (3.6,
+//! which then completes downgrades), `OXETCD_SEED` and `OXETCD_PASTS`.
 
 use crate::cluster::{
     bumped::CHECKS,

@@ -1,9 +1,9 @@
-//! Clusters of real processes on loopback: members are killed, paused, cut off, added and removed while clients
-//! read and write. At the end nothing that was acknowledged may be missing, what clients were told must be
-//! linearizable, and all members must hold the same.
+//! Clusters of real processes on loopback: members are killed, paused, cut off, added and removed while
+//! clients read and write. At the end nothing that was acknowledged may be missing, what clients were told
+//! must be linearizable, and all members must hold the same.
 //!
-//! `OXETCD_SERVER_PROGRAM=/path/to/etcd` runs all of it with another server, which is how the tests themselves
-//! are tested.
+//! `OXETCD_SERVER_PROGRAM=/path/to/etcd` runs all of it with another server, which is how the tests
+//! themselves are tested.
 
 mod archive;
 mod autopilot;

@@ -200,7 +200,8 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
     cluster.restart(0).await;
     assert_eq!(value(&url, "key").await.as_deref(), Some("old"));
 
-    // The flag is forgotten. It lifts neither a halt of this member, nor one of a member that has not seen it.
+    // The flag is forgotten. It lifts neither a halt of this member, nor one of a member that has not seen
+    // it.
     let sql =
         |sql: &str| block_in_place(|| database.sql(&sql.replace("{s}", Postgres::schema_of(&endpoint))));
     for halt in ["UPDATE {s}.head SET term = 0", "UPDATE {s}.head SET halted = 'by another member'"] {

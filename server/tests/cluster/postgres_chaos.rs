@@ -1,9 +1,10 @@
-//! Members on PostgreSQL under faults in random order. One member always reaches the database, so clients must always
-//! make progress.
+//! Members on PostgreSQL under faults in random order. One member always reaches the database, so clients
+//! must always make progress.
 //!
-//! `OXETCD_SEED` selects the limits and the faults, and `OXETCD_STEPS` says how many, or `OXETCD_CHAOS_S` for how many seconds.
-//! `OXETCD_TEST_POSTGRES_URL` selects another database, which is neither restarted nor replaced, and `OXETCD_TEST_CITUS` a
-//! temporary Citus cluster. With `OXETCD_TEST_POOLER`, members connect through PgBouncer.
+//! `OXETCD_SEED` selects the limits and the faults, and `OXETCD_STEPS` says how many, or `OXETCD_CHAOS_S` for
+//! how many seconds. `OXETCD_TEST_POSTGRES_URL` selects another database, which is neither restarted nor
+//! replaced, and `OXETCD_TEST_CITUS` a temporary Citus cluster. With `OXETCD_TEST_POOLER`, members connect
+//! through PgBouncer.
 
 #![expect(
     clippy::disallowed_methods,

@@ -52,7 +52,8 @@ async fn a_leader_that_cannot_apply_renews_no_revoked_lease() {
     let (mut cluster, _route) = Cluster::start_on(&endpoint, 1, &["--election-timeout=5000"]).await;
     let url = cluster.member(0).url();
     ask_until(|| ask::put(&url, "uncached", "value")).await;
-    // The next start would cache a record that it replays from the log. Setting the version would shift the indexes below.
+    // The next start would cache a record that it replays from the log. Setting the version would shift the
+    // indexes below.
     let is_flushed = format!("SELECT flushed_revision >= 2 FROM {}.progress", Postgres::schema_of(&endpoint));
     block_in_place(|| database.wait_for(&is_flushed));
     cluster.version_is_decided().await;
@@ -90,8 +91,8 @@ async fn a_large_append_may_outlast_the_request_timeout() {
     let Some(database) = own_database() else { return };
     let endpoint = database.url();
     let (mut cluster, _route) = Cluster::start_on(&endpoint, 1, &[]).await;
-    // As behind a proxy on a slow link, the member hears nothing while its statement travels. The notice then keeps a
-    // busy machine from adding up to the connection's own timeout.
+    // As behind a proxy on a slow link, the member hears nothing while its statement travels. The notice then
+    // keeps a busy machine from adding up to the connection's own timeout.
     let slow = "CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS \
             'BEGIN PERFORM pg_sleep(4); RAISE WARNING ''slow''; PERFORM pg_sleep(3.5); RETURN NEW; END'; \
         CREATE TRIGGER slow BEFORE INSERT ON {s}.log FOR EACH ROW WHEN (octet_length(NEW.data) > 100000) EXECUTE FUNCTION slow()";

@@ -1,4 +1,5 @@
-//! Disks rolled back to different moments: the member that kept more history than the majority must not serve.
+//! Disks rolled back to different moments: the member that kept more history than the majority must not
+//! serve.
 
 use crate::cluster::harness::{
     ask,
@@ -12,7 +13,8 @@ use std::fs;
 const MAJORITY: [Index; 2] = [0, 1];
 pub(crate) const AHEAD: Index = 2;
 
-/// Leaves the majority running without ten writes that the stopped third member has. Its term is not above theirs.
+/// Leaves the majority running without ten writes that the stopped third member has. Its term is not above
+/// theirs.
 pub(crate) async fn rolled_back(mut cluster: Cluster) -> Cluster {
     cluster.put_everywhere("shared", "value").await;
     let all = cluster.indices();

@@ -1,4 +1,5 @@
-//! Watchers on a member that installs a snapshot get every event, or a compaction error. Revoked tokens stay revoked.
+//! Watchers on a member that installs a snapshot get every event, or a compaction error. Revoked tokens stay
+//! revoked.
 
 use crate::cluster::harness::{
     ask,

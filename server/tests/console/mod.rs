@@ -1,4 +1,5 @@
-//! The console in headless Chromium, against real members. Without `chromedriver` on the PATH the tests say SKIPPED.
+//! The console in headless Chromium, against real members. Without `chromedriver` on the PATH the tests say
+//! SKIPPED.
 
 mod access;
 mod browser;

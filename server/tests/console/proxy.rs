@@ -17,7 +17,8 @@ pub(crate) struct Nginx {
 }
 
 impl Nginx {
-    /// One server with these `locations`, in which relative paths are below `dir`. `None` where nginx is not installed.
+    /// One server with these `locations`, in which relative paths are below `dir`. `None` where nginx is not
+    /// installed.
     pub(crate) async fn start(dir: &Path, locations: &str) -> Outcome<Option<Nginx>> {
         if !require_program("nginx", &["-v"]) {
             return Ok(None);

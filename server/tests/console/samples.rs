@@ -11,7 +11,8 @@ pub(crate) enum Expected {
     Read(Pairs),
     Warned(Pairs, Words),
     Refused(Words),
-    /// The key `a` with this value, which is doubted from this way of saving on: 0 is Unix, and the others are Windows.
+    /// The key `a` with this value, which is doubted from this way of saving on: 0 is Unix, and the others
+    /// are Windows.
     Text {
         value: &'static str,
         warned_from: usize,

@@ -1,6 +1,7 @@
 //! One process per data dir: a second one detects the first, and changes nothing.
 //!
-//! Locks belong to open files, so that the test itself can play etcd's own server, or an older version of ours.
+//! Locks belong to open files, so that the test itself can play etcd's own server, or an older version of
+//! ours.
 
 use crate::{
     state::{connect, snap, write},

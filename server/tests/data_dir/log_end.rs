@@ -1,4 +1,5 @@
-//! Damage to the end of a member's log: it serves all its keys from then on, or refuses and names the way out.
+//! Damage to the end of a member's log: it serves all its keys from then on, or refuses and names the way
+//! out.
 
 use crate::support::{Server, files, http};
 use std::{

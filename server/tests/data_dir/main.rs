@@ -1,6 +1,7 @@
 //! Starts on data directories with databases in etcd's format, received from or left by the official server.
 //!
-//! A program of its own, because these tests lock files, and the child processes of others would briefly inherit the locks.
+//! A program of its own, because these tests lock files, and the child processes of others would briefly
+//! inherit the locks.
 
 #[path = "../support/mod.rs"]
 mod support;

@@ -17,8 +17,8 @@ const TURNS: usize = 3;
 /// One engine that works on etcd's file in place, and one that imports and exports it.
 const ENGINES: [&str; 2] = ["bolt", "lmdb"];
 
-/// Starts the member with the official `program`, or else with ours. Waits for the cluster version, without which
-/// an older etcd could not get its data back.
+/// Starts the member with the official `program`, or else with ours. Waits for the cluster version, without
+/// which an older etcd could not get its data back.
 pub(crate) fn launch(
     program: Option<&Path>,
     dir: &Path,

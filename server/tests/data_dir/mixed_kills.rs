@@ -1,4 +1,5 @@
-//! The official server and ours take turns on one data dir, and each is killed under load in the middle of a compaction.
+//! The official server and ours take turns on one data dir, and each is killed under load in the middle of a
+//! compaction.
 //!
 //! `OXETCD_TURNS=50` asks for more turns, `OXETCD_SEED` for other moments.
 

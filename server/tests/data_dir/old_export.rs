@@ -1,4 +1,5 @@
-//! `member/snap/db` beside an engine's directory: it is current or gone, and never goes with the only copy of data.
+//! `member/snap/db` beside an engine's directory: it is current or gone, and never goes with the only copy of
+//! data.
 
 use crate::{
     state::{State, connect, go_data_dir, snap, state_of, write},

@@ -1,5 +1,5 @@
-//! A data dir of etcd's own, in a cluster whose other members still run etcd 3.4. These would end on what this program
-//! writes into the log.
+//! A data dir of etcd's own, in a cluster whose other members still run etcd 3.4. These would end on what
+//! this program writes into the log.
 
 use crate::{
     state::{contents, go_data_dir, snap},

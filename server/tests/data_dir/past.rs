@@ -1,5 +1,5 @@
-//! Data dirs whose membership records disagree, as etcd or an earlier release leaves them. `oxetcd_datadir::members` tests the
-//! rules, and `cargo xtask mixed --only past` real histories.
+//! Data dirs whose membership records disagree, as etcd or an earlier release leaves them.
+//! `oxetcd_datadir::members` tests the rules, and `cargo xtask mixed --only past` real histories.
 
 use crate::{
     state::{connect, contents, go_data_dir, names, snap, state_of, write},

@@ -1,4 +1,5 @@
-//! `etcd check-move`, and what `etcd check-config` says of data. `cargo xtask mixed` compares the rehearsal with real moves.
+//! `etcd check-move`, and what `etcd check-config` says of data. `cargo xtask mixed` compares the rehearsal
+//! with real moves.
 
 mod cluster;
 mod doctor;

@@ -30,8 +30,9 @@ fn has_background_thread(server: &Server) -> bool {
 
 /// Puts the keys, with padding between them.
 ///
-/// LMDB maps the pages near those that it changes, and mapped pages stay cached. So the middle key must be far from any page of a
-/// tree. Several commits would put it beside some, or into the space that they have freed, depending on their timing.
+/// LMDB maps the pages near those that it changes, and mapped pages stay cached. So the middle key must be
+/// far from any page of a tree. Several commits would put it beside some, or into the space that they have
+/// freed, depending on their timing.
 fn padded_puts() -> TxnRequest {
     (0..KEYS).fold(TxnRequest::default(), |txn, number| {
         txn.and_then(PutRequest::new(format!("k{number}"), vec![number; VALUE_BYTES]))

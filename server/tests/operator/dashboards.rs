@@ -6,8 +6,8 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-/// The series that etcd's own dashboard and alert rules (its `contrib/mixin`) query, with the labels that they select
-/// or group by.
+/// The series that etcd's own dashboard and alert rules (its `contrib/mixin`) query, with the labels that
+/// they select or group by.
 const ASKED: &[(&str, &[&str])] = &[
     ("etcd_disk_backend_commit_duration_seconds_bucket", &["le"]),
     ("etcd_disk_wal_fsync_duration_seconds_bucket", &["le"]),

@@ -51,7 +51,8 @@ impl Connection {
         (kind, stream, payload)
     }
 
-    /// The payload of the next frame of this type on this stream. Panics at an unexpected reset of it, or a GOAWAY.
+    /// The payload of the next frame of this type on this stream. Panics at an unexpected reset of it, or a
+    /// GOAWAY.
     fn expect(&mut self, kind: u8, stream: u32) -> Vec<u8> {
         loop {
             let (found, on, payload) = self.next();
@@ -138,7 +139,8 @@ fn expect_whole_messages(connection: &mut Connection, stream: u32, count: usize)
     }
 }
 
-/// The content type, `grpc-status` and `grpc-message` of a response as they were sent, from its headers or its trailers.
+/// The content type, `grpc-status` and `grpc-message` of a response as they were sent, from its headers or
+/// its trailers.
 async fn raw_status(address: &str, path: &str, content_type: &str, body: &'static [u8]) -> [String; 3] {
     let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
     let request = http::Request::post(path).header("content-type", content_type);

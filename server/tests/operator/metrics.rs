@@ -7,8 +7,8 @@ use std::{collections::HashMap, time::Duration};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-/// Waits for a scrape with all `wanted` values, and returns it. A series may change after the response, and a scrape is not atomic,
-/// so one series does not show that another is up to date.
+/// Waits for a scrape with all `wanted` values, and returns it. A series may change after the response, and a
+/// scrape is not atomic, so one series does not show that another is up to date.
 async fn wait_for_values(server: &Server, wanted: &[(&str, f64)]) -> HashMap<String, f64> {
     let outcome = poll::retry_async(Duration::from_secs(60), Duration::from_millis(10), async || {
         let seen = server.scrape().0;

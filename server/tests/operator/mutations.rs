@@ -1,7 +1,7 @@
 //! Ten thousand slightly malformed requests: each gets a clear response, and the server is unaffected.
 //!
-//! Half of them are JSON bodies in a proper request, so that there must be an answer; half are whole requests with bytes
-//! changed anywhere, which may also be hung up on. All follow from [`SEED`].
+//! Half of them are JSON bodies in a proper request, so that there must be an answer; half are whole requests
+//! with bytes changed anywhere, which may also be hung up on. All follow from [`SEED`].
 
 use crate::support::{Server, http_get};
 use fastrand::Rng;

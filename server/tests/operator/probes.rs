@@ -1,5 +1,5 @@
-//! Probes while the cluster is unavailable: liveness must pass, so that the process is not restarted, and readiness
-//! must fail, so that traffic goes elsewhere.
+//! Probes while the cluster is unavailable: liveness must pass, so that the process is not restarted, and
+//! readiness must fail, so that traffic goes elsewhere.
 
 use crate::support::{Server, http_get};
 use etcd_client::Client;

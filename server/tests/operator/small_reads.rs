@@ -1,4 +1,5 @@
-//! Reads of a few uncached records wait for no list. The member runs in this process, on an engine whose reads can hang.
+//! Reads of a few uncached records wait for no list. The member runs in this process, on an engine whose
+//! reads can hang.
 #![cfg(target_os = "linux")]
 
 use crate::support::wait_until;

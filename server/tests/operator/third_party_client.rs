@@ -86,8 +86,9 @@ async fn watches() -> Outcome {
     Ok(())
 }
 
-/// h2 closes a connection on which too many small frames are unread. With this crate's windows and these events, that
-/// happens after about 12,800 frames, so the test fails unless each response takes at most one frame, as in etcd.
+/// h2 closes a connection on which too many small frames are unread. With this crate's windows and these
+/// events, that happens after about 12,800 frames, so the test fails unless each response takes at most one
+/// frame, as in etcd.
 #[tokio::test]
 #[ignore = "full tier"]
 async fn a_paused_watcher_outlasts_as_many_small_responses_as_with_etcd() -> Outcome {

@@ -95,7 +95,8 @@ impl Watched {
         revision
     }
 
-    /// Reads `count` events of pods and checks their previous values. Returns the keys of each lookup since the hold.
+    /// Reads `count` events of pods and checks their previous values. Returns the keys of each lookup since
+    /// the hold.
     async fn receive(&mut self, mut count: usize) -> Vec<usize> {
         while count > 0 {
             for event in self.next().await.events {

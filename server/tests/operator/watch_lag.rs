@@ -160,7 +160,8 @@ async fn prompt_watcher_stays_current_and_delays_only_writes_of_keys() {
     for pod in 0..PODS {
         let began = Instant::now();
         slow.update(pod..pod + 1).await;
-        // Scraping after each write would be slow, and a write that waits for a blocked lookup is never quick.
+        // Scraping after each write would be slow, and a write that waits for a blocked lookup is never
+        // quick.
         if began.elapsed() > Duration::from_millis(100) && slow.delayed_writes() > delayed {
             delayed = slow.delayed_writes();
             read_and_use_a_lease(&slow.channel).await;

@@ -1,4 +1,5 @@
-//! How etcd's Go client learns that a watch has lost its permission: by a stream that ends, and a refusal on the next.
+//! How etcd's Go client learns that a watch has lost its permission: by a stream that ends, and a refusal on
+//! the next.
 
 use crate::{operator::proxies::proxy, support::Server};
 use etcd_client::{Client, ConnectOptions, Permission};

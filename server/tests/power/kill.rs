@@ -1,5 +1,6 @@
-//! SIGKILLs under concurrent writes: acknowledged writes survive, none is applied twice, revisions have no gaps, and
-//! the data hashes like a replay of its own history. Each start has other limits; `OXETCD_SEED` selects them and the times.
+//! SIGKILLs under concurrent writes: acknowledged writes survive, none is applied twice, revisions have no
+//! gaps, and the data hashes like a replay of its own history. Each start has other limits; `OXETCD_SEED`
+//! selects them and the times.
 
 use crate::support;
 use bytes::Bytes;

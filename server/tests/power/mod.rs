@@ -1,11 +1,12 @@
-//! Kills, power cuts and failing disks. [`replay`] cuts the power at chosen points of a recording, and needs only strace.
+//! Kills, power cuts and failing disks. [`replay`] cuts the power at chosen points of a recording, and needs
+//! only strace.
 //!
-//! The tests in this file add concurrent clients and a real file system, and serve engines that cannot be recorded.
-//! A member is suspended, and its block device is copied. A member started
-//! on the copy must have every acknowledged write, and the same hash as the original.
+//! The tests in this file add concurrent clients and a real file system, and serve engines that cannot be
+//! recorded. A member is suspended, and its block device is copied. A member started on the copy must have
+//! every acknowledged write, and the same hash as the original.
 //!
-//! They need root and loop devices, and are skipped without them. `OXETCD_CUTS=1000` asks for more than the usual
-//! number of cuts, `OXETCD_SEED=...` for other moments and limits: `cargo xtask cuts --cuts` sets both.
+//! They need root and loop devices, and are skipped without them. `OXETCD_CUTS=1000` asks for more than the
+//! usual number of cuts, `OXETCD_SEED=...` for other moments and limits: `cargo xtask cuts --cuts` sets both.
 
 mod disk;
 mod failing;

@@ -1,4 +1,5 @@
-//! Preallocation on a nearly full ext4, which keeps the blocks of a failed `fallocate`; and a file system without a size.
+//! Preallocation on a nearly full ext4, which keeps the blocks of a failed `fallocate`; and a file system
+//! without a size.
 
 use super::{disk::Disk, load::connect};
 use crate::support::{self, Server};

@@ -23,8 +23,8 @@ impl Tree {
         trial.apply(request).map(drop).inspect_err(|_| self.stats = trial.stats)
     }
 
-    /// Applies a request from the Raft log, at the request's own timestamp. A request without one, as etcd's servers
-    /// send, uses the latest timestamp seen. Returns `None` for requests without a response.
+    /// Applies a request from the Raft log, at the request's own timestamp. A request without one, as etcd's
+    /// servers send, uses the latest timestamp seen. Returns `None` for requests without a response.
     ///
     /// # Errors
     /// When the operation fails.

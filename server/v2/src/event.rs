@@ -88,8 +88,8 @@ impl Event {
         self.prev_node.as_ref().filter(|node| removed && node.dir).map(|node| &*node.key)
     }
 
-    /// Lowers TTLs to what is left at `now`, in nanoseconds since 1970. Requests of etcd's own members carry no time,
-    /// so the tree counts their TTLs from the last request that had one.
+    /// Lowers TTLs to what is left at `now`, in nanoseconds since 1970. Requests of etcd's own members carry
+    /// no time, so the tree counts their TTLs from the last request that had one.
     pub fn limit_ttls(&mut self, now: i64) {
         for node in [&mut self.node, &mut self.prev_node].into_iter().flatten() {
             if let Some(expires) = node.expiration {

@@ -1,7 +1,7 @@
 //! The registry of watchers.
 //!
-//! Watchers are indexed by path, and an event is offered at each of its ancestors. A watcher whose sink is full is
-//! dropped, so its client learns of the gap by the end of the response.
+//! Watchers are indexed by path, and an event is offered at each of its ancestors. A watcher whose sink is
+//! full is dropped, so its client learns of the gap by the end of the response.
 
 use crate::{Event, path};
 use std::{
@@ -21,7 +21,8 @@ pub type WatchId = u64;
 /// A started watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watch {
-    /// Its id, for [`crate::Tree::unwatch`]; `None` if history had the event, so that no watcher was registered.
+    /// Its id, for [`crate::Tree::unwatch`]; `None` if history had the event, so that no watcher was
+    /// registered.
     pub id: Option<WatchId>,
     /// The tree's index when the watch started.
     pub start_index: u64,
@@ -82,8 +83,8 @@ impl Hub {
         }
     }
 
-    /// Notifies the watchers of a past event. The contents of a removed directory are no longer known, so the watchers of
-    /// all paths below it are notified, as they are by a wait for a past index.
+    /// Notifies the watchers of a past event. The contents of a removed directory are no longer known, so the
+    /// watchers of all paths below it are notified, as they are by a wait for a past index.
     pub(crate) fn replay(&mut self, event: &Arc<Event>) {
         if let Some(dir) = event.removed_dir() {
             let prefix = format!("{dir}/");

@@ -1,8 +1,8 @@
 //! Membership changes, which advance the tree's index but are stored elsewhere.
 //!
-//! etcd kept its members in this tree under `/0`, next to the client keys under `/1`; here they have their own store.
-//! Both share one index, which names in-order keys and positions watchers. So each membership change still consumes an
-//! index, and adds a history event that no watcher matches.
+//! etcd kept its members in this tree under `/0`, next to the client keys under `/1`; here they have their
+//! own store. Both share one index, which names in-order keys and positions watchers. So each membership
+//! change still consumes an index, and adds a history event that no watcher matches.
 //!
 //! Until a client writes, that index is the tree's entire state.
 
@@ -60,7 +60,8 @@ impl Tree {
         })
     }
 
-    /// Whether every member must support v2: the tree has visible content, or keys whose expiry is logged as v2 entries.
+    /// Whether every member must support v2: the tree has visible content, or keys whose expiry is logged as
+    /// v2 entries.
     #[doc(hidden)]
     pub fn needs_v2_support(&self) -> bool {
         self.has_visible_content() || self.has_ttl_keys()

@@ -89,8 +89,8 @@ impl Node {
         }
     }
 
-    /// The client's view with children, and with `all` also their descendants; hidden nodes are omitted. `None` if the
-    /// nesting exceeds the limit of a response.
+    /// The client's view with children, and with `all` also their descendants; hidden nodes are omitted.
+    /// `None` if the nesting exceeds the limit of a response.
     pub(crate) fn listing(&self, path: &str, all: bool, now: i64) -> Option<NodeView> {
         let mut open = vec![(self.view(path, now), self.visible_children(true))];
         loop {

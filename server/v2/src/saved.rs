@@ -140,8 +140,8 @@ impl Tree {
         changes
     }
 
-    /// Encodes the tree as the JSON of an etcd 3.5 snapshot. `cluster` is the JSON node to include at `/0`, where etcd
-    /// keeps the members, which this tree does not store.
+    /// Encodes the tree as the JSON of an etcd 3.5 snapshot. `cluster` is the JSON node to include at `/0`,
+    /// where etcd keeps the members, which this tree does not store.
     ///
     /// # Errors
     /// When `cluster` is not a valid node.
@@ -214,7 +214,8 @@ impl Tree {
     }
 }
 
-/// Rejects counters above `i64::MAX`, so that incrementing cannot overflow. The watcher count is not restored.
+/// Rejects counters above `i64::MAX`, so that incrementing cannot overflow. The watcher count is not
+/// restored.
 fn check_counters(index: u64, stats: Stats) -> Result<(), DecodeError> {
     let counters = serde_json::to_value(Stats { watchers: 0, ..stats })?;
     let fit = counters.as_object().is_some_and(|all| all.values().all(serde_json::Value::is_i64));

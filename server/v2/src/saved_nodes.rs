@@ -1,7 +1,7 @@
 //! Encodes and decodes the nested nodes of an etcd 3.5 snapshot, at any depth.
 //!
-//! JSON libraries recurse, and fail or overflow the stack at a depth that clients can reach. So the nesting is handled
-//! iteratively here, and only the nodes' fields by the library.
+//! JSON libraries recurse, and fail or overflow the stack at a depth that clients can reach. So the nesting
+//! is handled iteratively here, and only the nodes' fields by the library.
 
 use crate::{DecodeError, node::Node, path, time, tree::NAMESPACES};
 use serde::{Deserialize, Serialize, de::IgnoredAny};

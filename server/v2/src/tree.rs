@@ -1,7 +1,8 @@
 //! The tree and its operations.
 //!
-//! Each operation returns an [`Event`], which also goes to the history and the watchers. A failure changes only a
-//! counter. The counting follows etcd's quirks (a write to the root counts as a success), because clients see it.
+//! Each operation returns an [`Event`], which also goes to the history and the watchers. A failure changes
+//! only a counter. The counting follows etcd's quirks (a write to the root counts as a success), because
+//! clients see it.
 
 use crate::{
     Action, Change, Code, Event, Sink, Stats, Subtree, V2Error, Watch, WatchId,
@@ -99,8 +100,8 @@ impl Tree {
         Stats { watchers: self.hub.len() as u64, ..self.stats }
     }
 
-    /// Takes the records to store since the last call. There are none until a client's first write, which yields the
-    /// whole tree.
+    /// Takes the records to store since the last call. There are none until a client's first write, which
+    /// yields the whole tree.
     pub fn take_changes(&mut self) -> Vec<Change> {
         let changes = std::mem::take(&mut self.changes);
         match (self.in_use, self.stored) {
@@ -116,7 +117,8 @@ impl Tree {
     /// Reads the node at `path`, with TTLs relative to `now`.
     ///
     /// # Errors
-    /// When it does not exist, or the result nests more than [`V2_LEVELS`](oxetcd_api::limits::V2_LEVELS) directories.
+    /// When it does not exist, or the result nests more than [`V2_LEVELS`](oxetcd_api::limits::V2_LEVELS)
+    /// directories.
     pub fn get(&mut self, path: &str, recursive: bool, now: i64) -> Result<Event, V2Error> {
         let event = self.subtree(path).and_then(|subtree| subtree.get(recursive, now));
         count(event.is_ok(), &mut self.stats.gets_success, &mut self.stats.gets_fail);
@@ -138,14 +140,15 @@ impl Tree {
         Ok(Subtree { node: self.find(&path)?.clone(), path, index: self.index })
     }
 
-    /// Whether the response of [`Tree::get`] would be larger than about `limit_bytes`. The cost is bounded by that limit.
+    /// Whether the response of [`Tree::get`] would be larger than about `limit_bytes`. The cost is bounded by
+    /// that limit.
     pub fn get_exceeds(&self, path: &str, recursive: bool, limit_bytes: usize) -> bool {
         let path = path::clean(path);
         self.find(&path).is_ok_and(|node| node.listing_exceeds(&path, recursive, limit_bytes))
     }
 
-    /// Creates a file, or a directory if `content` is `None`. With `unique`, it is created under `path` and named by
-    /// its index.
+    /// Creates a file, or a directory if `content` is `None`. With `unique`, it is created under `path` and
+    /// named by its index.
     ///
     /// # Errors
     /// When the node exists, or an ancestor is a file.
@@ -285,8 +288,8 @@ impl Tree {
         }
     }
 
-    /// Sends `sink` the first change of `path` at or after index `since` (0 means the next change), and with `stream`
-    /// all later ones. `recursive` includes descendants.
+    /// Sends `sink` the first change of `path` at or after index `since` (0 means the next change), and with
+    /// `stream` all later ones. `recursive` includes descendants.
     ///
     /// # Errors
     /// When `since` is no longer in the history.
@@ -316,8 +319,8 @@ impl Tree {
         self.hub.remove(id);
     }
 
-    /// Takes over the watchers of a tree that this one replaces, and sends them the changes that they have missed. Those
-    /// whose changes may have left the history are dropped, which ends their responses.
+    /// Takes over the watchers of a tree that this one replaces, and sends them the changes that they have
+    /// missed. Those whose changes may have left the history are dropped, which ends their responses.
     pub fn adopt_watchers(&mut self, of: &mut Tree) {
         self.hub = std::mem::take(&mut of.hub);
         let oldest = self.history.events().next().map_or(self.index + 1, |event| event.index());

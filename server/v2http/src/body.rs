@@ -9,7 +9,8 @@ use tonic::body::Body;
 
 /// Body size limit, the same as for Go's forms.
 const LIMIT_BYTES: usize = 10 << 20;
-/// The copies of a value that exist at once: the body, its text, the form, the log entry, and two in the response.
+/// The copies of a value that exist at once: the body, its text, the form, the log entry, and two in the
+/// response.
 const COPIES: usize = 6;
 
 /// The result of reading a request body.

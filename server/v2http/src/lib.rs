@@ -64,8 +64,8 @@ impl V2Api {
             Err(redirect) => return redirect.answer(request.method()),
         };
         audit::note(&request, &route);
-        // Writes are authorized by this member's state alone. If it lagged behind, it would accept a v3 token or
-        // password that the cluster has revoked.
+        // Writes are authorized by this member's state alone. If it lagged behind, it would accept a v3 token
+        // or password that the cluster has revoked.
         if !reads
             && member.users().is_enabled()
             && let Err(error) = member.v2().sync().await
@@ -90,8 +90,8 @@ impl V2Api {
     }
 }
 
-/// The log entry for a request to `/v2/keys` with the form `body`, at `now_ns` since 1970. `None` if the request is
-/// malformed, redirected or for another path. Needs no member, so the parsers can be fuzzed.
+/// The log entry for a request to `/v2/keys` with the form `body`, at `now_ns` since 1970. `None` if the
+/// request is malformed, redirected or for another path. Needs no member, so the parsers can be fuzzed.
 pub fn parse_key_request(
     method: &Method,
     uri: &http::Uri,

@@ -44,8 +44,8 @@ struct Check<'a, S> {
 }
 
 impl<S: ReadAt> Reader<S> {
-    /// Reads the whole file and checks what other calls assume: no page is used twice, and a stored free list names
-    /// exactly the unused pages.
+    /// Reads the whole file and checks what other calls assume: no page is used twice, and a stored free list
+    /// names exactly the unused pages.
     ///
     /// # Errors
     /// The first damage found, or a failure to read.

@@ -1,6 +1,7 @@
 //! Writes and verifies the SHA-256 that ends a saved snapshot.
 //!
-//! Only a file's length says whether it has one: a database fills whole sectors, and a snapshot has 32 bytes more.
+//! Only a file's length says whether it has one: a database fills whole sectors, and a snapshot has 32 bytes
+//! more.
 
 use ring::digest::{Context, SHA256};
 use std::{
@@ -49,7 +50,8 @@ impl Verdict {
     }
 }
 
-/// ring's SHA-256 uses vector instructions on a CPU that has none for SHA, where `sha2` has only portable code.
+/// ring's SHA-256 uses vector instructions on a CPU that has none for SHA, where `sha2` has only portable
+/// code.
 struct Sha256(Context);
 
 impl Default for Sha256 {

@@ -19,8 +19,8 @@ use std::{io::Write, ops::ControlFlow};
 /// Visitor that a scan calls with each record, keys ascending, until it breaks.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
-/// Computes the layout of the file that [`write()`] will write. `scan(i, visit)` visits all records of `buckets[i]`. It
-/// must yield the same records in both passes, so it should read from a checkpoint.
+/// Computes the layout of the file that [`write()`] will write. `scan(i, visit)` visits all records of
+/// `buckets[i]`. It must yield the same records in both passes, so it should read from a checkpoint.
 ///
 /// # Errors
 /// When the scan fails, or a record exceeds bbolt's limits.

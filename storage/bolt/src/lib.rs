@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 
-// A bbolt file is a copy-on-write B+tree in fixed-size pages (4096 bytes, or the page size of the machine that created
-// it). All numbers are little-endian:
+// A bbolt file is a copy-on-write B+tree in fixed-size pages (4096 bytes, or the page size of the machine
+// that created it). All numbers are little-endian:
 //
 //   page 0, page 1     two metas; the valid one with the higher transaction id is current
 //   page 2 ...         branches, leaves, perhaps a list of free pages, in any order
@@ -11,10 +11,11 @@
 //   branch   elements of (distance to the key u32, key length u32, child page u64)
 //   leaf     elements of (flags u32, distance to the key u32, key length u32, value length u32)
 //
-// `overflow` is the number of extra pages that follow a page, so a large value simply makes its leaf longer: a *run*
-// of pages. A leaf element with flag 1 is a bucket; its value holds the page id of another tree's root or, with id 0,
-// a small *inline* leaf. etcd uses one level: a root tree of named buckets. The high-water mark is the number of pages
-// in use. A file may be longer: bbolt grows it in steps, and a saved snapshot ends with a checksum (`has_trailer`).
+// `overflow` is the number of extra pages that follow a page, so a large value simply makes its leaf longer:
+// a *run* of pages. A leaf element with flag 1 is a bucket; its value holds the page id of another tree's
+// root or, with id 0, a small *inline* leaf. etcd uses one level: a root tree of named buckets. The
+// high-water mark is the number of pages in use. A file may be longer: bbolt grows it in steps, and a saved
+// snapshot ends with a checksum (`has_trailer`).
 
 mod check;
 #[doc(hidden)]

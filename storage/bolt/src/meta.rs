@@ -20,7 +20,8 @@ const NO_FREE_LIST: u64 = u64::MAX;
 /// Length of a meta with its checksum.
 const META_BYTES: usize = 64;
 const SUMMED_BYTES: usize = META_BYTES - 8;
-/// Follows the meta in pages that the engine commits. bbolt ignores these bytes, and zeroes them with its own commit.
+/// Follows the meta in pages that the engine commits. bbolt ignores these bytes, and zeroes them with its own
+/// commit.
 const SIGNATURE: &[u8; 6] = b"oxetcd";
 const SIGNATURE_AT: usize = HEADER_BYTES + META_BYTES;
 /// A [`Stamp`] follows the signature: token, unused pages, and a checksum of the page up to there.
@@ -150,7 +151,8 @@ impl Meta {
         Ok(signed.starts_with(&found))
     }
 
-    /// Appends both meta pages of a new file with this tree. The first is the newer one, as in any file that bbolt copies.
+    /// Appends both meta pages of a new file with this tree. The first is the newer one, as in any file that
+    /// bbolt copies.
     pub(crate) fn encode_for_copy(&self, out: &mut Vec<u8>) {
         Meta { transaction: 2, free_list: None, ..*self }.encode(0, out);
         Meta { transaction: 1, free_list: None, ..*self }.encode(1, out);
@@ -176,8 +178,8 @@ impl Meta {
 }
 
 /// Signs the newest commit of a file that a bulk writer has made, as [`Bolt`](crate::Bolt) signs its own: see
-/// [`Reader::is_last_commit_ours`](crate::Reader::is_last_commit_ours). It is for a copy of data that etcd has not written since. The
-/// file is not synced.
+/// [`Reader::is_last_commit_ours`](crate::Reader::is_last_commit_ours). It is for a copy of data that etcd
+/// has not written since. The file is not synced.
 ///
 /// # Errors
 /// When it cannot be read or written, or is no bbolt file.

@@ -228,7 +228,8 @@ impl Page {
         self.partition(|found| !precedes(key, found))
     }
 
-    /// As [`Page::up_to`], by exponential search from `hint`: the result for a key that probably precedes this one, or 0.
+    /// As [`Page::up_to`], by exponential search from `hint`: the result for a key that probably precedes
+    /// this one, or 0.
     pub(crate) fn up_to_from(&self, key: &[u8], hint: usize) -> usize {
         let before = |found: &[u8]| !precedes(key, found);
         if hint == 0 || !before(self.key(hint - 1)) {

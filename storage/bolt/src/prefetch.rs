@@ -17,7 +17,8 @@ const GAP_BYTES: u64 = 32 << 10;
 /// Maximum length of one hint. Linux truncates a hint to the device's read-ahead size, by default at least
 /// this.
 const ADVICE_BYTES: u64 = 128 << 10;
-/// A pass announces nothing before it has read this many runs, so lookups and short scans fetch only their own.
+/// A pass announces nothing before it has read this many runs, so lookups and short scans fetch only their
+/// own.
 const WARM_UP_RUNS: u64 = 8;
 
 /// The read-ahead of one pass.

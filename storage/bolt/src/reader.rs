@@ -11,9 +11,9 @@ use std::{ops::ControlFlow, path::Path};
 
 /// An open bbolt file.
 ///
-/// Pages are read on demand, so the file may be larger than memory. Each scan buffers one page per tree level, with its
-/// overflow pages, and reads up to 128 KiB ahead; a run of more than 1 GiB is rejected. Damage in a page that is read gives an [`Error`]. Only
-/// [`Reader::check`] reads all pages.
+/// Pages are read on demand, so the file may be larger than memory. Each scan buffers one page per tree
+/// level, with its overflow pages, and reads up to 128 KiB ahead; a run of more than 1 GiB is rejected.
+/// Damage in a page that is read gives an [`Error`]. Only [`Reader::check`] reads all pages.
 #[derive(Debug)]
 pub struct Reader<S = LockedFile> {
     source: S,
@@ -69,7 +69,8 @@ impl<S: ReadAt> Reader<S> {
         self.meta.page_bytes
     }
 
-    /// Whether [`Bolt`](crate::Bolt) made the newest commit, rather than bbolt or a bulk writer that did not sign it.
+    /// Whether [`Bolt`](crate::Bolt) made the newest commit, rather than bbolt or a bulk writer that did not
+    /// sign it.
     ///
     /// # Errors
     /// When the meta page cannot be read.
@@ -115,7 +116,8 @@ impl<S: ReadAt> Reader<S> {
     /// The slices are valid only during the call.
     ///
     /// # Errors
-    /// As [`Reader::get`]. Records before a damaged page have been visited by then, exactly as they were written.
+    /// As [`Reader::get`]. Records before a damaged page have been visited by then, exactly as they were
+    /// written.
     pub fn scan<F>(&self, bucket: &[u8], from: &[u8], mut visit: F) -> Result<()>
     where
         F: FnMut(&[u8], &[u8]) -> ControlFlow<()>,

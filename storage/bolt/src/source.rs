@@ -14,7 +14,8 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
-/// A source of positioned reads, usable by several readers at once. Its bytes must not change while it is read.
+/// A source of positioned reads, usable by several readers at once. Its bytes must not change while it is
+/// read.
 pub trait ReadAt {
     /// Fills `buffer` from `offset`.
     ///
@@ -143,8 +144,8 @@ impl LockedFile {
         Ok((locked.dev(), locked.ino()) == (named.dev(), named.ino()))
     }
 
-    /// Marks this file as replaced. When it is dropped and has no other link, a writer waiting for its lock finds it
-    /// invalid; readers find it intact.
+    /// Marks this file as replaced. When it is dropped and has no other link, a writer waiting for its lock
+    /// finds it invalid; readers find it intact.
     ///
     /// # Errors
     /// None at present.

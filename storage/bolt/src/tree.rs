@@ -1,12 +1,13 @@
 //! Bulk loading: assigns sorted records to leaves, and pages to branches.
 //!
-//! The layout depends only on the order of buckets, their keys and the lengths of values. The builder runs twice over
-//! the same records with different [`Pages`]: one counts, the other writes. Ids are assigned in the order of completion
-//! (leaves first, each branch right after its last child, the tree of buckets last), so the file can be written
-//! sequentially.
+//! The layout depends only on the order of buckets, their keys and the lengths of values. The builder runs
+//! twice over the same records with different [`Pages`]: one counts, the other writes. Ids are assigned in
+//! the order of completion (leaves first, each branch right after its last child, the tree of buckets last),
+//! so the file can be written sequentially.
 //!
-//! Only one leaf and two branches per level are held in memory. A full branch is kept until the next one fills, so that
-//! the last two can be balanced. bbolt relies on that: deleting from a branch's only child makes it panic.
+//! Only one leaf and two branches per level are held in memory. A full branch is kept until the next one
+//! fills, so that the last two can be balanced. bbolt relies on that: deleting from a branch's only child
+//! makes it panic.
 
 use crate::{
     Error, Result,
@@ -19,8 +20,8 @@ use std::collections::BTreeMap;
 
 /// A page filled to this fraction is closed when the next element would need an overflow page.
 const FULL: (usize, usize) = (7, 8);
-/// A page that is less full takes the element, up to this run length. Otherwise records of half a page would waste much
-/// of every page.
+/// A page that is less full takes the element, up to this run length. Otherwise records of half a page would
+/// waste much of every page.
 const MAX_RUN_PAGES: usize = 8;
 /// bbolt keeps no fewer children in a branch.
 const MIN_CHILDREN: usize = 2;

@@ -1,8 +1,8 @@
 //! Traversal of one tree, starting at a key.
 //!
-//! Pages are visited in pre-order, with an explicit stack. Every child must lie between its key in the branch and the
-//! next one. That check guarantees termination, since a page visited twice would have to lie in two disjoint intervals.
-//! The one exception, a chain of single-child branches, is stopped by the depth limit.
+//! Pages are visited in pre-order, with an explicit stack. Every child must lie between its key in the branch
+//! and the next one. That check guarantees termination, since a page visited twice would have to lie in two
+//! disjoint intervals. The one exception, a chain of single-child branches, is stopped by the depth limit.
 
 use crate::{
     Error, ReadAt, Result,

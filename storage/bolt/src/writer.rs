@@ -12,8 +12,8 @@ const PIECE_BYTES: usize = 64 << 10;
 
 /// Writes a file with a known [`Layout`] without seeking, so `out` may be a socket.
 ///
-/// Every write but the last has at least 64 KiB, so `out` needs no buffering. Memory use is two of the largest records
-/// and a few pages.
+/// Every write but the last has at least 64 KiB, so `out` needs no buffering. Memory use is two of the
+/// largest records and a few pages.
 pub struct Writer<W>(Builder<Emitting<W>>);
 
 impl<W: Write> Writer<W> {
@@ -58,8 +58,8 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Writes a file in one pass, without a plan, by seeking back to write the meta pages last. Until then the file is
-/// invalid.
+/// Writes a file in one pass, without a plan, by seeking back to write the meta pages last. Until then the
+/// file is invalid.
 pub struct SeekWriter<W>(Builder<Emitting<W>>);
 
 impl<W: Write + Seek> SeekWriter<W> {
@@ -90,8 +90,8 @@ impl<W: Write + Seek> SeekWriter<W> {
         self.0.put(key, value)
     }
 
-    /// Writes the remaining pages and the meta pages, flushes `out` and returns it, positioned at the end. The caller
-    /// syncs the file.
+    /// Writes the remaining pages and the meta pages, flushes `out` and returns it, positioned at the end.
+    /// The caller syncs the file.
     ///
     /// # Errors
     /// When `out` fails.

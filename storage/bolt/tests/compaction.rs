@@ -1,4 +1,5 @@
-//! Making room needs little room: the memory, the file and the pages in use of a compaction, with records of mixed sizes.
+//! Making room needs little room: the memory, the file and the pages in use of a compaction, with records of
+//! mixed sizes.
 //!
 //! The peak of memory belongs to the process, so these tests have their own, and take turns.
 
@@ -15,7 +16,8 @@ use std::{
 use tempfile::TempDir;
 
 const MIB: u64 = 1 << 20;
-/// A commit copies 8 MiB, and holds their old and new pages. The rest is for the last leaves and for the allocator.
+/// A commit copies 8 MiB, and holds their old and new pages. The rest is for the last leaves and for the
+/// allocator.
 const MEMORY_BYTES: u64 = 32 * MIB;
 /// The pages that a commit replaces are reused by the one after the next.
 const GROWTH_BYTES: u64 = 32 * MIB;
@@ -59,7 +61,8 @@ impl Filled {
         Filled { dir, engine, lengths }
     }
 
-    /// Deletes as a compaction does, and checks what is left. Returns the sizes before and after, and the peak of memory.
+    /// Deletes as a compaction does, and checks what is left. Returns the sizes before and after, and the
+    /// peak of memory.
     fn compact(self, is_deleted: impl Fn(usize) -> bool) -> (Size, Size, u64) {
         let mut batch = Batch::new();
         for n in (0..self.lengths.len()).filter(|n| is_deleted(*n)) {

@@ -1,4 +1,5 @@
-//! The syncs that make bolt's commits and files durable. The tests start child processes, and so are a program of their own.
+//! The syncs that make bolt's commits and files durable. The tests start child processes, and so are a
+//! program of their own.
 
 use oxetcd_storage::{Batch, Durability, Engine, Result, Table};
 use oxetcd_storage_bolt::Bolt;
@@ -65,7 +66,8 @@ fn a_file_is_synced_before_its_rename_and_its_name_afterwards_also_behind_a_link
     trace.assert_ends_with("adopt", &["sync received", rename, "sync volume", "sync ."]);
 }
 
-/// Defragments `engine` and commits beside that. Returns whether the commit is known to have been replayed on the copy.
+/// Defragments `engine` and commits beside that. Returns whether the commit is known to have been replayed on
+/// the copy.
 fn defragment_beside_commit(engine: &Bolt, dir: &Path) -> bool {
     let has_copy = || {
         let mut files = fs::read_dir(dir).expect("the directory exists").flatten();

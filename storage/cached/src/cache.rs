@@ -1,7 +1,9 @@
-//! The cache of records: two queues, so that records that are read once do not evict those that are read often.
+//! The cache of records: two queues, so that records that are read once do not evict those that are read
+//! often.
 //!
-//! A record enters the probation queue. If it was used twice when it reaches the front, it moves to the main queue,
-//! where it stays for as long as it is used once per round. A hit only sets a counter, and so needs no exclusive lock.
+//! A record enters the probation queue. If it was used twice when it reaches the front, it moves to the main
+//! queue, where it stays for as long as it is used once per round. A hit only sets a counter, and so needs no
+//! exclusive lock.
 
 use crate::format::Data;
 use hashbrown::HashMap;
@@ -36,7 +38,8 @@ impl Cache {
         Cache { entries: HashMap::new(), probation, main, bytes: 0, probation_bytes: 0, capacity_bytes }
     }
 
-    /// The probation queue's share of the capacity, in bytes. New records that fit into it do not evict each other.
+    /// The probation queue's share of the capacity, in bytes. New records that fit into it do not evict each
+    /// other.
     pub(crate) fn probation_share(&self) -> usize {
         self.capacity_bytes / 4
     }

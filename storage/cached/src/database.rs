@@ -47,9 +47,9 @@ impl Shared {
         })
     }
 
-    /// Checks that this member is still registered as a reader, which proves that nothing it needs has been deleted. If
-    /// the registration is gone, the read fails and the next heartbeat stops the member, unless the answer came from a
-    /// stale server.
+    /// Checks that this member is still registered as a reader, which proves that nothing it needs has been
+    /// deleted. If the registration is gone, the read fails and the next heartbeat stops the member, unless
+    /// the answer came from a stale server.
     pub(crate) fn check_registered(&self) -> Result<(), Error> {
         self.call(|store| {
             let checked = self.check_session(store.session(self.options.reader)?);

@@ -41,7 +41,8 @@ pub struct CachedEngine {
 }
 
 impl CachedEngine {
-    /// Registers as a reader, loads the state as of the flushed index, and starts the background thread. Blocks.
+    /// Registers as a reader, loads the state as of the flushed index, and starts the background thread.
+    /// Blocks.
     ///
     /// # Errors
     /// When the database refuses, stays unreachable for ten seconds, or holds an incomplete restore.
@@ -52,8 +53,8 @@ impl CachedEngine {
         Ok(Arc::new(CachedEngine { shared, audit: Mutex::new(Some(audit)) }))
     }
 
-    /// Sets the term in which this member leads. While it does, it flushes, deletes compacted records and old batches
-    /// of the log, and expires readers. Does not block.
+    /// Sets the term in which this member leads. While it does, it flushes, deletes compacted records and old
+    /// batches of the log, and expires readers. Does not block.
     pub fn set_leader_term(&self, term: Option<u64>) {
         self.shared.update(|control| {
             control.is_woken |= std::mem::replace(&mut control.leader_term, term) != term;
@@ -90,8 +91,8 @@ impl CachedEngine {
         (control.heartbeats, control.readers.iter().map(registration).collect())
     }
 
-    /// Declares that this member follows the log, so that the leader may expect progress of it. `names` are those of the
-    /// members, by their readers' ids, for messages.
+    /// Declares that this member follows the log, so that the leader may expect progress of it. `names` are
+    /// those of the members, by their readers' ids, for messages.
     #[doc(hidden)]
     pub fn set_following(&self, names: BTreeMap<u64, String>) {
         self.shared.control.lock().names = Some(names);
@@ -123,9 +124,9 @@ impl CachedEngine {
         self.shared.control.lock().is_refused
     }
 
-    /// Closes the engine, as dropping it does. All retries and waits end, and reads that need the database fail from
-    /// now on. If the database is reachable, a leader flushes and the member unregisters, which blocks for two seconds
-    /// at most. Then the store is closed.
+    /// Closes the engine, as dropping it does. All retries and waits end, and reads that need the database
+    /// fail from now on. If the database is reachable, a leader flushes and the member unregisters, which
+    /// blocks for two seconds at most. Then the store is closed.
     pub fn close(&self) {
         let shared = &self.shared;
         shared.update(|control| control.is_closed = true);
@@ -280,7 +281,8 @@ impl Remote for CachedEngine {
     }
 
     fn prefetch(&self, keys: &[&[u8]]) -> Result<()> {
-        // Budget only half the probation queue, because the last group fetched may overshoot by a whole budget.
+        // Budget only half the probation queue, because the last group fetched may overshoot by a whole
+        // budget.
         let budget_bytes = self.shared.local.read().cache.probation_share() / 2;
         let slots = self.shared.slots(keys);
         let mut bytes = 0;

@@ -24,10 +24,12 @@ use std::{
 
 /// The most records that one call inserts or deletes.
 pub(crate) const PIECE_RECORDS: usize = 4096;
-/// A piece of records is closed at this size. A backlog of this size is flushed before the interval has passed.
+/// A piece of records is closed at this size. A backlog of this size is flushed before the interval has
+/// passed.
 pub(crate) const PIECE_BYTES: usize = 4 << 20;
 
-/// The result of a piece of work. Several results combine to their maximum, so the order of the variants matters.
+/// The result of a piece of work. Several results combine to their maximum, so the order of the variants
+/// matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Outcome {
     Idle,
@@ -119,8 +121,8 @@ impl Leader {
             results.extend([self.expire(status), self.delete_log(status)]);
         }
         self.needs_check |= results.iter().any(Result::is_err);
-        // Errors are returned only at the end, so that one failing kind of work does not block the others. Each step
-        // deletes up to two pieces and inserts one, so that deleting outpaces inserting.
+        // Errors are returned only at the end, so that one failing kind of work does not block the others.
+        // Each step deletes up to two pieces and inserts one, so that deleting outpaces inserting.
         results.push(self.delete_records(&status.readers).and_then(|first| match first {
             Outcome::Busy => Ok(first.max(self.delete_records(&status.readers)?)),
             Outcome::Idle | Outcome::Rejected => Ok(first),
@@ -238,10 +240,10 @@ impl Leader {
         let gap = std::mem::replace(&mut self.observed_at, Instant::now()).elapsed();
         let gap = gap.min(2 * options.heartbeat_interval());
         let compaction = self.shared.local.read().removed.oldest().map(|oldest| oldest.revision);
-        // A reader is stalled if it sends heartbeats, reports no progress, and holds back a compaction. Exempt are
-        // readers that are still loading their state, or have applied everything and may be sending a snapshot: their
-        // progress is not visible here. A lag of one entry is allowed, because a member that is cut off from the leader
-        // cannot deliver the last entry.
+        // A reader is stalled if it sends heartbeats, reports no progress, and holds back a compaction.
+        // Exempt are readers that are still loading their state, or have applied everything and may be
+        // sending a snapshot: their progress is not visible here. A lag of one entry is allowed, because a
+        // member that is cut off from the leader cannot deliver the last entry.
         let is_stalled = |seen: &Reader, reader: &Reader| {
             *seen == Reader { beat: seen.beat, ..*reader }
                 && reader.is_following()

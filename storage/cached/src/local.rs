@@ -154,8 +154,8 @@ impl Local {
     }
 
     fn note_change(&mut self, op: &Op, index: u64) {
-        // Skip changes that are already flushed, and the finished-compaction mark, which is local to each member. The
-        // database has `Progress::compacted` instead.
+        // Skip changes that are already flushed, and the finished-compaction mark, which is local to each
+        // member. The database has `Progress::compacted` instead.
         if index <= self.flushed.index || (op.table, &op.key[..]) == (Table::Meta, FINISHED_COMPACTION) {
             return;
         }
@@ -209,8 +209,8 @@ impl Local {
         (recent.revision == revision && !recent.is_deleted).then_some(&recent.data)
     }
 
-    /// Builds the flush that brings the database up to this member's applied index, from `flushed.index` or any later
-    /// index. Returns `None` if the database is not behind.
+    /// Builds the flush that brings the database up to this member's applied index, from `flushed.index` or
+    /// any later index. Returns `None` if the database is not behind.
     pub(crate) fn to_flush(&self) -> Option<Flush> {
         let op = |((table, key), change): (&(Table, Bytes), &Change)| Op {
             table: *table,
@@ -239,7 +239,8 @@ impl Local {
         self.flushed = progress;
     }
 
-    /// Moves the oldest recent record to the cache, if it is flushed and there are too many. Returns whether it did.
+    /// Moves the oldest recent record to the cache, if it is flushed and there are too many. Returns whether
+    /// it did.
     pub(crate) fn trim(&mut self) -> bool {
         let is_flushed =
             self.recent.front().is_some_and(|first| first.revision.main <= self.flushed.revision);
@@ -266,8 +267,8 @@ impl Local {
         }
     }
 
-    /// The size of the small tables and the records. Records that are compacted but not yet deleted from the database
-    /// count in `total_bytes`, but not in `in_use_bytes`.
+    /// The size of the small tables and the records. Records that are compacted but not yet deleted from the
+    /// database count in `total_bytes`, but not in `in_use_bytes`.
     pub(crate) fn size(&self) -> Result<Size> {
         let tables = self.tables.size()?.in_use_bytes;
         let in_use = self.usage.bytes(self.compacted);

@@ -1,4 +1,5 @@
-//! A database in memory, with injected faults: the reference for other implementations, and the database of tests.
+//! A database in memory, with injected faults: the reference for other implementations, and the database of
+//! tests.
 
 use crate::{Fence, Fetched, Flush, Listed, Progress, Reader, Record, RecordStore, Status, Stored};
 use bytes::Bytes;

@@ -74,8 +74,8 @@ fn local(Stored { progress, state, last_deleted }: Stored, options: &Options) ->
     }
     if let Some(revision) = compaction {
         let mark = Revision::new(revision, 0).to_bytes().to_vec();
-        // Mark the compaction as finished only if all its records are deleted. Otherwise the MVCC store runs it again,
-        // which tells the engine which records remain to be deleted.
+        // Mark the compaction as finished only if all its records are deleted. Otherwise the MVCC store runs
+        // it again, which tells the engine which records remain to be deleted.
         if revision <= progress.compacted {
             batch.put(Table::Meta, FINISHED_COMPACTION, mark.clone());
         }

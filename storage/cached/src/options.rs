@@ -6,7 +6,8 @@ use std::time::Duration;
 /// The settings of a [`CachedEngine`](crate::CachedEngine).
 #[non_exhaustive]
 pub struct Options {
-    /// Identifies the member across restarts. An earlier process with the same number fails with [`Error::Replaced`].
+    /// Identifies the member across restarts. An earlier process with the same number fails with
+    /// [`Error::Replaced`].
     pub reader: u64,
     /// The memory for records that the database has too. Default: 256 MiB.
     pub cache_bytes: usize,
@@ -16,7 +17,8 @@ pub struct Options {
     pub reader_timeout: Duration,
     /// The longest time between two heartbeats, and between two flushes. Default: half a second.
     pub interval: Duration,
-    /// Whether the member has `--force-new-cluster`, which its registration tells the others. Default: `false`.
+    /// Whether the member has `--force-new-cluster`, which its registration tells the others. Default:
+    /// `false`.
     #[doc(hidden)]
     pub is_forced: bool,
     /// Called once, on any thread, when the member must stop. It must not block.

@@ -1,5 +1,5 @@
-//! Reads records by revision, from memory or else from the database. Cache misses are fetched in groups of bounded
-//! size.
+//! Reads records by revision, from memory or else from the database. Cache misses are fetched in groups of
+//! bounded size.
 
 use crate::{Error, format::Data, shared::Shared};
 use hashbrown::HashMap;
@@ -53,7 +53,8 @@ impl Shared {
         keys.iter().map(slot).collect()
     }
 
-    /// Visits the records of `slots` in order. Fetches only as far as `visit` goes, about `group_bytes` at a time.
+    /// Visits the records of `slots` in order. Fetches only as far as `visit` goes, about `group_bytes` at a
+    /// time.
     pub(crate) fn read(
         &self,
         mut slots: Vec<Slot>,

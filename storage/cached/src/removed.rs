@@ -14,8 +14,8 @@ use std::{
 #[derive(Clone)]
 pub(crate) struct Compaction {
     pub(crate) revision: i64,
-    /// A log index by which the compaction was scheduled. Until that index is flushed, a starting member still needs
-    /// the compacted records.
+    /// A log index by which the compaction was scheduled. Until that index is flushed, a starting member
+    /// still needs the compacted records.
     pub(crate) index: u64,
     /// The records that the compaction removed, in no order.
     pub(crate) records: Arc<Vec<Revision>>,
@@ -28,8 +28,8 @@ pub(crate) struct Removed {
     /// The records that the running compaction has removed.
     open: Vec<Revision>,
     finished: VecDeque<Compaction>,
-    /// Incremented whenever records are forgotten. A listing from an earlier generation may still contain those
-    /// records.
+    /// Incremented whenever records are forgotten. A listing from an earlier generation may still contain
+    /// those records.
     pub(crate) generation: u64,
 }
 
@@ -58,7 +58,8 @@ impl Removed {
         self.finished.front()
     }
 
-    /// Takes the oldest compaction, if it is at most `compacted`. Its records are hidden until they are forgotten.
+    /// Takes the oldest compaction, if it is at most `compacted`. Its records are hidden until they are
+    /// forgotten.
     pub(crate) fn take_deleted(&mut self, compacted: i64) -> Option<Compaction> {
         self.oldest().filter(|oldest| oldest.revision <= compacted)?;
         self.finished.pop_front()

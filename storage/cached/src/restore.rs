@@ -14,7 +14,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A running restore. No member starts on the database until it is finished; if it is dropped, another can begin.
+/// A running restore. No member starts on the database until it is finished; if it is dropped, another can
+/// begin.
 ///
 /// The restored cluster has a new log, so the snapshot's applied index and term are not stored.
 pub struct Restore<'a> {
@@ -23,8 +24,8 @@ pub struct Restore<'a> {
     piece: Vec<Record>,
     piece_bytes: usize,
     newest_main: i64,
-    /// The newest revision-bump marker, the only one that is restored. Older markers are compacted, but are in no key
-    /// index, so no member would ever delete them.
+    /// The newest revision-bump marker, the only one that is restored. Older markers are compacted, but are
+    /// in no key index, so no member would ever delete them.
     marker: Option<Revision>,
     state: BTreeMap<(Table, Bytes), Bytes>,
 }
@@ -50,7 +51,8 @@ impl<'a> Restore<'a> {
         })
     }
 
-    /// Adds an entry of the snapshot. Records are sent in pieces; the other tables stay in memory until the end.
+    /// Adds an entry of the snapshot. Records are sent in pieces; the other tables stay in memory until the
+    /// end.
     ///
     /// # Errors
     /// [`Error::InvalidRevision`], [`Error::RestoreReplaced`] and [`Error::Store`].

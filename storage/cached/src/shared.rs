@@ -32,7 +32,8 @@ pub(crate) struct Control {
     pub(crate) heartbeats: u64,
     /// How long the last successful heartbeat took.
     pub(crate) heartbeat_time: Duration,
-    /// The readers that had [`Reader::FORCED`] when they were last seen. One that has stopped may return with it.
+    /// The readers that had [`Reader::FORCED`] when they were last seen. One that has stopped may return with
+    /// it.
     pub(crate) forced: BTreeSet<u64>,
     /// The members' names, by their readers' ids. Set once this member follows the log.
     pub(crate) names: Option<BTreeMap<u64, String>>,
@@ -113,7 +114,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Records the database's `progress`, frees the memory of flushed and deleted records, and wakes waiting commits.
+    /// Records the database's `progress`, frees the memory of flushed and deleted records, and wakes waiting
+    /// commits.
     pub(crate) fn advance(&self, progress: Progress) {
         self.local.write().advance(progress);
         self.repeat(|local| local.trim());
@@ -127,7 +129,8 @@ impl Shared {
         }
     }
 
-    /// Repeats `step` under the write lock while it returns `true`. Yields the lock every `LOCKED_RECORDS` steps.
+    /// Repeats `step` under the write lock while it returns `true`. Yields the lock every `LOCKED_RECORDS`
+    /// steps.
     pub(crate) fn repeat(&self, mut step: impl FnMut(&mut Local) -> bool) {
         let mut local = self.local.write();
         while (0..LOCKED_RECORDS).all(|_| step(&mut local)) {

@@ -13,27 +13,30 @@ use oxetcd_datastore::StoreError;
 use oxetcd_storage::{Op, Table};
 use std::time::Duration;
 
-/// The tables of the records; see the module's header. Each call is one atomic statement or short transaction.
+/// The tables of the records; see the module's header. Each call is one atomic statement or short
+/// transaction.
 ///
-/// * Calls block, and come from many threads at once, among them threads of an async runtime that is itself blocked.
-///   So an implementation drives its connections on threads of its own. A call to a silent database fails within
-///   seconds. A slow write must not make reads wait for its connection.
-/// * A write succeeds only once it is durable, on synchronous standbys too, and visible on every shard. After an error
-///   it may or may not have taken effect, and may still do so later. Every write can be repeated.
-/// * A **fenced** call first runs `UPDATE progress SET term = $term WHERE term <= $term AND restore = $restore`, on the
-///   further condition that the log reaches [`Fence::index`]. If that
-///   matches no row, it changes nothing and returns `false`. The row stays locked until the commit, and the later
-///   statements see all that was committed before the lock was granted (`READ COMMITTED`).
-/// * Ids, sessions and tokens use all 64 bits, and are only compared for equality. Other numbers are below 2^63.
+/// * Calls block, and come from many threads at once, among them threads of an async runtime that is itself
+///   blocked. So an implementation drives its connections on threads of its own. A call to a silent database
+///   fails within seconds. A slow write must not make reads wait for its connection.
+/// * A write succeeds only once it is durable, on synchronous standbys too, and visible on every shard. After
+///   an error it may or may not have taken effect, and may still do so later. Every write can be repeated.
+/// * A **fenced** call first runs `UPDATE progress SET term = $term WHERE term <= $term AND restore =
+///   $restore`, on the further condition that the log reaches [`Fence::index`]. If that matches no row, it
+///   changes nothing and returns `false`. The row stays locked until the commit, and the later statements see
+///   all that was committed before the lock was granted (`READ COMMITTED`).
+/// * Ids, sessions and tokens use all 64 bits, and are only compared for equality. Other numbers are below
+///   2^63.
 /// * Each returned [`Bytes`] has an allocation of its own, because it may be cached.
 pub trait RecordStore: Send + Sync + 'static {
-    /// Locks the `progress` row, which orders this call with [`RecordStore::delete_records`]. If its `restore` is 0:
-    /// inserts or overwrites the reader `id` with `session` and all other fields 0. Otherwise returns `false`.
+    /// Locks the `progress` row, which orders this call with [`RecordStore::delete_records`]. If its
+    /// `restore` is 0: inserts or overwrites the reader `id` with `session` and all other fields 0. Otherwise
+    /// returns `false`.
     fn register(&self, id: u64, session: u64) -> Result<bool, StoreError>;
 
-    /// If the reader with this id and session exists, overwrites its other fields. In any case returns the progress and
-    /// all readers, this change included, read in one snapshot *before the commit*: its success then proves that what
-    /// was read is durable. Does not lock the `progress` row.
+    /// If the reader with this id and session exists, overwrites its other fields. In any case returns the
+    /// progress and all readers, this change included, read in one snapshot *before the commit*: its success
+    /// then proves that what was read is durable. Does not lock the `progress` row.
     fn heartbeat(&self, reader: Reader) -> Result<Status, StoreError>;
 
     /// The session of the reader `id`, if there is one. Only reads.
@@ -48,29 +51,32 @@ pub trait RecordStore: Send + Sync + 'static {
     /// The `progress` row and all of `state`, in one snapshot. Only reads.
     fn load(&self) -> Result<Stored, StoreError>;
 
-    /// The first `limit` records with (`main`, `sub`) >= `from` and `main` <= `last_main`, in that order. Never reads
-    /// [`Record::data`], only its length. Fewer than `limit` means that there are no more.
+    /// The first `limit` records with (`main`, `sub`) >= `from` and `main` <= `last_main`, in that order.
+    /// Never reads [`Record::data`], only its length. Fewer than `limit` means that there are no more.
     fn list(&self, from: Revision, last_main: i64, limit: usize) -> Result<Vec<Listed>, StoreError>;
 
-    /// Returns the records at `revisions` that exist, in any order. At most a few thousand are requested, none twice.
-    /// The data of a record longer than `len_max` bytes is not read.
+    /// Returns the records at `revisions` that exist, in any order. At most a few thousand are requested,
+    /// none twice. The data of a record longer than `len_max` bytes is not read.
     fn fetch(&self, revisions: &[Revision], len_max: usize) -> Result<Vec<Fetched>, StoreError>;
 
-    /// Fenced. Inserts those of `records` whose `main` is above [`Progress::revision`] and that do not exist yet, and adds
-    /// the lengths of the data that it inserted to [`Progress::record_bytes`]. They are in ascending order, and a few
-    /// MiB in all unless one alone is larger.
+    /// Fenced. Inserts those of `records` whose `main` is above [`Progress::revision`] and that do not exist
+    /// yet, and adds the lengths of the data that it inserted to [`Progress::record_bytes`]. They are in
+    /// ascending order, and a few MiB in all unless one alone is larger.
     fn insert(&self, fence: Fence, records: &[Record]) -> Result<bool, StoreError>;
 
-    /// Fenced. Unless [`Progress::index`] is above the flush's index: applies its changes to `state`, stores its index,
-    /// raises [`Progress::revision`] to at least its revision, and sets `restore` to 0. Returns `true` in both cases.
+    /// Fenced. Unless [`Progress::index`] is above the flush's index: applies its changes to `state`, stores
+    /// its index, raises [`Progress::revision`] to at least its revision, and sets `restore` to 0. Returns
+    /// `true` in both cases.
     fn flush(&self, fence: Fence, flush: &Flush) -> Result<bool, StoreError>;
 
-    /// Fenced. Deletes compacted records. If any reader's [`Reader::compacted`] is below `compaction`, deletes nothing
-    /// and returns `false`.
+    /// Fenced. Deletes compacted records. If any reader's [`Reader::compacted`] is below `compaction`,
+    /// deletes nothing and returns `false`.
     ///
-    /// * With `revisions`, at most a few thousand: deletes those records, and subtracts the lengths of the data that it
-    ///   deleted from [`Progress::record_bytes`]. If it deleted any, stores `revisions` as [`Stored::last_deleted`].
-    /// * Without: raises [`Progress::compacted`] to at least `compaction`, and empties [`Stored::last_deleted`].
+    /// * With `revisions`, at most a few thousand: deletes those records, and subtracts the lengths of the
+    ///   data that it deleted from [`Progress::record_bytes`]. If it deleted any, stores `revisions` as
+    ///   [`Stored::last_deleted`].
+    /// * Without: raises [`Progress::compacted`] to at least `compaction`, and empties
+    ///   [`Stored::last_deleted`].
     fn delete_records(
         &self,
         fence: Fence,
@@ -78,23 +84,27 @@ pub trait RecordStore: Send + Sync + 'static {
         revisions: &[Revision],
     ) -> Result<bool, StoreError>;
 
-    /// Fenced. Deletes the batches of the log whose last index is at most `through`. It may stop after the oldest ten
-    /// thousand; a later call deletes the rest.
+    /// Fenced. Deletes the batches of the log whose last index is at most `through`. It may stop after the
+    /// oldest ten thousand; a later call deletes the rest.
     fn delete_log(&self, fence: Fence, through: u64) -> Result<bool, StoreError>;
 
-    /// Starts a restore, which continues with [`RecordStore::insert`] and ends with one [`RecordStore::flush`].
+    /// Starts a restore, which continues with [`RecordStore::insert`] and ends with one
+    /// [`RecordStore::flush`].
     ///
-    /// Locks the `progress` row. Returns `false` and changes nothing if its term or revision is not 0, if `state`,
-    /// `readers` or the log has a row, or if the log's head has a term. Otherwise sets `restore` to `token`, which is not
-    /// 0, deletes the records that an interrupted restore left, and sets [`Progress::record_bytes`] to 0.
+    /// Locks the `progress` row. Returns `false` and changes nothing if its term or revision is not 0, if
+    /// `state`, `readers` or the log has a row, or if the log's head has a term. Otherwise sets `restore` to
+    /// `token`, which is not 0, deletes the records that an interrupted restore left, and sets
+    /// [`Progress::record_bytes`] to 0.
     fn begin_restore(&self, token: u64) -> Result<bool, StoreError>;
 
-    /// For how long after a crash of the database a commit may be visible in `progress`, but not yet on every shard. Only reads.
+    /// For how long after a crash of the database a commit may be visible in `progress`, but not yet on every
+    /// shard. Only reads.
     fn recovery_time(&self) -> Result<Duration, StoreError> {
         Ok(Duration::ZERO)
     }
 
-    /// Inserts a row of `bytes` into the log, and rolls that back. Fails as an append of that size would on a full disk.
+    /// Inserts a row of `bytes` into the log, and rolls that back. Fails as an append of that size would on a
+    /// full disk.
     #[doc(hidden)]
     fn probe_space(&self, bytes: usize) -> Result<(), StoreError> {
         let _ = bytes;
@@ -113,8 +123,8 @@ pub struct Fence {
     pub term: u64,
     /// The token of the restore that writes; 0 for a leader.
     pub restore: u64,
-    /// The last log entry whose changes are being written, or 0. A database whose log ends before it has lost commits,
-    /// and must not receive their effects.
+    /// The last log entry whose changes are being written, or 0. A database whose log ends before it has lost
+    /// commits, and must not receive their effects.
     pub index: u64,
 }
 
@@ -138,7 +148,8 @@ pub struct Reader {
     pub id: u64,
     /// Identifies its process.
     pub session: u64,
-    /// Counts its heartbeats. Bit 62 is set once it follows the log, and bit 61 if it has `--force-new-cluster`.
+    /// Counts its heartbeats. Bit 62 is set once it follows the log, and bit 61 if it has
+    /// `--force-new-cluster`.
     pub beat: u64,
     /// The member needs no log entry up to this index.
     pub applied: u64,
@@ -172,8 +183,8 @@ pub struct Stored {
     pub progress: Progress,
     /// The table, key and value of every row of `state`, in any order.
     pub state: Vec<(Table, Bytes, Bytes)>,
-    /// The records of the last deletion. A commit over several shards becomes visible shard by shard, so a starting
-    /// member may still be shown some of them.
+    /// The records of the last deletion. A commit over several shards becomes visible shard by shard, so a
+    /// starting member may still be shown some of them.
     pub last_deleted: Vec<Revision>,
 }
 
@@ -223,6 +234,7 @@ pub struct Flush {
     pub index: u64,
     /// The newest main revision up to that entry. All records up to it are inserted.
     pub revision: i64,
-    /// At most one change per key, and none of [`Table::Key`]. Values may be empty; a deleted key may not exist.
+    /// At most one change per key, and none of [`Table::Key`]. Values may be empty; a deleted key may not
+    /// exist.
     pub changes: Vec<Op>,
 }

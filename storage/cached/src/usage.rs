@@ -43,9 +43,9 @@ impl Usage {
         self.doubtful_bytes = self.doubtful_bytes.saturating_sub(bytes);
     }
 
-    /// The bytes that count against the quota, given the last finished compaction. While a resumed compaction runs, the
-    /// records that it may remove are left out: a start loads all that the database still holds, and counting that
-    /// could raise the `NOSPACE` alarm for every member.
+    /// The bytes that count against the quota, given the last finished compaction. While a resumed compaction
+    /// runs, the records that it may remove are left out: a start loads all that the database still holds,
+    /// and counting that could raise the `NOSPACE` alarm for every member.
     pub(crate) fn bytes(&self, compacted: i64) -> u64 {
         let is_resuming = self.resumed.is_some_and(|revision| compacted < revision);
         self.bytes - if is_resuming { self.doubtful_bytes } else { 0 }

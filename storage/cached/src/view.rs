@@ -76,7 +76,8 @@ impl View {
         })
     }
 
-    /// As [`Remote::scan_metadata`](oxetcd_storage::Remote::scan_metadata). A record in memory comes with its value.
+    /// As [`Remote::scan_metadata`](oxetcd_storage::Remote::scan_metadata). A record in memory comes with its
+    /// value.
     pub(crate) fn scan_metadata(&self, visit: &mut VisitMetadata<'_>) -> Result<()> {
         self.run(Revision::default(), i64::MAX, false, visit)
     }
@@ -90,7 +91,8 @@ impl View {
         with_values: bool,
         visit: &mut VisitMetadata<'_>,
     ) -> Result<()> {
-        // A bounded scan starts with its whole range as the window: the caller has sized it to the records' density.
+        // A bounded scan starts with its whole range as the window: the caller has sized it to the records'
+        // density.
         let window =
             if last_main == i64::MAX { PAGE_RECORDS as i64 } else { (last_main - next.main).max(0) + 1 };
         let last_main = last_main.min(self.newest_main);

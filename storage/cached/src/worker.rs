@@ -12,7 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The time between heartbeats while this member waits to hear of a flush, or has a finished compaction to report.
+/// The time between heartbeats while this member waits to hear of a flush, or has a finished compaction to
+/// report.
 const URGENT_INTERVAL: Duration = Duration::from_millis(20);
 /// The least time between two probes for space. Each writes to the WAL of a disk that may be nearly full.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);

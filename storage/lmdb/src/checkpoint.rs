@@ -1,5 +1,5 @@
-//! A checkpoint: a long-lived read transaction. Commits continue, but the pages that it references are not reused until
-//! it is dropped, so the file may grow. They do not count as in use.
+//! A checkpoint: a long-lived read transaction. Commits continue, but the pages that it references are not
+//! reused until it is dropped, so the file may grow. They do not count as in use.
 
 use crate::{env::Env, raw::ReadTxn};
 use oxetcd_storage::{Checkpoint, Result, Table, Visit};

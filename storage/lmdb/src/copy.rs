@@ -20,8 +20,8 @@ struct Chunk {
     lengths: Vec<(usize, usize)>,
 }
 
-/// Copies everything that `txn` sees in `old` to the empty `new`, and syncs it. The caller must sync later commits to
-/// `new`. Buckets of long keys are copied as ordinary records.
+/// Copies everything that `txn` sees in `old` to the empty `new`, and syncs it. The caller must sync later
+/// commits to `new`. Buckets of long keys are copied as ordinary records.
 pub(crate) fn copy(old: &Env, txn: &ReadTxn, new: &Env, map_limit_bytes: u64) -> Result<()> {
     // The copy's commits need no sync: the file is not read before it is renamed into place.
     new.set_sync(false)?;

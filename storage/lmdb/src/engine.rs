@@ -77,10 +77,10 @@ impl Lmdb {
     /// Opens the engine in the directory `path`, creating it if necessary.
     ///
     /// # Errors
-    /// [`Error::Locked`] while another engine, in any process, uses the directory; [`Error::Corrupt`] for a file that
-    /// is not oxetcd's, has a newer format or is truncated.
-    /// It creates no database in a directory that holds another engine's. [`Error::Engine`] on macOS and
-    /// Apple's other systems, where LMDB cannot survive a power cut.
+    /// [`Error::Locked`] while another engine, in any process, uses the directory; [`Error::Corrupt`] for a
+    /// file that is not oxetcd's, has a newer format or is truncated. It creates no database in a directory
+    /// that holds another engine's. [`Error::Engine`] on macOS and Apple's other systems, where LMDB cannot
+    /// survive a power cut.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
         open::check_os(std::env::consts::OS)?;
         let dir = Arc::new(Dir::lock(path.as_ref())?);
@@ -224,8 +224,8 @@ fn is_disk_failure(code: Code, error: &Error) -> bool {
     }
 }
 
-/// Writes a batch. Keys that sort after all existing ones, as revisions do, are appended, which is faster and fills
-/// pages completely.
+/// Writes a batch. Keys that sort after all existing ones, as revisions do, are appended, which is faster and
+/// fills pages completely.
 fn apply(txn: &mut WriteTxn<'_>, env: &Env, ops: &[Op]) -> raw::Result<()> {
     let mut appends = [true; Table::ALL.len()];
     let mut values = Values::new(txn, env.dbis(), env.page_bytes() as usize)?;

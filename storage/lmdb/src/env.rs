@@ -1,12 +1,12 @@
 //! One open data file.
 //!
-//! LMDB maps the whole file. The map is reserved far larger than the file, since address space is free and the file is
-//! not extended by it, so in practice it never moves. Where less address space is available, or after the disk was nearly full,
-//! [`Env::grow`] remaps it.
-//! Readers are hardly affected: they use `pread`, not the map.
+//! LMDB maps the whole file. The map is reserved far larger than the file, since address space is free and
+//! the file is not extended by it, so in practice it never moves. Where less address space is available, or
+//! after the disk was nearly full, [`Env::grow`] remaps it. Readers are hardly affected: they use `pread`,
+//! not the map.
 //!
-//! Read transactions are pooled: each keeps its slot in LMDB's reader table, so reusing one costs two atomic writes
-//! instead of a lock.
+//! Read transactions are pooled: each keeps its slot in LMDB's reader table, so reusing one costs two atomic
+//! writes instead of a lock.
 
 use crate::{
     Options,
@@ -203,8 +203,8 @@ impl Env {
         Ok(tree)
     }
 
-    /// A scan of a part from the first record at or after `from`, as of `txn`. Buckets of long keys and first pieces of
-    /// long values appear as ordinary records.
+    /// A scan of a part from the first record at or after `from`, as of `txn`. Buckets of long keys and first
+    /// pieces of long values appear as ordinary records.
     pub(crate) fn walk(&self, txn: &ReadTxn, part: Part, from: &[u8]) -> Result<Scan<'_>> {
         let tree = self.tree(txn, part)?;
         Scan::new(&self.pages, tree, from).map_err(|code| self.error(code))
@@ -300,8 +300,8 @@ impl Env {
         self.views.lock().iter().min().copied()
     }
 
-    /// Doubles the map, up to `limit_bytes`; `false` if it is at the limit. The caller is the only writer. Waits for
-    /// readers to release the map.
+    /// Doubles the map, up to `limit_bytes`; `false` if it is at the limit. The caller is the only writer.
+    /// Waits for readers to release the map.
     pub(crate) fn grow(&self, limit_bytes: u64) -> Result<bool> {
         let old = self.map_bytes()?;
         let new = open::map_size(old.saturating_mul(2), limit_bytes);
@@ -312,7 +312,8 @@ impl Env {
         Ok(self.env.info().map_err(|code| self.error(code))?.map_size() as u64)
     }
 
-    /// Sets the size of the map, which always covers the used pages. Returns whether it has changed. The caller is the only writer.
+    /// Sets the size of the map, which always covers the used pages. Returns whether it has changed. The
+    /// caller is the only writer.
     pub(crate) fn remap(&self, bytes: u64) -> Result<bool> {
         let bytes = bytes.max(self.usage()?.total_bytes);
         let (true, Ok(bytes)) = (bytes != self.map_bytes()?, usize::try_from(bytes)) else {

@@ -7,8 +7,8 @@
 //!   data.8.mdb.tmp   being written; a crash leaves it behind, and the next open removes it
 //! ```
 //!
-//! A data file is renamed into place only when it is complete and synced. [`generations`] says which of several
-//! is current.
+//! A data file is renamed into place only when it is complete and synced. [`generations`] says which of
+//! several is current.
 
 use crate::{
     error::{NAME, from_io},
@@ -85,9 +85,9 @@ impl Dir {
         let current = generations::find_current(numbers, path, |number| open::read_stamp(&path(number)))?;
         if current.is_none() {
             folder::refuse_other_engines(NAME, &self.path)?;
-            // A lock file without its data file means that the data was lost or moved. Refuse to start empty: a new
-            // database would conflict with the file once it is put back. Generation 1 is exempt, because an interrupted
-            // first creation leaves such a lock file too.
+            // A lock file without its data file means that the data was lost or moved. Refuse to start empty:
+            // a new database would conflict with the file once it is put back. Generation 1 is exempt,
+            // because an interrupted first creation leaves such a lock file too.
             let mut locks = names.iter().filter_map(|name| generations::number(name, "data.", ".mdb-lock"));
             if let Some(lost) = locks.find(|number| *number > 1) {
                 return Err(Error::Corrupt(format!(
@@ -123,21 +123,24 @@ impl Dir {
             File::open(&self.path)?.sync_all()
         };
         publish().map_err(|error| {
-            // Remove the new file, or the next open would prefer it and lose later commits to the old generation.
+            // Remove the new file, or the next open would prefer it and lose later commits to the old
+            // generation.
             drop(self.remove(&to));
             from_io(&error, &to)
         })?;
         Ok(to)
     }
 
-    /// Removes the marker that says `generation` replaces its predecessor, unless both data files still exist.
+    /// Removes the marker that says `generation` replaces its predecessor, unless both data files still
+    /// exist.
     pub(crate) fn end_replacing(&self, generation: u64) {
         if !(may_exist(&self.data_path(generation - 1)) && may_exist(&self.data_path(generation))) {
             generations::unmark_replacing(&self.data_path(generation));
         }
     }
 
-    /// Unlinks a replaced or incomplete generation. Open readers still see it; drop the result after the last of them.
+    /// Unlinks a replaced or incomplete generation. Open readers still see it; drop the result after the last
+    /// of them.
     pub(crate) fn remove(&self, path: &Path) -> Option<UnlinkedFile> {
         // Anything that cannot be removed now is removed at the next open.
         let _ = fs::remove_file(readers_path(path));
@@ -156,8 +159,8 @@ fn readers_path(data: &Path) -> PathBuf {
     path.into()
 }
 
-/// Allocates LMDB's lock file. LMDB would only set its length and write through a map, which kills the process with
-/// SIGBUS on a full disk.
+/// Allocates LMDB's lock file. LMDB would only set its length and write through a map, which kills the
+/// process with SIGBUS on a full disk.
 pub(crate) fn prepare_lock_file(data: &Path) -> Result<()> {
     let path = readers_path(data);
     let prepare = || {

@@ -26,14 +26,15 @@ pub use engine::Lmdb;
 /// How to open the engine.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Address space to reserve for the file's map. It costs neither memory nor disk. Less is reserved if less is
-    /// available; a file that outgrows it is remapped.
+    /// Address space to reserve for the file's map. It costs neither memory nor disk. Less is reserved if
+    /// less is available; a file that outgrows it is remapped.
     pub reserve_bytes: u64,
-    /// Size of the data file at which writes fail with [`Error::Full`](oxetcd_storage::Error::Full). A batch that
-    /// deletes, and writes at most 64 KiB, may exceed it by 1/64, within 1 to 64 MiB. `None` for no limit.
+    /// Size of the data file at which writes fail with [`Error::Full`](oxetcd_storage::Error::Full). A batch
+    /// that deletes, and writes at most 64 KiB, may exceed it by 1/64, within 1 to 64 MiB. `None` for no
+    /// limit.
     pub max_bytes: Option<u64>,
-    /// Resident size of the mapped file above which its pages are released from this process. They stay in the page
-    /// cache. Linux only.
+    /// Resident size of the mapped file above which its pages are released from this process. They stay in
+    /// the page cache. Linux only.
     pub resident_bytes: usize,
 }
 

@@ -57,7 +57,8 @@ pub(crate) fn find<'b>(mut bucket: &'b [u8], tail: &[u8]) -> Result<Option<&'b [
     Ok(None)
 }
 
-/// Visits the keys of a bucket that are in the range. Breaks at the end of the range, or when the visitor does.
+/// Visits the keys of a bucket that are in the range. Breaks at the end of the range, or when the visitor
+/// does.
 pub(crate) fn scan(
     head: &[u8],
     mut bucket: &[u8],

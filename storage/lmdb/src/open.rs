@@ -85,8 +85,8 @@ struct MetaPage {
     trees: [[u8; 48]; 2],
 }
 
-/// Validates a file before LMDB, which trusts it, opens it: the header, the length, and the few pages of the trees that
-/// LMDB reads at open.
+/// Validates a file before LMDB, which trusts it, opens it: the header, the length, and the few pages of the
+/// trees that LMDB reads at open.
 pub(crate) fn check_file(path: &Path) -> Result<()> {
     let file = File::open(path).map_err(|error| from_io(&error, path))?;
     let length = file.metadata().map_err(|error| from_io(&error, path))?.len();
@@ -137,8 +137,8 @@ fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
 fn read_meta(pages: &Pages, number: u64) -> std::result::Result<MetaPage, Code> {
     let mut page = vec![0; pages.page_bytes()];
     pages.read(number, &mut page)?;
-    // After the page's header: magic (4), version (4), address (8), map size (8), trees (48 each), last page (8),
-    // commit (8).
+    // After the page's header: magic (4), version (4), address (8), map size (8), trees (48 each), last page
+    // (8), commit (8).
     match (u32_at(&page, 16), u32_at(&page, 20)) {
         (Some(0xbeef_c0de), Some(1)) => {}
         (Some(0xbeef_c0de), _) => return Err(Code::VersionMismatch),

@@ -1,4 +1,5 @@
-//! System calls for the memory map. Outside Linux its pages are not released, which costs only resident memory.
+//! System calls for the memory map. Outside Linux its pages are not released, which costs only resident
+//! memory.
 
 #![allow(unsafe_code)]
 
@@ -43,7 +44,8 @@ pub(crate) fn drop_pages(map: MapRange) {
 
 /// Whether `len` bytes of contiguous address space are available.
 pub(crate) fn can_map(len: usize) -> bool {
-    // SAFETY: creates an anonymous, inaccessible map at an address that the kernel chooses, and unmaps only that.
+    // SAFETY: creates an anonymous, inaccessible map at an address that the kernel chooses, and unmaps only
+    // that.
     unsafe {
         let flags = libc::MAP_PRIVATE | libc::MAP_ANON | libc::MAP_NORESERVE;
         let map = libc::mmap(std::ptr::null_mut(), len, libc::PROT_NONE, flags, -1, 0);

@@ -5,8 +5,8 @@
 //!   node = size or child (4), flags or child (2), key length (2), key, value or number of its own page
 //! ```
 //!
-//! `lower` is where the offsets end. In a branch page the first node has no key: it stands for everything below
-//! the second.
+//! `lower` is where the offsets end. In a branch page the first node has no key: it stands for everything
+//! below the second.
 
 use lmdb::Error as Code;
 use std::ops::Range;
@@ -84,7 +84,8 @@ impl<'p> Page<'p> {
         self.node(index).map(|(_, key)| key).ok_or(Code::Corrupted)
     }
 
-    /// Binary search: the first node from `first` on whose key is at least `key`, and whether it equals `key`.
+    /// Binary search: the first node from `first` on whose key is at least `key`, and whether it equals
+    /// `key`.
     pub(crate) fn search(self, first: usize, key: &[u8]) -> Result<(usize, bool), Code> {
         let mut low = first;
         let mut high = self.len();

@@ -1,8 +1,8 @@
 //! Reads the data file's pages with `pread`, bypassing LMDB's map, and caches branch pages.
 //!
-//! A page fault costs several times as much as a small `pread`: the kernel also maps neighbouring pages, which must be
-//! released again to limit resident memory. So reads do not touch the map. The open read transaction keeps the pages of
-//! its snapshot stable, so the cache is keyed by snapshot and page number.
+//! A page fault costs several times as much as a small `pread`: the kernel also maps neighbouring pages,
+//! which must be released again to limit resident memory. So reads do not touch the map. The open read
+//! transaction keeps the pages of its snapshot stable, so the cache is keyed by snapshot and page number.
 
 use crate::page::Page;
 use lmdb::Error as Code;

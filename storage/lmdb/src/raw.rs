@@ -1,9 +1,9 @@
 //! Safe wrappers of LMDB's C calls.
 //!
-//! LMDB returns pointers into its map. They stay valid while their transaction lives *and* the map is not moved, so a
-//! slice is reachable only through a [`View`], which borrows the transaction and holds a read lock on the map. A
-//! transaction without a view survives a remap, because LMDB keeps page numbers in it, not addresses. Records are read
-//! in `pages`; only LMDB's own metadata is read through the map.
+//! LMDB returns pointers into its map. They stay valid while their transaction lives *and* the map is not
+//! moved, so a slice is reachable only through a [`View`], which borrows the transaction and holds a read
+//! lock on the map. A transaction without a view survives a remap, because LMDB keeps page numbers in it, not
+//! addresses. Records are read in `pages`; only LMDB's own metadata is read through the map.
 //!
 //! The environment is opened with `NO_TLS`, so a read transaction is an object that may move between threads.
 
@@ -278,8 +278,8 @@ impl<'e> WriteTxn<'e> {
         self.put_with(dbi, key, value, 0)
     }
 
-    /// Appends `key`, filling pages completely. Returns `false` and writes nothing unless it sorts after all keys of
-    /// its table.
+    /// Appends `key`, filling pages completely. Returns `false` and writes nothing unless it sorts after all
+    /// keys of its table.
     pub(crate) fn append(&mut self, dbi: Dbi, key: &[u8], value: &[u8]) -> Result<bool> {
         match self.put_with(dbi, key, value, ffi::MDB_APPEND) {
             Err(Code::KeyExist) => Ok(false),

@@ -1,9 +1,10 @@
 //! Limits the resident memory of the map.
 //!
-//! Every mapped page that is touched counts towards this process's RSS, although it belongs to the page cache. Commits
-//! touch each page that they change, and the kernel maps its neighbours too, so the process would eventually appear as
-//! large as its file. Therefore the RSS of mapped files is checked every few megabytes, and the map's pages are
-//! released when it exceeds the limit. They stay in the page cache; touching one again costs a minor fault.
+//! Every mapped page that is touched counts towards this process's RSS, although it belongs to the page
+//! cache. Commits touch each page that they change, and the kernel maps its neighbours too, so the process
+//! would eventually appear as large as its file. Therefore the RSS of mapped files is checked every few
+//! megabytes, and the map's pages are released when it exceeds the limit. They stay in the page cache;
+//! touching one again costs a minor fault.
 
 use crate::os::{self, MapRange};
 use parking_lot::Mutex;

@@ -1,16 +1,17 @@
 //! Splits values longer than a page into page-sized pieces.
 //!
-//! LMDB stores such a value in consecutive pages. If the free pages are fragmented, it searches all of them at every
-//! commit and then extends the file anyway: commits slow down as the file grows, and the free space is never used. A
-//! single page is always found at once. So the record holds the first piece, and a separate tree the others:
+//! LMDB stores such a value in consecutive pages. If the free pages are fragmented, it searches all of them
+//! at every commit and then extends the file anyway: commits slow down as the file grows, and the free space
+//! is never used. A single page is always found at once. So the record holds the first piece, and a separate
+//! tree the others:
 //!
 //! ```text
 //!   table   key                                                      = piece 0
 //!   rest    table (1), length of the key (2 BE), key, number (4 BE)  = piece 1, 2 ...
 //! ```
 //!
-//! Only a value that exactly fills a page can have more pieces. So values written by format 1 are read unchanged, and a
-//! file is marked as format 2 only once it has a split value.
+//! Only a value that exactly fills a page can have more pieces. So values written by format 1 are read
+//! unchanged, and a file is marked as format 2 only once it has a split value.
 
 use crate::{
     lookup::{self, Scratch},

@@ -1,7 +1,7 @@
 //! Ordered scans of a table.
 //!
-//! Because revisions are appended, adjacent leaves are mostly adjacent in the file too. So they are read in runs, which
-//! start short in case the scan stops early.
+//! Because revisions are appended, adjacent leaves are mostly adjacent in the file too. So they are read in
+//! runs, which start short in case the scan stops early.
 
 use crate::{
     page::{Location, Page},
@@ -87,7 +87,8 @@ impl<'p> Scan<'p> {
         }
     }
 
-    /// Descends from page `number` until the path has `branches` levels, following the children that `choose` selects.
+    /// Descends from page `number` until the path has `branches` levels, following the children that `choose`
+    /// selects.
     fn descend(
         &mut self,
         mut number: u64,

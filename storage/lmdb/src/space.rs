@@ -1,8 +1,8 @@
 //! Preallocation of disk space.
 //!
-//! If the disk fills up while LMDB writes, the batch fails harmlessly, since its pages are not linked yet, but with a
-//! vague error. A full disk also rejects deletions, which need a few new pages before they free any. So space is
-//! allocated in advance, with a reserve:
+//! If the disk fills up while LMDB writes, the batch fails harmlessly, since its pages are not linked yet,
+//! but with a vague error. A full disk also rejects deletions, which need a few new pages before they free
+//! any. So space is allocated in advance, with a reserve:
 //!
 //! ```text
 //!   used pages | space for this batch | spare
@@ -11,8 +11,9 @@
 //! Only a batch that deletes, and writes little, may use the reserve, so a full engine can always be emptied.
 //! The engine's size limit works the same way.
 //!
-//! How many pages a batch of deletions copies is not known in advance. On a nearly full disk LMDB's map is therefore
-//! [limited](Space::limit) to the allocated space. A batch that does not fit is then refused before anything is written.
+//! How many pages a batch of deletions copies is not known in advance. On a nearly full disk LMDB's map is
+//! therefore [limited](Space::limit) to the allocated space. A batch that does not fit is then refused before
+//! anything is written.
 
 use crate::{env::Env, error::from_io};
 use oxetcd_space::{check_spare, free_bytes_of};
@@ -32,8 +33,8 @@ const STEP_MIN_BYTES: u64 = 1 << 20;
 const STEP_MAX_BYTES: u64 = 16 << 20;
 /// A generous estimate of the pages that one deletion copies: leaves, their siblings and their branches.
 const PAGES_PER_DELETION: u64 = 8;
-/// The end of the reserve is for single deletions. LMDB reuses the pages that a commit frees only after another commit,
-/// which must therefore fit.
+/// The end of the reserve is for single deletions. LMDB reuses the pages that a commit frees only after
+/// another commit, which must therefore fit.
 const LAST_PAGES: u64 = 64;
 
 /// The reserve for a file of `total_bytes`.
@@ -127,7 +128,8 @@ impl Space {
         }
     }
 
-    /// The size beyond which a batch must not grow the file; `None` if the disk has room for all that it may write.
+    /// The size beyond which a batch must not grow the file; `None` if the disk has room for all that it may
+    /// write.
     pub(crate) fn limit(&self, env: &Env, demand: Demand) -> Result<Option<u64>> {
         let page_bytes = env.page_bytes();
         let end =
@@ -135,7 +137,8 @@ impl Space {
         let missing = end.saturating_sub(self.reserved_bytes);
         let has_room = missing == 0
             || free_bytes_of(&self.file).is_none_or(|free| free >= missing)
-            // This also counts the blocks that are reserved for root, and those that an earlier process has allocated.
+            // This also counts the blocks that are reserved for root, and those that an earlier process has
+            // allocated.
             || check_spare(&self.file, self.reserved_bytes, end).is_ok();
         let kept_pages = if demand.deletions > 1 { LAST_PAGES } else { 0 };
         Ok((!has_room).then(|| (self.reserved_bytes / page_bytes).saturating_sub(kept_pages) * page_bytes))
@@ -169,8 +172,8 @@ impl Space {
         trim().map_err(|error| from_io(&error, env.path()))
     }
 
-    /// Extends the file over all used pages. LMDB does not write trailing pages that it allocated and freed again, so
-    /// at open the file would look truncated.
+    /// Extends the file over all used pages. LMDB does not write trailing pages that it allocated and freed
+    /// again, so at open the file would look truncated.
     pub(crate) fn cover(&self, env: &Env) -> Result<()> {
         let total = env.usage()?.total_bytes;
         let cover = || {
@@ -183,7 +186,8 @@ impl Space {
         cover().map_err(|error| from_io(&error, env.path()))
     }
 
-    /// Whether the disk is full, probed by writing past the end of the file. LMDB reports a short write as `EIO`.
+    /// Whether the disk is full, probed by writing past the end of the file. LMDB reports a short write as
+    /// `EIO`.
     pub(crate) fn is_exhausted(&self, env: &Env, demand: Demand) -> Result<bool> {
         let probe = || {
             let end = self.file.metadata()?.len().max(env.usage().map_or(0, |usage| usage.total_bytes));

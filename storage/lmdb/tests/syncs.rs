@@ -1,4 +1,5 @@
-//! The syncs that make LMDB's commits and files durable. The tests start child processes, and so are a program of their own.
+//! The syncs that make LMDB's commits and files durable. The tests start child processes, and so are a
+//! program of their own.
 
 use oxetcd_storage::{Batch, Durability, Engine, Result, Table};
 use oxetcd_storage_lmdb::{Lmdb, Options};
@@ -74,7 +75,8 @@ fn the_names_of_new_directories_are_synced() {
     trace.assert_ends_with("create", &["create a/b", "sync a"]);
 }
 
-/// LMDB does not write the pages that a transaction has freed again. The engine then extends the file over them.
+/// LMDB does not write the pages that a transaction has freed again. The engine then extends the file over
+/// them.
 #[test]
 fn the_length_of_an_extended_file_is_synced() {
     let trace = Trace::of(|root| {

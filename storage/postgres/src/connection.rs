@@ -151,7 +151,8 @@ impl Connection {
         self.driver.run(self.client.query_typed(sql, parameters), limit).await
     }
 
-    /// [`Connection::query_within`], but the first call with `key` prepares the statement. Use it through [`Prepared`](crate::prepared::Prepared).
+    /// [`Connection::query_within`], but the first call with `key` prepares the statement. Use it through
+    /// [`Prepared`](crate::prepared::Prepared).
     pub(crate) async fn query_prepared(
         &mut self,
         limit: Duration,
@@ -198,7 +199,8 @@ impl Connection {
         self.driver.health
     }
 
-    /// Cancels the running statements, and closes the connection when they have ended. Gives up on a silent server.
+    /// Cancels the running statements, and closes the connection when they have ended. Gives up on a silent
+    /// server.
     ///
     /// Behind a pooler it only closes the connection, because PgBouncer 1.18 crashes if the sender of a
     /// cancel request disconnects while that request is being forwarded.

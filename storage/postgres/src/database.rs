@@ -37,12 +37,12 @@ pub struct Inspection {
 }
 
 impl Database {
-    /// Connects and checks the schema. If it is absent or empty, creates the tables of a new cluster; several processes
-    /// may do so at once. Logs a warning for each server setting that endangers the data.
+    /// Connects and checks the schema. If it is absent or empty, creates the tables of a new cluster; several
+    /// processes may do so at once. Logs a warning for each server setting that endangers the data.
     ///
     /// # Errors
-    /// When the database is unreachable or read-only, the role lacks a privilege, or the schema holds other tables, a
-    /// newer format or an unfinished restore.
+    /// When the database is unreachable or read-only, the role lacks a privilege, or the schema holds other
+    /// tables, a newer format or an unfinished restore.
     pub async fn open(settings: &Settings) -> Result<Database, StoreError> {
         Database::open_with(settings, Needs::default()).await
     }
@@ -81,8 +81,8 @@ impl Database {
         Ok(Database { schema, hosts, records })
     }
 
-    /// Makes the checks of [`Database::open`] without writing, and returns the warnings that it would log, and one
-    /// if the cluster is halted.
+    /// Makes the checks of [`Database::open`] without writing, and returns the warnings that it would log,
+    /// and one if the cluster is halted.
     ///
     /// # Errors
     /// As [`Database::open`].
@@ -92,7 +92,8 @@ impl Database {
         Ok(warnings)
     }
 
-    /// Makes the checks of [`Database::open`], or with `must_exist` of [`Database::open_existing`], without writing.
+    /// Makes the checks of [`Database::open`], or with `must_exist` of [`Database::open_existing`], without
+    /// writing.
     ///
     /// # Errors
     /// As those.
@@ -116,8 +117,8 @@ impl Database {
         self.schema.cluster_id
     }
 
-    /// A new handle on the log. It connects on first use and does its I/O in the calling task, so call it from one
-    /// tokio runtime only.
+    /// A new handle on the log. It connects on first use and does its I/O in the calling task, so call it
+    /// from one tokio runtime only.
     pub fn log(&self) -> Arc<dyn LogStore> {
         Arc::new(Log::new(self.hosts.clone(), self.schema.clone()))
     }

@@ -95,8 +95,8 @@ impl Error {
             || self.is(&SqlState::ADMIN_SHUTDOWN)
     }
 
-    /// Whether a prepared statement's name may be unknown to the session, or mean another statement: one with other parameters, or on
-    /// tables that are gone.
+    /// Whether a prepared statement's name may be unknown to the session, or mean another statement: one with
+    /// other parameters, or on tables that are gone.
     pub(crate) fn suggests_other_statement(&self) -> bool {
         let class = self.of_server().and_then(|error| error.code().code().get(..2));
         matches!(class, Some("0A" | "22" | "26" | "3F" | "42")) || self.is(&SqlState::PROTOCOL_VIOLATION)

@@ -24,11 +24,12 @@ use tokio_postgres::error::SqlState;
 
 /// How long the known primary has to answer before the other addresses are tried too.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// How long a search waits for a better server once it has found a writable one. The wait doubles with each search
-/// until a write succeeds. At startup the longest wait applies, because no request is waiting yet.
+/// How long a search waits for a better server once it has found a writable one. The wait doubles with each
+/// search until a write succeeds. At startup the longest wait applies, because no request is waiting yet.
 const GRACE: Duration = Duration::from_millis(200);
 const MAX_DOUBLINGS: u32 = 4;
-/// How long servers on other timelines get to answer, and then to commit, before a member adopts a new timeline.
+/// How long servers on other timelines get to answer, and then to commit, before a member adopts a new
+/// timeline.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a slow upload checks that its server is still the primary.
 const UPLOAD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -43,7 +44,8 @@ pub(crate) struct Hosts {
 
 #[derive(Clone, Copy, Default)]
 struct State {
-    /// Raised when a connection breaks or the primary changes. Connections of earlier generations are not reused.
+    /// Raised when a connection breaks or the primary changes. Connections of earlier generations are not
+    /// reused.
     generation: u64,
     primary: Option<Server>,
     /// Whether the next call must look at every address.
@@ -167,8 +169,8 @@ impl Hosts {
         let mut has_head_start = trusted.is_some();
         let mut deadline = Instant::now() + HEAD_START;
         let grace = GRACE * (1 << primary.map_or(MAX_DOUBLINGS, |_| searches.min(MAX_DOUBLINGS)));
-        // Prefer the newest timeline. On a tie, keep the known primary; but if no write has succeeded since the last
-        // search, rotate to the next address.
+        // Prefer the newest timeline. On a tie, keep the known primary; but if no write has succeeded since
+        // the last search, rotate to the next address.
         let rank = |server: &Server| {
             let known = primary.map(|primary| primary.address);
             let is_next =
@@ -217,8 +219,8 @@ impl Hosts {
         Ok(self.choose(newest, writable).await)
     }
 
-    /// Chooses the primary: `newest`, unless one of `others` on an older timeline is not behind and still commits. That
-    /// happens when a standby is promoted while its primary keeps running.
+    /// Chooses the primary: `newest`, unless one of `others` on an older timeline is not behind and still
+    /// commits. That happens when a standby is promoted while its primary keeps running.
     async fn choose(
         &self,
         mut newest: (Connection, Server),
@@ -272,8 +274,8 @@ async fn beat(connection: &mut Connection, schema: &Schema) -> Option<i64> {
     rows.first()?.try_get(0).ok()
 }
 
-/// Returns `connection` if its server confirms a commit. The row lock blocks no member, but is written to the WAL, so the
-/// commit waits for the synchronous standbys.
+/// Returns `connection` if its server confirms a commit. The row lock blocks no member, but is written to the
+/// WAL, so the commit waits for the synchronous standbys.
 async fn commit(mut connection: Connection, schema: Schema) -> Option<Connection> {
     let sql = format!("SELECT {WRITE_SETTINGS} FROM {}.head FOR KEY SHARE", schema.quoted);
     let result = timeout(RIVAL_TIMEOUT, connection.query(&sql, &[])).await;
@@ -289,7 +291,8 @@ async fn timeline(connection: &mut Connection) -> Result<Option<u32>> {
     match connection.query("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)", &[]).await {
         Ok(rows) => Ok(rows.first().and_then(|row| u32::from_str_radix(row.try_get(0).ok()?, 16).ok())),
         Err(error) if error.suggests_failover() => Err(error),
-        // Either a pooler has passed the query to a standby, or this is Aurora's primary without logical replication.
+        // Either a pooler has passed the query to a standby, or this is Aurora's primary without logical
+        // replication.
         Err(error) if error.is(&SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) => {
             let rows = connection.query("SELECT pg_is_in_recovery()", &[]).await?;
             let is_primary = rows.first().is_some_and(|row| matches!(row.try_get(0), Ok(false)));

@@ -60,8 +60,8 @@ const RESIGN: &str = "\
 
 const SET_HALTED: &str = "halted AS (UPDATE {s}.head SET halted = $1 WHERE (SELECT ours FROM guard))";
 
-/// Halts the cluster on the condition of [`Evidence::refutes`]. An existing halt mark is written again, because it may
-/// not be durable yet.
+/// Halts the cluster on the condition of [`Evidence::refutes`]. An existing halt mark is written again,
+/// because it may not be durable yet.
 const HALT_IF_BEHIND: &str = "\
     marked AS (UPDATE {s}.head SET halted = coalesce(halted, $5) \
         WHERE (SELECT ours FROM guard) AND (halted IS NOT NULL OR term < $1 OR last_index < $2 \

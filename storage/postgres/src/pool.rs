@@ -17,8 +17,8 @@ use tokio::{
     time::timeout,
 };
 
-/// How long an abandoned connection keeps its permit while its query is being cancelled. A frozen server never confirms
-/// the cancellation, and must not prevent connections to another server.
+/// How long an abandoned connection keeps its permit while its query is being cancelled. A frozen server
+/// never confirms the cancellation, and must not prevent connections to another server.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Its connections belong to the runtime that opened them.
@@ -29,8 +29,8 @@ pub(crate) struct Pool {
     permits: Arc<Semaphore>,
 }
 
-/// A connection in use. Dropping it without [`Pooled::release`] cancels its query and closes it, which rolls back its
-/// transaction.
+/// A connection in use. Dropping it without [`Pooled::release`] cancels its query and closes it, which rolls
+/// back its transaction.
 pub(crate) struct Pooled<'a> {
     pool: &'a Pool,
     held: Option<(Open, OwnedSemaphorePermit)>,

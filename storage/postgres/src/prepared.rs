@@ -22,8 +22,8 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    /// Builds the SQL by passing the token check, an SQL condition, to `statement`. If the condition is false, the SQL
-    /// must change nothing and return no row. If it is true, the SQL must return a row.
+    /// Builds the SQL by passing the token check, an SQL condition, to `statement`. If the condition is
+    /// false, the SQL must change nothing and return no row. If it is true, the SQL must return a row.
     pub(crate) fn new(parameter_count: usize, statement: impl FnOnce(&str) -> String) -> Prepared {
         let token = rand::random_range(1..=i64::MAX);
         let sql = statement(&format!("${} = {token}", parameter_count + 1));

@@ -13,16 +13,16 @@ use tokio_postgres::{
 /// The version of the tables in `tables.sql`.
 pub(crate) const FORMAT: i32 = 1;
 
-/// Select list that configures the current transaction for writing, regardless of the role's defaults. A pooler may
-/// give the session to another client afterwards.
+/// Select list that configures the current transaction for writing, regardless of the role's defaults. A
+/// pooler may give the session to another client afterwards.
 pub(crate) const WRITE_SETTINGS: &str = "\
     CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' \
         THEN set_config('synchronous_commit', 'on', true) END, \
     set_config('client_min_messages', 'warning', true), \
     set_config('lock_timeout', '2s', true)";
 
-/// Terminates our own sessions that hold locks on the tables while their client is paused in mid-statement. No timeout
-/// of the server covers that state.
+/// Terminates our own sessions that hold locks on the tables while their client is paused in mid-statement.
+/// No timeout of the server covers that state.
 const TERMINATE_STALLED: &str = "\
     SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
     WHERE datname = current_database() AND usename = session_user \
@@ -90,8 +90,8 @@ impl Schema {
         Error::Damaged { schema: self.quoted.clone(), problem: problem.into() }
     }
 
-    /// After a lock timeout, frees the locks of paused members, so that a retry succeeds. `connection` must not be in a
-    /// transaction.
+    /// After a lock timeout, frees the locks of paused members, so that a retry succeeds. `connection` must
+    /// not be in a transaction.
     pub(crate) async fn recover_from(&self, error: &Error, connection: &mut Connection) {
         if !error.is(&SqlState::LOCK_NOT_AVAILABLE) {
             return;

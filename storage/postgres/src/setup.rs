@@ -12,7 +12,8 @@ const TABLES: [&str; 7] = ["cluster", "head", "log", "progress", "readers", "rec
 /// The time limit for creating the tables. It is long, because Citus creates the shards one by one.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Creates the schema. `IF NOT EXISTS` would not help: it needs the `CREATE` privilege even if the schema exists.
+/// Creates the schema. `IF NOT EXISTS` would not help: it needs the `CREATE` privilege even if the schema
+/// exists.
 const CREATE_SCHEMA: &str = "CREATE SCHEMA {s};";
 
 /// Lists each table's name, whether it is logged, whether the role may use it, and whether it marks the
@@ -192,8 +193,9 @@ fn creation(name: &str, schema_exists: bool, has_citus: bool) -> String {
     sql
 }
 
-/// Returns the total length of the records that `progress` counts but the database lacks. Returns 0 unless two reads
-/// agree, which on Citus they do not while members write. A timeout also gives 0; a starting member repeats the check.
+/// Returns the total length of the records that `progress` counts but the database lacks. Returns 0 unless
+/// two reads agree, which on Citus they do not while members write. A timeout also gives 0; a starting member
+/// repeats the check.
 pub(crate) async fn missing_bytes(connection: &mut Connection, schema: &Schema) -> Result<u64> {
     let sql = schema.sql(MISSING_BYTES);
     let mut seen = None;

@@ -1,7 +1,8 @@
 //! A checkpoint: one of RocksDB's snapshots.
 //!
-//! A snapshot keeps only the records that it sees, but an iterator keeps all files of its time. A scan of a large store
-//! takes minutes, in which compactions replace those files. So it takes a new iterator every few megabytes.
+//! A snapshot keeps only the records that it sees, but an iterator keeps all files of its time. A scan of a
+//! large store takes minutes, in which compactions replace those files. So it takes a new iterator every few
+//! megabytes.
 
 use crate::shared::{Shared, full_key};
 use oxetcd_storage::{Checkpoint, Result, Table, Visit};

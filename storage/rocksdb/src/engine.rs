@@ -35,7 +35,8 @@ use std::{
     },
 };
 
-/// Key of the total size of all keys and values. RocksDB's estimate counts deleted records until it compacts them.
+/// Key of the total size of all keys and values. RocksDB's estimate counts deleted records until it compacts
+/// them.
 const LIVE: &[u8] = b"\xfflive";
 /// Keys per multi-get: few enough to stop early, enough to read their blocks together.
 const LOOKUP_KEYS: usize = 64;
@@ -64,10 +65,9 @@ impl RocksDb {
     /// Opens the engine in the directory `path`, creating it if necessary.
     ///
     /// # Errors
-    /// [`Locked`](oxetcd_storage::Error::Locked) while another process, or another engine of this one, uses the
-    /// directory; [`Corrupt`](oxetcd_storage::Error::Corrupt) for files that are not ours, of a newer format or
-    /// damaged.
-    /// It creates no database in a directory that holds another engine's.
+    /// [`Locked`](oxetcd_storage::Error::Locked) while another process, or another engine of this one, uses
+    /// the directory; [`Corrupt`](oxetcd_storage::Error::Corrupt) for files that are not ours, of a newer
+    /// format or damaged. It creates no database in a directory that holds another engine's.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
         RocksDb::open_for_member(path.as_ref(), options, MemberOptions::default())
     }
@@ -145,8 +145,8 @@ impl RocksDb {
         Ok((changes, live_bytes))
     }
 
-    /// Checks that there is space for `batch`. A running compaction temporarily doubles its files, so a failed check is
-    /// repeated after it.
+    /// Checks that there is space for `batch`. A running compaction temporarily doubles its files, so a
+    /// failed check is repeated after it.
     fn check_space(&self, batch: &Batch) -> Result<()> {
         match self.space()?.check(batch) {
             Err(Error::Full(_)) => {}
@@ -259,7 +259,8 @@ impl Engine for RocksDb {
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
         let before = shared.sst_files()?;
         shared.db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &options);
-        // `compact_range_opt` returns no status. A success rewrites every file, so a surviving file means failure.
+        // `compact_range_opt` returns no status. A success rewrites every file, so a surviving file means
+        // failure.
         let after = shared.sst_files()?;
         if let Some(kept) = before.intersection(&after).next() {
             // Returns the error that has stopped RocksDB, if there is one.

@@ -64,8 +64,8 @@ impl Dir {
     }
 }
 
-/// Whether `name` is a file that creating a database writes. A database that has been used also has `synced` or `.sst`
-/// files.
+/// Whether `name` is a file that creating a database writes. A database that has been used also has `synced`
+/// or `.sst` files.
 fn is_of_new_database(name: &str) -> bool {
     let stem: String = name.chars().filter(|character| !character.is_ascii_digit()).collect();
     let numbered = [".log", ".dbtmp", "MANIFEST-", "OPTIONS-", "OPTIONS-.dbtmp", "LOG.old."];

@@ -34,8 +34,8 @@ pub struct Options {
     pub cache_bytes: usize,
     /// Size of a memtable. Two can exist during a flush.
     pub write_buffer_bytes: usize,
-    /// Size of the files at which writes fail with [`Error::Full`](oxetcd_storage::Error::Full). Deletions may exceed
-    /// it slightly. `None` for no limit.
+    /// Size of the files at which writes fail with [`Error::Full`](oxetcd_storage::Error::Full). Deletions
+    /// may exceed it slightly. `None` for no limit.
     pub max_bytes: Option<u64>,
 }
 
@@ -51,8 +51,9 @@ impl Default for Options {
 #[derive(Clone, Copy, Debug, Default)]
 #[doc(hidden)]
 pub struct MemberOptions {
-    /// Whether the token of the index cache stays valid. The caller must then follow the cache's rules, and call
-    /// [`finish_open`](oxetcd_storage::Resumable::finish_open) soon: until then, removed records keep their space.
+    /// Whether the token of the index cache stays valid. The caller must then follow the cache's rules, and
+    /// call [`finish_open`](oxetcd_storage::Resumable::finish_open) soon: until then, removed records keep
+    /// their space.
     pub keeps_token: bool,
     /// How many files may stay open beyond the usual 64.
     pub extra_files: u16,

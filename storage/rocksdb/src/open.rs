@@ -31,8 +31,9 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     table.set_block_cache(&Cache::new_lru_cache(options.cache_bytes));
     table.set_block_size(BLOCK_BYTES);
     table.set_bloom_filter(10.0, false);
-    // `track_and_verify_wals` stops the replay at a missing WAL file. The bindings have no setter for this option.
-    // Preallocation is off: RocksDB ignores a failed one, whose blocks stay with the file while it is open.
+    // `track_and_verify_wals` stops the replay at a missing WAL file. The bindings have no setter for this
+    // option. Preallocation is off: RocksDB ignores a failed one, whose blocks stay with the file while it is
+    // open.
     let config = rocksdb::Options::default()
         .get_options_from_string("track_and_verify_wals=true;allow_fallocate=false")
         .and_then(|config| with_short_compactions(config, options));
@@ -43,7 +44,8 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     config.set_max_write_buffer_number(2);
     config.set_max_total_wal_size(2 * options.write_buffer_bytes as u64);
     config.set_max_open_files(OPEN_FILES);
-    // The limit is divided among the shards. With the default 64, two files of one shard would keep closing each other.
+    // The limit is divided among the shards. With the default 64, two files of one shard would keep closing
+    // each other.
     config.set_table_cache_num_shard_bits(0);
     config.set_max_compaction_bytes(COMPACTION_BYTES);
     config.set_log_level(LogLevel::Warn);
@@ -58,9 +60,9 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
 
 /// Keeps the compactions of level 0 short, because RocksDB stalls writes when 20 files wait for one.
 ///
-/// Each commit changes the first table and the last, so each flushed file overlaps all others, and its compaction rewrites
-/// the whole base level. That level must therefore stay small. Level sizes remain dynamic: with fixed ones, deletions would
-/// not reach the last level of an existing database.
+/// Each commit changes the first table and the last, so each flushed file overlaps all others, and its
+/// compaction rewrites the whole base level. That level must therefore stay small. Level sizes remain
+/// dynamic: with fixed ones, deletions would not reach the last level of an existing database.
 fn with_short_compactions(
     mut config: rocksdb::Options,
     options: &Options,
@@ -68,7 +70,8 @@ fn with_short_compactions(
     config.set_max_bytes_for_level_base(4 * options.write_buffer_bytes as u64);
     // The further level 0 is above this number, the longer it takes precedence over emptying the base level.
     config.set_level_zero_file_num_compaction_trigger(8);
-    // Each output file holds one table. A file of new revisions then overlaps none below it, and moves down without a copy.
+    // Each output file holds one table. A file of new revisions then overlaps none below it, and moves down
+    // without a copy.
     config.get_options_from_string("sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}")
 }
 
@@ -140,7 +143,8 @@ pub(crate) fn check(path: &Path, options: &Options) -> Result<()> {
     SyncedMark::check(path, recovered, || format!("{}: {}", path.display(), suspects(path, &[".log"])))
 }
 
-/// Names the manifest and the files with these suffixes. RocksDB blames its manifest for whatever it cannot load.
+/// Names the manifest and the files with these suffixes. RocksDB blames its manifest for whatever it cannot
+/// load.
 fn suspects(path: &Path, suffixes: &[&str]) -> String {
     let names = fs::read_dir(path)
         .into_iter()

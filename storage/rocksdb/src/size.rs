@@ -69,7 +69,8 @@ pub(crate) fn measure(shared: &Arc<Shared>, live_bytes: u64, pinned: &Mutex<Pinn
     Ok(Size { total_bytes, in_use_bytes: stored_bytes.min(live_bytes).min(total_bytes) })
 }
 
-/// Repeats `read` until no flush or compaction has ended during it, which would make it miss the bytes that moved.
+/// Repeats `read` until no flush or compaction has ended during it, which would make it miss the bytes that
+/// moved.
 fn consistently<T>(shared: &Shared, read: impl Fn() -> Result<T>) -> Result<T> {
     let version = || shared.property("rocksdb.current-super-version-number");
     loop {

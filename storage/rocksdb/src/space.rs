@@ -1,5 +1,5 @@
-//! Checks for free disk space before a commit. The space must also cover RocksDB's later background writes, or RocksDB
-//! stops writing.
+//! Checks for free disk space before a commit. The space must also cover RocksDB's later background writes,
+//! or RocksDB stops writing.
 
 use oxetcd_storage::{Batch, Error, Result};
 use rustix::process::{Resource, getrlimit};

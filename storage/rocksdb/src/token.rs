@@ -7,10 +7,12 @@
 //! On bolt, every other writer overwrites the token. Here it is a record, which other writers keep. So the
 //! record also says in which state of the database it was written, and is valid only in that state:
 //!
-//! * **The sequence number.** RocksDB numbers each change. The record is the last change of each of our batches, and holds its own
-//!   number. After any later write the database's number is higher. It falls again only if a crash loses that write.
-//! * **The number of the open.** Ingesting and deleting whole files takes no sequence number. But each open for writing makes a file
-//!   `OPTIONS-N` with a higher number, and the record holds that of the open which wrote it.
+//! * **The sequence number.** RocksDB numbers each change. The record is the last change of each of our
+//!   batches, and holds its own number. After any later write the database's number is higher. It falls again
+//!   only if a crash loses that write.
+//! * **The number of the open.** Ingesting and deleting whole files takes no sequence number. But each open
+//!   for writing makes a file `OPTIONS-N` with a higher number, and the record holds that of the open which
+//!   wrote it.
 //!
 //! A stale record therefore stays stale, and need not be deleted. An open that keeps the token writes the
 //! record again at once. A crash before that write costs a full scan at the next startup.

@@ -75,7 +75,8 @@ fn a_long_scan_of_a_checkpoint_releases_replaced_files() -> Result<()> {
     Ok(())
 }
 
-/// Deletes every other record, after which a defragmentation shows what is really in use. Returns the figures before and after it.
+/// Deletes every other record, after which a defragmentation shows what is really in use. Returns the figures
+/// before and after it.
 fn in_use_around_defragmentation(value_of: impl Fn(u64) -> Vec<u8>) -> Result<(u64, u64)> {
     const RECORDS: u64 = 1600;
     let dir = tempfile::tempdir()?;
@@ -98,7 +99,8 @@ fn in_use_around_defragmentation(value_of: impl Fn(u64) -> Vec<u8>) -> Result<(u
 
 #[test]
 fn dropping_removed_records_does_not_raise_the_bytes_in_use() -> Result<()> {
-    // The random percentage of the removed records and of the live ones, and how many neighbours have the same random bytes.
+    // The random percentage of the removed records and of the live ones, and how many neighbours have the
+    // same random bytes.
     for (percents, alike) in [([0, 100], 1), ([10, 50], 1), ([30, 30], 1), ([100, 10], 1), ([100, 100], 2)] {
         let (before, after) = in_use_around_defragmentation(|number| {
             let mut random = fastrand::Rng::with_seed(number / alike);
@@ -157,7 +159,8 @@ fn files_that_an_open_does_not_sample_count_in_full() -> Result<()> {
     let dir = tempfile::tempdir()?;
     drop(OnRocksDb.open(dir.path())?);
     let db = rocksdb::DB::open_default(dir.path().join("db")).expect("it opens");
-    // Files that do not overlap are never merged. The sample is of the newest or the oldest, and those compress well.
+    // Files that do not overlap are never merged. The sample is of the newest or the oldest, and those
+    // compress well.
     for key in 0..80 {
         let value = match key {
             25..55 => (0..RANDOM_BYTES).map(|_| fastrand::u8(..)).collect(),
@@ -251,8 +254,8 @@ fn files_stay_open_up_to_the_limit() {
     assert_eq!(open_after_reading(80, 20), 74);
 }
 
-/// Like a member, each commit appends records and updates the applied index. If compactions rewrite the older records
-/// each time, they fall behind, and RocksDB stalls the writes.
+/// Like a member, each commit appends records and updates the applied index. If compactions rewrite the older
+/// records each time, they fall behind, and RocksDB stalls the writes.
 #[test]
 fn appended_records_are_rewritten_only_a_few_times() -> Result<()> {
     const RECORDS: u64 = 2000;

@@ -15,7 +15,8 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-/// A batch visits this many files, one more for each change, and one more for each [`BYTES_PER_FILE`] of its values.
+/// A batch visits this many files, one more for each change, and one more for each [`BYTES_PER_FILE`] of its
+/// values.
 const MIN_FILES: usize = 8;
 const BYTES_PER_FILE: usize = 8 << 10;
 
@@ -55,7 +56,8 @@ impl Blobs {
         let _ = self.walk(MIN_FILES + ops.len() + value_bytes / BYTES_PER_FILE);
     }
 
-    /// Visits up to `count` files: the rest of the unfinished walk, which may miss the newest, and then those of a new one.
+    /// Visits up to `count` files: the rest of the unfinished walk, which may miss the newest, and then those
+    /// of a new one.
     fn walk(&self, mut count: usize) -> io::Result<()> {
         let mut unfinished = self.unfinished.lock();
         *unfinished = unfinished.take().and_then(|walk| self.advance(walk, &mut count));

@@ -93,13 +93,15 @@ fn inspect(path: &Path) -> io::Result<Found> {
     })
 }
 
-/// Whether a recovery from the journal replaces this entry. Any other may be a user's, such as a copy of the journal.
+/// Whether a recovery from the journal replaces this entry. Any other may be a user's, such as a copy of the
+/// journal.
 fn is_rebuilt(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     ["blobs", "conf", "db", "journal.tmp"].contains(&&*name) || name.starts_with("snap.")
 }
 
-/// Lists the entries that the checksum of sled's files covers. As in earlier releases, that includes `generation`.
+/// Lists the entries that the checksum of sled's files covers. As in earlier releases, that includes
+/// `generation`.
 fn sled_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = entries(path)?;
     files.retain(|file| {

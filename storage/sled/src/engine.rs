@@ -64,10 +64,9 @@ impl Sled {
     /// Opens the engine in the directory `path`, creating it if necessary.
     ///
     /// # Errors
-    /// [`Locked`](oxetcd_storage::Error::Locked) while another process, or another engine of this one, uses the
-    /// directory; [`Corrupt`](oxetcd_storage::Error::Corrupt) for files that are not ours, of a newer format or
-    /// damaged.
-    /// It creates no database in a directory that holds another engine's.
+    /// [`Locked`](oxetcd_storage::Error::Locked) while another process, or another engine of this one, uses
+    /// the directory; [`Corrupt`](oxetcd_storage::Error::Corrupt) for files that are not ours, of a newer
+    /// format or damaged. It creates no database in a directory that holds another engine's.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
         let dir = Arc::new(Dir::lock(path.as_ref())?);
         let (generation, store) = match dir.current()? {
@@ -189,8 +188,8 @@ impl Engine for Sled {
             return Err(engine("a commit has failed; the engine must be opened again"));
         }
         let store = self.store();
-        // Only `Synced` commits raise the synced mark. A member can replay `Buffered` commits from its own log, so
-        // losing them must not keep it from starting.
+        // Only `Synced` commits raise the synced mark. A member can replay `Buffered` commits from its own
+        // log, so losing them must not keep it from starting.
         let mark = || (durability == Durability::Synced).then(|| store.mark_synced());
         if batch.is_empty() {
             mark();

@@ -26,8 +26,8 @@ pub(crate) fn from_sled(error: sled::Error, path: &Path) -> Error {
     }
 }
 
-/// Runs `call` and converts a panic into an error; no state of `call` may be used after a panic. sled panics on
-/// unexpected files. The panic message is still printed to standard error.
+/// Runs `call` and converts a panic into an error; no state of `call` may be used after a panic. sled panics
+/// on unexpected files. The panic message is still printed to standard error.
 pub(crate) fn catch<T>(path: &Path, call: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
         let message = panic.downcast_ref::<String>().map(String::as_str);

@@ -6,9 +6,9 @@
 //!   db.8/making   marks it as incomplete or replaced; a crash leaves it behind, and the next open removes it all
 //! ```
 //!
-//! The file `format` in a database holds its format version. A database is complete and synced once its file `making`
-//! is gone; [`generations`] says which of several is current. The marker is needed because sled opens its files by path,
-//! so an open database cannot be renamed.
+//! The file `format` in a database holds its format version. A database is complete and synced once its file
+//! `making` is gone; [`generations`] says which of several is current. The marker is needed because sled
+//! opens its files by path, so an open database cannot be renamed.
 
 use crate::{
     error::{NAME, from_io},
@@ -33,11 +33,13 @@ use std::{
 
 /// Content of the file `format` in a new database. The first value in pieces raises it to [`FORMAT_3`].
 const FORMAT: &str = "oxetcd sled 2\n";
-/// The format without a journal, which is upgraded at open. It also marks a damaged journal until that is rewritten.
+/// The format without a journal, which is upgraded at open. It also marks a damaged journal until that is
+/// rewritten.
 const FORMAT_1: &str = "oxetcd sled 1\n";
 /// The format with long values in pieces. A newer version is rejected.
 const FORMAT_3: &str = "oxetcd sled 3\n";
-/// Format 3 while a damaged journal is rewritten. Older releases would accept [`FORMAT_1`], and misread the pieces.
+/// Format 3 while a damaged journal is rewritten. Older releases would accept [`FORMAT_1`], and misread the
+/// pieces.
 const FORMAT_3_WITHOUT_JOURNAL: &str = "oxetcd sled 3*";
 const FORMATS: [&str; 4] = [FORMAT_1, FORMAT, FORMAT_3, FORMAT_3_WITHOUT_JOURNAL];
 
@@ -112,7 +114,8 @@ impl Dir {
         finish().map_err(|error| from_io(&error, &path))
     }
 
-    /// Whether a generation exists and is not marked as incomplete. In doubt it counts as complete, and so is kept.
+    /// Whether a generation exists and is not marked as incomplete. In doubt it counts as complete, and so is
+    /// kept.
     pub(crate) fn is_complete(&self, generation: u64) -> bool {
         let path = self.db_path(generation);
         path.try_exists().unwrap_or(true) && !path.join(MAKING).exists()
@@ -135,7 +138,8 @@ impl Dir {
         let _ = File::create(path.join(MAKING)).and_then(|_| File::open(&path)?.sync_all());
     }
 
-    /// Removes the marker that says `generation` replaces its predecessor, unless both are still complete databases.
+    /// Removes the marker that says `generation` replaces its predecessor, unless both are still complete
+    /// databases.
     pub(crate) fn end_replacing(&self, generation: u64) {
         if !(self.is_complete(generation - 1) && self.is_complete(generation)) {
             generations::unmark_replacing(&self.db_path(generation));
@@ -154,7 +158,8 @@ impl Dir {
         }
         let current = generations::find_current(complete, path, |number| read_stamp(&path(number)))?;
         let Some(Current { number: current_number, .. }) = current else {
-            // Refuse to start beside an empty database directory: it may be the mount point of a missing volume.
+            // Refuse to start beside an empty database directory: it may be the mount point of a missing
+            // volume.
             let mut empty = leftovers.into_iter().filter(|number| self.is_complete(*number));
             empty.try_for_each(|number| self.check_format(number))?;
             return folder::refuse_other_engines(NAME, &self.path).map(|()| None);
@@ -200,7 +205,8 @@ fn is_format(path: &Path, formats: [&str; 2]) -> io::Result<bool> {
     Ok(formats.iter().any(|format| stored == format.as_bytes()))
 }
 
-/// Records whether the database at `path` has a valid journal. A program of format 1 would not maintain the journal.
+/// Records whether the database at `path` has a valid journal. A program of format 1 would not maintain the
+/// journal.
 pub(crate) fn set_has_journal(path: &Path, has_journal: bool) -> io::Result<()> {
     let format = match (has_pieces(path)?, has_journal) {
         (false, false) => FORMAT_1,
@@ -223,11 +229,12 @@ fn write_format(path: &Path, format: &str) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Waits until sled's threads have closed `log`, shortly after its last handle is dropped. `false` on timeout, or if
-/// the lock cannot be tested.
+/// Waits until sled's threads have closed `log`, shortly after its last handle is dropped. `false` on
+/// timeout, or if the lock cannot be tested.
 pub(crate) fn wait_for_sled(log: &File) -> bool {
     let began = Instant::now();
-    // A shared lock conflicts with sled's too. NFS grants an exclusive one only on a file that is open for writing.
+    // A shared lock conflicts with sled's too. NFS grants an exclusive one only on a file that is open for
+    // writing.
     while let Err(errno) = flock(log, FlockOperation::NonBlockingLockShared) {
         if ![Errno::WOULDBLOCK, Errno::INTR].contains(&errno) || began.elapsed() > END_TIMEOUT {
             return false;
@@ -267,8 +274,8 @@ fn read_stamp(path: &Path) -> Result<Stamp> {
     read().map_err(|error| from_io(&error, path))
 }
 
-/// Whether a directory has the `MAKING` marker, or is empty, as it is just before the marker is created and just after
-/// it is removed.
+/// Whether a directory has the `MAKING` marker, or is empty, as it is just before the marker is created and
+/// just after it is removed.
 fn is_leftover(path: &Path) -> Result<bool> {
     let failed = |error| from_io(&error, path);
     Ok(if_exists(path.join(MAKING).metadata()).map_err(failed)?.is_some()
@@ -296,8 +303,8 @@ fn remove(path: &Path) -> io::Result<()> {
     fs::remove_dir_all(path)
 }
 
-/// Removes a replaced database when dropped. Must be dropped after sled's handle: sled writes until it is closed, and
-/// if it cannot create a file it hangs under a lock that all databases of the process share.
+/// Removes a replaced database when dropped. Must be dropped after sled's handle: sled writes until it is
+/// closed, and if it cannot create a file it hangs under a lock that all databases of the process share.
 #[derive(Default)]
 pub(crate) struct Cleanup(pub(crate) Option<PathBuf>);
 

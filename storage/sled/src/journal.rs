@@ -1,8 +1,8 @@
 //! The journal, which provides the durability that sled lacks.
 //!
-//! sled 0.34 does not sync its files, and overwrites parts of them before their replacements are durable. So they are
-//! valid only after a clean close. Otherwise the database is rebuilt from this file, which holds a snapshot of all
-//! records and every batch since:
+//! sled 0.34 does not sync its files, and overwrites parts of them before their replacements are durable. So
+//! they are valid only after a clean close. Otherwise the database is rebuilt from this file, which holds a
+//! snapshot of all records and every batch since:
 //!
 //! ```text
 //!   frame    length u64 | CRC-32C of length and changes u32 | changes        (little-endian)
@@ -33,7 +33,8 @@ pub(crate) struct Journal {
     path: PathBuf,
     bytes: u64,
     synced_bytes: u64,
-    /// Whether a torn frame follows `bytes`. It stays until the next append, in case it is damage that can be repaired.
+    /// Whether a torn frame follows `bytes`. It stays until the next append, in case it is damage that can be
+    /// repaired.
     is_torn: bool,
 }
 
@@ -169,7 +170,8 @@ impl Journal {
     }
 }
 
-/// Whether `start` is a plausible frame header followed by a change header. This cheap test avoids most checksums.
+/// Whether `start` is a plausible frame header followed by a change header. This cheap test avoids most
+/// checksums.
 fn may_begin_frame(mut start: &[u8]) -> bool {
     let length = start.get_u64_le();
     let _checksum = start.get_u32_le();

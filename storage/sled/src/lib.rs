@@ -19,8 +19,8 @@ pub use engine::Sled;
 pub struct Options {
     /// Size of the page cache.
     pub cache_bytes: u64,
-    /// Size of the files at which writes fail with [`Error::Full`](oxetcd_storage::Error::Full). Deletions may exceed
-    /// it slightly. `None` for no limit.
+    /// Size of the files at which writes fail with [`Error::Full`](oxetcd_storage::Error::Full). Deletions
+    /// may exceed it slightly. `None` for no limit.
     pub max_bytes: Option<u64>,
 }
 

@@ -12,8 +12,8 @@ const AMPLIFICATION: u64 = 5;
 const SPARE_BYTES: u64 = 4 << 20;
 /// Minimum space for a deletion.
 const LEAST_BYTES: u64 = 4 * SEGMENT_BYTES;
-/// Removing pieces rewrites their pages, which takes up to their own size. Beyond this much, sled reuses the space
-/// that the same batch has freed.
+/// Removing pieces rewrites their pages, which takes up to their own size. Beyond this much, sled reuses the
+/// space that the same batch has freed.
 const REMOVAL_BYTES_MAX: u64 = 64 << 20;
 
 /// Checks that there is space for `batch`.

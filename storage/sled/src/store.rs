@@ -209,7 +209,8 @@ impl Store {
         values::get(&self.db, &full_key(table, key)).map_err(|error| self.failed(error))
     }
 
-    /// The total length of the values in pieces that `ops` would delete or overwrite. The caller is the only writer.
+    /// The total length of the values in pieces that `ops` would delete or overwrite. The caller is the only
+    /// writer.
     pub(crate) fn removed_piece_bytes(&self, ops: &[Op]) -> Result<u64> {
         let lengths = ops.iter().map(|op| values::bytes_in_pieces(&self.db, &full_key(op.table, &op.key)));
         lengths.sum::<sled::Result<usize>>().map(|bytes| bytes as u64).map_err(|error| self.failed(error))
@@ -221,8 +222,8 @@ impl Store {
         self.undo.view()
     }
 
-    /// Applies the changes of a batch, all at once for readers and for recovery. They are not flushed yet. The
-    /// caller is the only writer.
+    /// Applies the changes of a batch, all at once for readers and for recovery. They are not flushed yet.
+    /// The caller is the only writer.
     pub(crate) fn apply(&self, ops: &[Op]) -> Result<()> {
         self.is_dirty.store(true, Ordering::Relaxed);
         self.journal.lock().append(ops)?;
@@ -356,8 +357,8 @@ impl Store {
     }
 }
 
-/// Opens the database, retrying while it is locked: sled's threads release the files shortly after the last handle is
-/// dropped. No other process can hold them, since we have the directory lock.
+/// Opens the database, retrying while it is locked: sled's threads release the files shortly after the last
+/// handle is dropped. No other process can hold them, since we have the directory lock.
 fn open_with_retries(path: &Path, options: &Options) -> Result<Db> {
     let config = sled::Config::new().path(path).cache_capacity(options.cache_bytes);
     let config = config.mode(sled::Mode::HighThroughput);

@@ -1,15 +1,15 @@
 //! Snapshots for sled, by an undo log.
 //!
-//! Commits are numbered, and a view is the number of the last commit that it sees. While views exist, a commit first
-//! records the old values of its keys as undo entries ("notes"):
+//! Commits are numbered, and a view is the number of the last commit that it sees. While views exist, a
+//! commit first records the old values of its keys as undo entries ("notes"):
 //!
 //! ```text
 //!   key -> [(commit, value before it), ...]      oldest first
 //! ```
 //!
-//! For a view, a key's value is the first one recorded by a later commit, or else the tree's current value. A reader
-//! checks the tree first and the undo log second: if it saw a later commit's value, that commit's entry already
-//! existed. Entries are kept as long as a view needs them.
+//! For a view, a key's value is the first one recorded by a later commit, or else the tree's current value. A
+//! reader checks the tree first and the undo log second: if it saw a later commit's value, that commit's
+//! entry already existed. Entries are kept as long as a view needs them.
 
 use parking_lot::Mutex;
 use sled::IVec;
@@ -64,8 +64,8 @@ impl Undo {
         !self.state.lock().views.is_empty()
     }
 
-    /// Begins the next commit: saves the old values of its keys if a view needs them. No view may begin until the
-    /// commit is done.
+    /// Begins the next commit: saves the old values of its keys if a view needs them. No view may begin until
+    /// the commit is done.
     pub(crate) fn begin(&self, changed: impl Iterator<Item = (IVec, Old)>) {
         let mut state = self.state.lock();
         state.commit += 1;
@@ -107,8 +107,8 @@ impl State {
 }
 
 impl View {
-    /// The old values of the keys in (`after`, `upto`] that have changed since this view; `None` is the end of `table`.
-    /// Call it after reading the tree.
+    /// The old values of the keys in (`after`, `upto`] that have changed since this view; `None` is the end
+    /// of `table`. Call it after reading the tree.
     pub(crate) fn changed(&self, after: Bound<&[u8]>, upto: Option<&[u8]>, table: u8) -> Vec<(IVec, Old)> {
         if !self.undo.has_notes.load(Ordering::SeqCst) {
             return Vec::new();

@@ -1,7 +1,7 @@
 //! Stores long values in pieces, so that sled's pages stay small.
 //!
-//! sled rewrites a whole page of up to 20 records at a time, and gives each page above 128 KiB a file of its own (a
-//! blob). It removes obsolete blobs late or never, so whole values would take unbounded disk space.
+//! sled rewrites a whole page of up to 20 records at a time, and gives each page above 128 KiB a file of its
+//! own (a blob). It removes obsolete blobs late or never, so whole values would take unbounded disk space.
 //!
 //! ```text
 //!   key                    -> (empty)
@@ -9,8 +9,8 @@
 //!   0xfd | id | index u32  -> piece
 //! ```
 //!
-//! An empty record without such a pointer is an empty value. Any other record is a whole value, which may be long if
-//! it dates from format 2. Nothing here is atomic: the caller keeps readers out while it writes.
+//! An empty record without such a pointer is an empty value. Any other record is a whole value, which may be
+//! long if it dates from format 2. Nothing here is atomic: the caller keeps readers out while it writes.
 
 use sled::{Db, IVec, Result};
 

@@ -146,7 +146,8 @@ fn a_replaced_database_keeps_its_folder_until_sled_has_closed_it() {
     let last_reader = engine.checkpoint().expect("a view");
     engine.defragment().expect("defragmented");
 
-    // sled locks its log while it runs. A locked file in the log's place plays a thread of sled that is slow to end.
+    // sled locks its log while it runs. A locked file in the log's place plays a thread of sled that is slow
+    // to end.
     let old = dir.path().join("db.1");
     let log = File::open(old.join("db")).expect("sled's log");
     fs::rename(old.join("db"), old.join("moved")).expect("renamed");
@@ -179,7 +180,8 @@ fn the_limit_counts_the_blobs_that_exist_at_a_commit() {
     put().expect("below the limit again");
 }
 
-/// sled's backward search panics if a page ends behind a key with many bytes of 0xff, as a negative lease id has.
+/// sled's backward search panics if a page ends behind a key with many bytes of 0xff, as a negative lease id
+/// has.
 #[test]
 fn a_table_may_end_with_negative_lease_ids() {
     for other_records in 0..9_u8 {

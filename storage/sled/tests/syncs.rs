@@ -1,4 +1,5 @@
-//! The syncs that make sled's commits and files durable. The tests start child processes, and so are a program of their own.
+//! The syncs that make sled's commits and files durable. The tests start child processes, and so are a
+//! program of their own.
 
 use oxetcd_storage::{Batch, Durability, Engine, Result, Table};
 use oxetcd_storage_sled::{Options, Sled};

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use parking_lot::ReentrantMutexGuard;
 
 impl Buffer {
-    /// Begins a step, whose writes reach the engine in one commit. Steps are serialised and a commit can only start
-    /// between two of them, so keep them short.
+    /// Begins a step, whose writes reach the engine in one commit. Steps are serialised and a commit can only
+    /// start between two of them, so keep them short.
     ///
     /// # Panics
     /// When this thread has an open step already.
@@ -21,8 +21,8 @@ impl Buffer {
         Step { buffer: self, _lock: self.step.lock(), _retrying: Retrying::begin() }
     }
 
-    /// Checks that this thread has no open step, before an operation that waits for the open step to end. `work` names
-    /// that operation in the error.
+    /// Checks that this thread has no open step, before an operation that waits for the open step to end.
+    /// `work` names that operation in the error.
     ///
     /// # Errors
     /// When the calling thread holds that step, and so would deadlock. The buffer stays usable.
@@ -51,8 +51,8 @@ impl Step<'_> {
         self.buffer
     }
 
-    /// Aborts this step: neither its writes nor any later ones reach the engine, and commits fail with `cause`. A step
-    /// dropped during a panic is aborted automatically.
+    /// Aborts this step: neither its writes nor any later ones reach the engine, and commits fail with
+    /// `cause`. A step dropped during a panic is aborted automatically.
     pub fn fail(&self, cause: impl std::fmt::Display) {
         // Only the first cause is kept, because later failures are likely to follow from it.
         let _ = self

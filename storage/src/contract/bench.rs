@@ -1,5 +1,5 @@
-//! One benchmark for all engines. Nothing here knows a benchmark harness: [`engine_bench!`](crate::engine_bench)
-//! expands to criterion's calls in the engine's own crate.
+//! One benchmark for all engines. Nothing here knows a benchmark harness:
+//! [`engine_bench!`](crate::engine_bench) expands to criterion's calls in the engine's own crate.
 
 use crate::{Batch, Engine, Result, Table};
 use bytes::Bytes;
@@ -75,8 +75,8 @@ pub fn get_many(engine: &dyn Engine, keys: &[Bytes]) -> Result<usize> {
     Ok(bytes)
 }
 
-/// Defines `fn bench(&mut criterion::Criterion)`, which measures an engine's commits, lookups and scans. The calling
-/// crate must depend on criterion. `$open` opens the engine in an empty directory.
+/// Defines `fn bench(&mut criterion::Criterion)`, which measures an engine's commits, lookups and scans. The
+/// calling crate must depend on criterion. `$open` opens the engine in an empty directory.
 #[macro_export]
 macro_rules! engine_bench {
     ($name:literal, $open:expr) => {

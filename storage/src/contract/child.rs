@@ -1,7 +1,7 @@
 //! Test code that runs in a child process, to be killed, to run out of space, or to contend for a lock.
 //!
-//! The test binary runs itself with only the test `child`, which reads its task from the environment. Its reports are
-//! prefixed, to distinguish them from the test harness's output.
+//! The test binary runs itself with only the test `child`, which reads its task from the environment. Its
+//! reports are prefixed, to distinguish them from the test harness's output.
 
 use super::{Subject, crashes, full, neighbours, resources, syncs};
 use crate::Error;
@@ -55,8 +55,8 @@ impl Child {
         command
     }
 
-    /// Runs `task` to its end, after the shell script `shell`. Returns `false` if the script could not set up the
-    /// child's environment, so that the task has not started.
+    /// Runs `task` to its end, after the shell script `shell`. Returns `false` if the script could not set up
+    /// the child's environment, so that the task has not started.
     ///
     /// # Panics
     /// If the task fails.
@@ -72,14 +72,16 @@ impl Child {
         !answer.is_empty()
     }
 
-    /// Runs `task` to its end in a new directory, after the shell script `shell`, which has to work everywhere.
+    /// Runs `task` to its end in a new directory, after the shell script `shell`, which has to work
+    /// everywhere.
     pub(super) fn run(&self, task: &str, shell: &str) {
         let dir = tempfile::tempdir().expect("a temporary directory");
         assert!(self.try_run(task, dir.path(), shell), "cannot start a child process with `{shell}`");
     }
 }
 
-/// The reports of a child process, in order. The iterator panics with the child's message if the child has panicked.
+/// The reports of a child process, in order. The iterator panics with the child's message if the child has
+/// panicked.
 pub(super) fn reports(child: &mut std::process::Child) -> impl Iterator<Item = String> + use<> {
     let out = child.stdout.take().expect("is piped");
     let lines = BufReader::new(out).lines().map_while(Result::ok);

@@ -42,12 +42,12 @@ pub(super) fn files_level_off_under_churn<S: Subject>(subject: &S) {
     }
 }
 
-/// Writes as a member does: a put appends a revision, and a compaction deletes the superseded ones. Returns the
-/// largest size that the files had after a commit.
+/// Writes as a member does: a put appends a revision, and a compaction deletes the superseded ones. Returns
+/// the largest size that the files had after a commit.
 ///
-/// With small values, [`PASSES`] write less than `limit_bytes`, so even an engine that never reclaims space would
-/// stay below it. The run therefore continues until the files are smaller than all values written so far, which
-/// proves that space is reclaimed, or until they exceed the limit.
+/// With small values, [`PASSES`] write less than `limit_bytes`, so even an engine that never reclaims space
+/// would stay below it. The run therefore continues until the files are smaller than all values written so
+/// far, which proves that space is reclaimed, or until they exceed the limit.
 fn churn<S: Subject>(subject: &S, keys: usize, value_bytes: usize, limit_bytes: u64) -> u64 {
     let (dir, engine) = open_new(subject);
     let mut rng = fastrand::Rng::with_seed(1);

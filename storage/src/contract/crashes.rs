@@ -14,7 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Batch `n` of a deterministic history: writes `n` to every table, and inserts, updates and deletes random records.
+/// Batch `n` of a deterministic history: writes `n` to every table, and inserts, updates and deletes random
+/// records.
 fn numbered(n: u64) -> Batch {
     let mut batch = Batch::new();
     for table in Table::ALL {
@@ -33,7 +34,8 @@ fn numbered(n: u64) -> Batch {
     batch
 }
 
-/// The number of the last batch in `model`. Each batch writes its number to all tables, so they have to agree.
+/// The number of the last batch in `model`. Each batch writes its number to all tables, so they have to
+/// agree.
 fn last(model: &Model) -> u64 {
     let number = |table| model.table(table).get(&b"last"[..]).map(|n| n[..].try_into().expect("8 bytes"));
     let n = number(Table::Meta);
@@ -71,8 +73,8 @@ pub(super) fn commit_for_ever<S: Subject>(subject: &S, dir: &Path) {
     }
 }
 
-/// The child process: commits while a thread defragments in a loop. Reports each batch with the number of finished
-/// defragmentations.
+/// The child process: commits while a thread defragments in a loop. Reports each batch with the number of
+/// finished defragmentations.
 pub(super) fn commit_beside_defragmenting<S: Subject>(subject: &S, dir: &Path) {
     let engine = subject.open(dir).expect("open");
     let first = last(&Model::read(&engine)) + 1;
@@ -91,8 +93,8 @@ pub(super) fn commit_beside_defragmenting<S: Subject>(subject: &S, dir: &Path) {
     });
 }
 
-/// Kills a committing process in each stage of a defragmentation. Stages are detected by files being created, removed
-/// or renamed. An engine that works in place is killed after a few rounds.
+/// Kills a committing process in each stage of a defragmentation. Stages are detected by files being created,
+/// removed or renamed. An engine that works in place is killed after a few rounds.
 pub(super) fn killed_processes_lose_nothing_in_any_stage_of_defragmenting<S: Subject>(
     subject: &S,
     child: &Child,

@@ -46,7 +46,8 @@ pub(super) fn foreign_files_are_refused<S: Subject>(subject: &S) {
     assert!(matches!(error, Error::Corrupt(_)), "{error}");
 }
 
-/// The paths of all files and directories below `dir`, sorted. It skips those that the engine removes meanwhile.
+/// The paths of all files and directories below `dir`, sorted. It skips those that the engine removes
+/// meanwhile.
 pub(super) fn entries(dir: &Path) -> Vec<PathBuf> {
     let children = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut paths: Vec<_> = children.flat_map(|path| entries(&path).into_iter().chain([path])).collect();

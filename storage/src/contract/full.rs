@@ -1,7 +1,7 @@
 //! Tests on a full disk.
 //!
-//! Each runs in a child process: one with a file size limit, which works everywhere, and one on a small tmpfs, if this
-//! user may mount one.
+//! Each runs in a child process: one with a file size limit, which works everywhere, and one on a small
+//! tmpfs, if this user may mount one.
 
 use super::{
     Child, Model, Subject,
@@ -28,7 +28,8 @@ pub(super) enum Limit {
 }
 
 pub(super) fn full_devices_refuse_whole_batches<S: Subject>(subject: &S, child: &Child) {
-    // POSIX shells count blocks of 512 bytes. With the signal ignored, a write beyond the limit returns an error.
+    // POSIX shells count blocks of 512 bytes. With the signal ignored, a write beyond the limit returns an
+    // error.
     let blocks = (FILE_BYTES + subject.preallocated_bytes()) / 512;
     let limit_files = format!(r#"trap '' XFSZ; ulimit -f {blocks} || exit 1; exec "$@""#);
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -149,9 +150,9 @@ pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path, limit: Limit) {
     if let Some(refused) = commit_until_full(subject, &engine, &mut model, 0, alternating) {
         assert!(refused > 4, "the engine is full after {refused} batches of 256 KiB; {SIZE_ADVICE}");
         Model::read(&engine).assert_is(&model, "after a refused batch");
-        // The engine has to refuse a second batch just as cleanly. Its background work may have freed some space
-        // since the first refusal, so it may take a few more batches first. These commits are synced, because
-        // the first refusal may have been that of a buffered commit.
+        // The engine has to refuse a second batch just as cleanly. Its background work may have freed some
+        // space since the first refusal, so it may take a few more batches first. These commits are synced,
+        // because the first refusal may have been that of a buffered commit.
         commit_until_full(subject, &engine, &mut model, refused, |_| Durability::Synced).expect(NEVER_FULL);
         let found = engine.get(Table::Key, &[0; 16]).expect("get");
         assert!(
@@ -160,8 +161,8 @@ pub(super) fn fill_up<S: Subject>(subject: &S, dir: &Path, limit: Limit) {
         );
         free(subject, &engine, &mut model);
     } else {
-        // An engine may spread its records over files that all stay below the limit. If it has ignored a failed
-        // write instead, the comparison after reopening finds that.
+        // An engine may spread its records over files that all stay below the limit. If it has ignored a
+        // failed write instead, the comparison after reopening finds that.
         assert!(limit == Limit::FileSize, "{NEVER_FULL}");
     }
     drop(engine);

@@ -1,6 +1,7 @@
 //! The contract test suite, which every engine's crate runs.
 //!
-//! An engine's test file describes how to open it ([`Subject`]) and calls [`engine_contract!`](crate::engine_contract):
+//! An engine's test file describes how to open it ([`Subject`]) and calls
+//! [`engine_contract!`](crate::engine_contract):
 //!
 //! ```
 //! use oxetcd_storage::{Memory, Result, contract::Subject};
@@ -21,27 +22,31 @@
 //!
 //! * `model`: random histories against sorted maps, with reopenings, checkpoints and defragmenting.
 //! * `reads`, `sizes`, `syncs`: edge cases of single calls.
-//! * `views`: what readers see during concurrent commits, in batches and scans of up to 33,000 records and 4 MiB.
-//! * `crashes`, `full`, `files` (durable engines only): killed processes, full disks, locked or damaged directories.
-//!   For a child process the test binary runs itself with only the test `child`.
-//! * `neighbours` (only with `durable, strict`): forked children, other readers of the files, owners and modes.
-//! * `recovery`, `resources` (only with `durable, strict, robust`): random damage to files; the quota, the limit on
-//!   open files, and a defragmentation on a full disk.
-//! * `churn` (only with `durable, strict, robust, bounded`): disk use under steady overwrites and compactions. This
-//!   level also checks that a sync reaches the disk.
+//! * `views`: what readers see during concurrent commits, in batches and scans of up to 33,000 records and
+//!   4 MiB.
+//! * `crashes`, `full`, `files` (durable engines only): killed processes, full disks, locked or damaged
+//!   directories. For a child process the test binary runs itself with only the test `child`.
+//! * `neighbours` (only with `durable, strict`): forked children, other readers of the files, owners and
+//!   modes.
+//! * `recovery`, `resources` (only with `durable, strict, robust`): random damage to files; the quota, the
+//!   limit on open files, and a defragmentation on a full disk.
+//! * `churn` (only with `durable, strict, robust, bounded`): disk use under steady overwrites and
+//!   compactions. This level also checks that a sync reaches the disk.
 //!
 //! The level `durable` and those above it use a shell and Unix system calls, so they are absent on Windows.
 //!
-//! Each check is a function of this module, and its documentation is the rule that it checks. A failure prints that
-//! rule. Random histories also print the shrunk history and its seed, and save the seed in proptest's regression
-//! file. [`Subject::waivers`] turns a single check off.
+//! Each check is a function of this module, and its documentation is the rule that it checks. A failure
+//! prints that rule. Random histories also print the shrunk history and its seed, and save the seed in
+//! proptest's regression file. [`Subject::waivers`] turns a single check off.
 //!
-//! The limits that it checks: keys of 1 byte to 32 KiB, values of 0 bytes to 10 MiB, also after reopening. A batch with an empty key is
-//! refused, and a scan whose end is not above its start is empty. Opening a directory that is in use gives
-//! [`Error::Locked`](crate::Error::Locked), opening foreign files [`Error::Corrupt`](crate::Error::Corrupt).
+//! The limits that it checks: keys of 1 byte to 32 KiB, values of 0 bytes to 10 MiB, also after reopening. A
+//! batch with an empty key is refused, and a scan whose end is not above its start is empty. Opening a
+//! directory that is in use gives [`Error::Locked`](crate::Error::Locked), opening foreign files
+//! [`Error::Corrupt`](crate::Error::Corrupt).
 //!
-//! **It cannot prove that commits survive a power cut.** The page cache outlives a killed process, so an engine that
-//! syncs the wrong file, or in the wrong order, passes. Below the level `bounded`, so does one that never syncs.
+//! **It cannot prove that commits survive a power cut.** The page cache outlives a killed process, so an
+//! engine that syncs the wrong file, or in the wrong order, passes. Below the level `bounded`, so does one
+//! that never syncs.
 
 pub mod bench;
 #[cfg(unix)]
@@ -83,8 +88,8 @@ pub trait Subject: Sync {
     /// The engine.
     type Engine: Engine;
 
-    /// Opens the engine in the existing directory `dir`, with all earlier commits. A volatile engine, tested without
-    /// `durable`, may start empty.
+    /// Opens the engine in the existing directory `dir`, with all earlier commits. A volatile engine, tested
+    /// without `durable`, may start empty.
     ///
     /// # Errors
     /// The engine's own, which the tests check.
@@ -100,14 +105,15 @@ pub trait Subject: Sync {
         true
     }
 
-    /// Whether defragmenting makes a half-empty engine smaller at once. Return `false` if the engine keeps the
-    /// default [`Engine::defragment`], which does nothing.
+    /// Whether defragmenting makes a half-empty engine smaller at once. Return `false` if the engine keeps
+    /// the default [`Engine::defragment`], which does nothing.
     fn shrinks(&self) -> bool {
         true
     }
 
-    /// The length of the files that the engine creates in advance, such as a journal of a fixed size. The checks
-    /// add this to their small disks, to their limit on a file's size, and to the sizes that they accept.
+    /// The length of the files that the engine creates in advance, such as a journal of a fixed size. The
+    /// checks add this to their small disks, to their limit on a file's size, and to the sizes that they
+    /// accept.
     fn preallocated_bytes(&self) -> u64 {
         0
     }
@@ -127,8 +133,8 @@ pub trait Subject: Sync {
         &[]
     }
 
-    /// The configuration of [`random_histories_match_the_model`]. The default runs 40 histories and shrinks a failure
-    /// for up to 30 seconds, unless proptest's environment variables say otherwise.
+    /// The configuration of [`random_histories_match_the_model`]. The default runs 40 histories and shrinks a
+    /// failure for up to 30 seconds, unless proptest's environment variables say otherwise.
     fn proptest_config(&self) -> Config {
         proptest::test_runner::contextualize_config(Config {
             cases: 40,
@@ -154,8 +160,8 @@ fn open_new<S: Subject>(subject: &S) -> (tempfile::TempDir, S::Engine) {
     (dir, engine)
 }
 
-/// Reports that this machine cannot run a check. It does the same as `oxetcd_testkit::skip`, on which a published
-/// crate cannot depend.
+/// Reports that this machine cannot run a check. It does the same as `oxetcd_testkit::skip`, on which a
+/// published crate cannot depend.
 #[cfg(unix)]
 fn skip(reason: &str) {
     print_uncaptured(&format!("SKIPPED {}: {reason}", std::thread::current().name().unwrap_or("a test")));
@@ -168,9 +174,10 @@ fn print_uncaptured(line: &str) {
     let _ = std::io::stderr().write_all(format!("{line}\n").as_bytes());
 }
 
-/// Defines a test for every clause of the contract. `durable` adds those on files and crashes; `durable, strict` also
-/// those on other processes and the quota; `durable, strict, robust` also those on damaged files and a member's limits;
-/// `durable, strict, robust, bounded` also those on disk use and on failing syncs.
+/// Defines a test for every clause of the contract. `durable` adds those on files and crashes;
+/// `durable, strict` also those on other processes and the quota; `durable, strict, robust` also those on
+/// damaged files and a member's limits; `durable, strict, robust, bounded` also those on disk use and on
+/// failing syncs.
 ///
 /// The subject is an expression, usually a unit struct.
 #[macro_export]

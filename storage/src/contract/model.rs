@@ -329,7 +329,8 @@ pub(super) enum Violation {
     InCheckpoint(#[source] Box<Violation>),
 }
 
-/// The first characters of a value's debug form. Tables and values run to megabytes, and a message should fit a screen.
+/// The first characters of a value's debug form. Tables and values run to megabytes, and a message should fit
+/// a screen.
 pub(super) fn brief(value: impl fmt::Debug) -> String {
     const SHOWN: usize = 100;
     let text = format!("{value:?}");

@@ -1,4 +1,5 @@
-//! Behaviour towards other processes: forked children, programs that read the engine's files, and the files' owner.
+//! Behaviour towards other processes: forked children, programs that read the engine's files, and the files'
+//! owner.
 //!
 //! File descriptors belong to the whole process, so the checks that depend on them run in a child process.
 

@@ -27,8 +27,8 @@ fn delete(engine: &dyn Engine, numbers: std::ops::Range<u64>) {
     engine.commit(&batch, Durability::Synced).expect("commit");
 }
 
-/// The records here do not compress. An engine that compresses may count deleted records, up to the uncompressed
-/// size of the live records.
+/// The records here do not compress. An engine that compresses may count deleted records, up to the
+/// uncompressed size of the live records.
 pub(super) fn deleted_records_are_not_in_use<S: Subject>(subject: &S) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let in_use = |engine: &dyn Engine| engine.size().expect("size").in_use_bytes;

@@ -29,8 +29,8 @@ rules! {
     #[cfg(any(unix, windows))] {
         // Level: every engine.
 
-        /// After random commits, reopenings and defragmentations, the engine and every checkpoint hold the same
-        /// records as a sorted map.
+        /// After random commits, reopenings and defragmentations, the engine and every checkpoint hold the
+        /// same records as a sorted map.
         model::random_histories_match_the_model();
         /// Scans respect their bounds, stop when the visitor breaks, and stay inside their table.
         reads::scans_keep_their_bounds();
@@ -45,7 +45,8 @@ rules! {
         reads::visitors_may_read();
         /// Readers see all of a batch or none of it, and never an older state than before.
         views::batches_are_seen_whole();
-        /// A checkpoint is unaffected by later commits, defragmentation, and the release of other checkpoints.
+        /// A checkpoint is unaffected by later commits, defragmentation, and the release of other
+        /// checkpoints.
         views::checkpoints_stay_as_they_were();
         /// A sync changes no record, and leaves none of its own behind.
         reads::a_sync_changes_no_records();
@@ -70,11 +71,11 @@ rules! {
         crashes::killed_processes_lose_no_commit(child);
         /// A process that is killed during a defragmentation loses no commit that has returned.
         crashes::killed_processes_lose_nothing_in_any_stage_of_defragmenting(child);
-        /// A batch that does not fit on the disk fails with `Error::Full` and has no effect. Earlier commits stay
-        /// readable, also after reopening, and small batches of deletions still succeed.
+        /// A batch that does not fit on the disk fails with `Error::Full` and has no effect. Earlier commits
+        /// stay readable, also after reopening, and small batches of deletions still succeed.
         full::full_devices_refuse_whole_batches(child);
-        /// If the disk fills while a checkpoint is open, the engine stays readable, and takes commits again once
-        /// there is space. The checkpoint may fail from then on, but must not return wrong records.
+        /// If the disk fills while a checkpoint is open, the engine stays readable, and takes commits again
+        /// once there is space. The checkpoint may fail from then on, but must not return wrong records.
         full::a_disk_may_fill_during_a_backup(child);
         /// While an engine has a directory open, a second open fails with `Error::Locked`, in any process.
         files::a_directory_has_one_user(child);
@@ -93,8 +94,8 @@ rules! {
 
         // Level `robust`.
 
-        /// After random damage to one file, an open that fails names that file and changes none. Whether it fails
-        /// or not, opening and reading destroy nothing: with the file repaired, all records are back.
+        /// After random damage to one file, an open that fails names that file and changes none. Whether it
+        /// fails or not, opening and reading destroy nothing: with the file repaired, all records are back.
         recovery::recovery_keeps_what_it_recovers_from();
         /// Deleted records stop counting against the quota without a defragmentation, also after reopening.
         resources::deleted_records_are_not_in_use();
@@ -102,8 +103,8 @@ rules! {
         resources::a_backup_adds_nothing_to_the_bytes_in_use();
         /// Writing and defragmenting large values leaves descriptors for the rest of the process.
         resources::few_files_are_open(child);
-        /// A defragmentation without space for its copy fails, and the engine takes commits as soon as there is
-        /// space again.
+        /// A defragmentation without space for its copy fails, and the engine takes commits as soon as there
+        /// is space again.
         resources::a_failed_defragmentation_says_so(child);
 
         // Level `bounded`.
@@ -112,13 +113,15 @@ rules! {
         /// `Subject::disk_overhead_bytes` plus `Subject::disk_multiple` times the retained data, without a
         /// defragmentation.
         churn::files_level_off_under_churn();
-        /// A buffered commit and a sync reach the disk: when `fsync`, `fdatasync` and `msync` fail, one of the
-        /// two calls reports that. Waive this check for an engine that syncs only by `O_DSYNC` or io_uring.
+        /// A buffered commit and a sync reach the disk: when `fsync`, `fdatasync` and `msync` fail, one of
+        /// the two calls reports that. Waive this check for an engine that syncs only by `O_DSYNC` or
+        /// io_uring.
         syncs::a_sync_reaches_the_disk(child);
     }
 }
 
-/// As [`random_histories_match_the_model`], with the regression file that belongs to the test's `source_file`.
+/// As [`random_histories_match_the_model`], with the regression file that belongs to the test's
+/// `source_file`.
 #[doc(hidden)]
 pub fn random_histories_in_file<S: Subject>(subject: &S, source_file: &'static str) {
     let mut config = subject.proptest_config();

@@ -188,8 +188,9 @@ pub(super) fn commits_do_not_wait_for_a_defragmentation<S: Subject>(subject: &S)
     });
 }
 
-/// Whether a defragmentation returns at once, as the default [`Engine::defragment`] does. Copying the megabytes
-/// in `engine` would take far longer. It takes several measurements, because the thread may be preempted.
+/// Whether a defragmentation returns at once, as the default [`Engine::defragment`] does. Copying the
+/// megabytes in `engine` would take far longer. It takes several measurements, because the thread may be
+/// preempted.
 #[cfg(unix)]
 fn defragments_instantly(engine: &dyn Engine) -> bool {
     (0..3).any(|_| {

@@ -26,7 +26,8 @@ impl Model {
         self.live.get(key)
     }
 
-    /// Applies changes in one revision, and returns their events; `None` if they only delete keys that do not exist.
+    /// Applies changes in one revision, and returns their events; `None` if they only delete keys that do not
+    /// exist.
     pub fn write(&mut self, changes: &[Change]) -> Option<EventBatch> {
         let revision = self.revision() + 1;
         let mut events = Vec::new();

@@ -1,5 +1,5 @@
-//! A slow client that checks every response: the events of its range from its start on, each once and in order, whole
-//! revisions at a time.
+//! A slow client that checks every response: the events of its range from its start on, each once and in
+//! order, whole revisions at a time.
 
 use super::model::Model;
 use crate::{Header, Hub, QueueLimit, ReplyQueue, Stream};
@@ -23,7 +23,8 @@ const FRAGMENT_BYTES: usize = 60;
 /// One watcher's request, and its position in the event history.
 struct Expected {
     request: WatchCreateRequest,
-    /// The watcher has received all events before this revision, and the first `within` events of this revision.
+    /// The watcher has received all events before this revision, and the first `within` events of this
+    /// revision.
     next: i64,
     within: usize,
 }

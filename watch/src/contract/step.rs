@@ -92,7 +92,8 @@ pub(super) enum Step {
         stream: usize,
     },
     Reset,
-    /// Sets whether the history's index is used, whether the hub is short of memory, and the revisions in a read.
+    /// Sets whether the history's index is used, whether the hub is short of memory, and the revisions in a
+    /// read.
     Configure {
         indexed: bool,
         tight: bool,
@@ -108,7 +109,8 @@ pub fn changes() -> impl Strategy<Value = Vec<Change>> {
     prop::collection::vec(change, 1..4).prop_map(distinct)
 }
 
-/// As [`changes`], with some binary keys, keys that are prefixes of each other, and empty, binary and large values.
+/// As [`changes`], with some binary keys, keys that are prefixes of each other, and empty, binary and large
+/// values.
 pub fn wide_changes() -> impl Strategy<Value = Vec<Change>> {
     let unusual = (
         prop::option::weighted(0.2, wide::unusual_key()),

@@ -20,8 +20,8 @@ const MAX_ROUNDS: usize = 100_000;
 
 /// A history under test. It must begin empty, at revision 1.
 pub trait Subject: History + 'static {
-    /// Applies changes in the next revision. There is at least one; no key occurs twice, and each deleted key exists.
-    /// Their events must be those of [`Model::write`].
+    /// Applies changes in the next revision. There is at least one; no key occurs twice, and each deleted key
+    /// exists. Their events must be those of [`Model::write`].
     fn write(&self, changes: &[Change]);
 
     /// Compacts at `revision`, which is above the compacted one and not in the future.
@@ -250,7 +250,8 @@ impl Test {
                     self.model.previous(key, revision.main),
                 )?;
             }
-            // The last revision may exceed the limit. Records contain their keys, so a history need not count those again.
+            // The last revision may exceed the limit. Records contain their keys, so a history need not count
+            // those again.
             let last = found.last().map(|event| event.revision.main);
             let earlier = found.iter().filter(|event| Some(event.revision.main) != last);
             let size_bytes: usize = earlier.map(|event| event.kv.len()).sum();

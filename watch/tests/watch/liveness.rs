@@ -1,4 +1,5 @@
-//! Watchers whose clients read become synced, although a write is published during every round of catching up.
+//! Watchers whose clients read become synced, although a write is published during every round of catching
+//! up.
 
 use crate::common::{Client, World, request};
 use oxetcd_api::KeyRange;

@@ -1,5 +1,5 @@
-//! A writer, the catch-up thread and readers that sleep until they are woken, all at once. A wake-up that gets
-//! lost shows as a test that does not end, a race as an event lost or doubled.
+//! A writer, the catch-up thread and readers that sleep until they are woken, all at once. A wake-up that
+//! gets lost shows as a test that does not end, a race as an event lost or doubled.
 
 use crate::common::{Store, request};
 use oxetcd_watch::{CatchUp, Hub, QueueLimit, ReplyQueue, WatchReply};

@@ -1,8 +1,8 @@
 //! Runs every target on its corpus and on a fixed number of mutations from a fixed seed.
 //!
-//! `OXETCD_FUZZ_TIMES` multiplies the number and `OXETCD_FUZZ_SEED` picks other mutations. Each input is written to
-//! `target/tmp/fuzz-<target>-<seed>` before it runs, so it is also there after a stack overflow or a hang.
-//! Corpus files named `valid-*` must be accepted; the others are malformed or once caused a failure.
+//! `OXETCD_FUZZ_TIMES` multiplies the number and `OXETCD_FUZZ_SEED` picks other mutations. Each input is
+//! written to `target/tmp/fuzz-<target>-<seed>` before it runs, so it is also there after a stack overflow or
+//! a hang. Corpus files named `valid-*` must be accepted; the others are malformed or once caused a failure.
 
 mod mutator;
 

@@ -1,8 +1,8 @@
 //! The closed-loop load generator, whose clients each wait for a response before they send again, and the
 //! measurement of a load.
 //!
-//! The clients are spread over a few threads, each with its own runtime. A client never changes thread, so the
-//! threads share only the request counter. Measuring starts when all clients are connected.
+//! The clients are spread over a few threads, each with its own runtime. A client never changes thread, so
+//! the threads share only the request counter. Measuring starts when all clients are connected.
 
 use crate::{
     paced::Waits,

@@ -1,5 +1,5 @@
-//! `cargo xtask bench-large`: times restarts, a compaction and a new member on a large store. The servers take turns on one data directory, and each
-//! start finds it out of the page cache.
+//! `cargo xtask bench-large`: times restarts, a compaction and a new member on a large store. The servers
+//! take turns on one data directory, and each start finds it out of the page cache.
 
 use super::{Figure, Table, data};
 use crate::{
@@ -33,7 +33,8 @@ pub(crate) struct Options {
     /// Gigabytes of 20 KB values, written once. The temporary directory needs twice as much, and 2 GB.
     #[arg(long, default_value_t = 10.0)]
     fresh: f64,
-    /// Gigabytes of 2 KB values, followed by three rounds of random updates and compaction. It needs six times as much.
+    /// Gigabytes of 2 KB values, followed by three rounds of random updates and compaction. It needs six
+    /// times as much.
     #[arg(long, default_value_t = 2.0)]
     aged: f64,
 }

@@ -1,8 +1,8 @@
 //! `cargo xtask bench`: puts several servers under the same load, and prints their figures side by side.
 //!
 //! All benchmarks start their members with [`Target`], and print a [`Table`]. Closed-loop load comes from
-//! [`drive`], and load at a fixed rate from [`crate::paced`]. CPU time and memory come from `/proc`, and exclude
-//! the preparation.
+//! [`drive`], and load at a fixed rate from [`crate::paced`]. CPU time and memory come from `/proc`, and
+//! exclude the preparation.
 
 pub(crate) mod chart;
 mod data;

@@ -1,7 +1,9 @@
-//! `cargo xtask ci`, `verify` and `release check`: the steps that a change or a release must pass, and which of them run concurrently.
+//! `cargo xtask ci`, `verify` and `release check`: the steps that a change or a release must pass, and which
+//! of them run concurrently.
 //!
-//! The test suite mostly waits, so compilers and linters run beside it at idle priority. Steps that start servers
-//! have timeouts and must not be starved: they run at normal priority, after the test suite, two at a time.
+//! The test suite mostly waits, so compilers and linters run beside it at idle priority. Steps that start
+//! servers have timeouts and must not be starved: they run at normal priority, after the test suite, two at a
+//! time.
 
 mod runner;
 
@@ -15,10 +17,12 @@ use std::{env, ffi::OsString, path::PathBuf, process::Command};
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Storage engines to cover: those of the default build, or all. RocksDB needs libclang and ROCKSDB_LIB_DIR.
+    /// Storage engines to cover: those of the default build, or all. RocksDB needs libclang and
+    /// ROCKSDB_LIB_DIR.
     #[arg(long, value_enum, default_value_t = Engines::All)]
     engines: Engines,
-    /// Whether to run the steps that need the official etcd or third-party clients. They fail if those cannot be installed.
+    /// Whether to run the steps that need the official etcd or third-party clients. They fail if those cannot
+    /// be installed.
     #[arg(long, value_enum, default_value_t = Compat::Always)]
     compat: Compat,
     /// Run only these steps, comma-separated, one after another.
@@ -88,8 +92,8 @@ const BACKGROUND: [&[Step]; 2] = [
     ],
 ];
 
-/// Lanes that start after the test suite. `contend` loads the machine most, so it runs beside `differential`, which
-/// has a single member and no elections.
+/// Lanes that start after the test suite. `contend` loads the machine most, so it runs beside `differential`,
+/// which has a single member and no elections.
 const FOREGROUND: [&[Step]; 2] = [
     &[
         normal("contend", || checks::contend(false, 60)),
@@ -110,7 +114,8 @@ const FOREGROUND: [&[Step]; 2] = [
 /// Runs last and alone, because it replaces the programs.
 const ROCKSDB: Step = normal("rocksdb", checks::rocksdb);
 
-/// The further steps of a release, which would slow each change down. They all compile, so they share one lane.
+/// The further steps of a release, which would slow each change down. They all compile, so they share one
+/// lane.
 const RELEASE: [Step; 8] = [
     normal("reduced-builds", checks::reduced_builds),
     normal("single-engines", checks::single_engines),

@@ -30,8 +30,8 @@ pub(super) struct Report {
     output: String,
 }
 
-/// Runs `test` and the `background` lanes at once. The `foreground` lanes start when `test` has ended, and the background
-/// command named `prerequisite` too if there is one. A failure stops nothing.
+/// Runs `test` and the `background` lanes at once. The `foreground` lanes start when `test` has ended, and
+/// the background command named `prerequisite` too if there is one. A failure stops nothing.
 ///
 /// The output of `test` is passed through. That of the others follows it, in the order in which they end.
 pub(super) fn run(
@@ -133,7 +133,8 @@ fn conclude(report: Report) -> Report {
     report
 }
 
-/// The last lines of each failed command, for the end of the run: CI systems often keep only the end of a log.
+/// The last lines of each failed command, for the end of the run: CI systems often keep only the end of a
+/// log.
 pub(super) fn failures(reports: &[Report]) -> String {
     let mut text = String::new();
     for report in reports.iter().filter(|report| report.outcome.is_err() && !report.output.is_empty()) {

@@ -1,8 +1,8 @@
 //! Tests that every command and flag is compared with the official binaries, or has a test of its own.
 //!
-//! docs/commands.md lists the commands and flags; a test of the CLI keeps it in sync with the code. The scripts show
-//! which are called. Features that a script cannot compare (locks between terminals, our own additions) have tests,
-//! which name them in their comments: `covers: etcdctl lock --ttl`.
+//! docs/commands.md lists the commands and flags; a test of the CLI keeps it in sync with the code. The
+//! scripts show which are called. Features that a script cannot compare (locks between terminals, our own
+//! additions) have tests, which name them in their comments: `covers: etcdctl lock --ttl`.
 
 use super::script::{Call, Script};
 use crate::paths;

@@ -10,8 +10,8 @@
 //! | `text.db` | no database |
 //! | `member` | the data directory of the server, which was stopped |
 //!
-//! They are made once by each server, with the same history, members and cluster, and every call gets a copy: so both
-//! etcdutl programs see the same bytes.
+//! They are made once by each server, with the same history, members and cluster, and every call gets a copy:
+//! so both etcdutl programs see the same bytes.
 
 use super::{column::Column, identity};
 use crate::command::output_of;
@@ -26,12 +26,13 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// The value that is damaged in `broken.db`. The effect of damaging another byte would depend on the server's file
-/// layout.
+/// The value that is damaged in `broken.db`. The effect of damaging another byte would depend on the server's
+/// file layout.
 const DAMAGED: &str = "a value to damage";
 
-/// The length of `short.db`: both meta records, but less than the two whole pages that bbolt insists on. It does not notice
-/// a later cut, and then succeeds, fails or crashes, depending on the pages that the timing of etcd's commits left in use.
+/// The length of `short.db`: both meta records, but less than the two whole pages that bbolt insists on. It
+/// does not notice a later cut, and then succeeds, fails or crashes, depending on the pages that the timing
+/// of etcd's commits left in use.
 const SHORT_BYTES: usize = 8000;
 
 /// The fixture's history, with a deletion and a compaction.

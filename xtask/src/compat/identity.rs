@@ -9,8 +9,8 @@ use sha1::{Digest, Sha1};
 
 /// Ids of at least this value have 16 hexadecimal digits, 19 or 20 decimal ones and ten bytes in protobuf.
 const LONG_ID: u64 = 1 << 63;
-/// The lowest 15 bits of a member id are the highest of its lease ids. From this value up, those have 16 hexadecimal
-/// digits, 19 decimal ones and nine bytes in protobuf.
+/// The lowest 15 bits of a member id are the highest of its lease ids. From this value up, those have 16
+/// hexadecimal digits, 19 decimal ones and nine bytes in protobuf.
 const LONG_LEASES: u64 = 0x1000;
 
 /// A cluster token for a single member with this peer URL.

@@ -1,7 +1,7 @@
 //! Replaces ids by placeholders, numbered in order of appearance.
 //!
-//! Two outputs match only if the same id recurs in the same places, whatever its value and encoding: hexadecimal,
-//! decimal or protobuf varint.
+//! Two outputs match only if the same id recurs in the same places, whatever its value and encoding:
+//! hexadecimal, decimal or protobuf varint.
 
 use regex::{Captures, Regex};
 use std::collections::HashMap;
@@ -38,7 +38,8 @@ impl Ids {
         let named = self.token.replace_all(text, |found: &Captures<'_>| {
             let label = found.name("label").map_or("", |label| label.as_str());
             let digits = &found["digits"];
-            // Sixteen digits without a letter can be either; behind a label they are decimal unless asked otherwise.
+            // Sixteen digits without a letter can be either; behind a label they are decimal unless asked
+            // otherwise.
             let decimal = digits.len() > 16 || (!label.is_empty() && !hex);
             let value = digits.parse().ok().filter(|_| decimal).or(u64::from_str_radix(digits, 16).ok());
             format!("{label}{}", name(known, value.unwrap_or(0)))

@@ -1,9 +1,10 @@
 //! `cargo xtask compat`: the official binaries and ours, one command at a time.
 //!
-//! The scripts in `xtask/compat/` are run four times, each time on fresh servers: by the official etcdctl against the
-//! official server, which is what is expected, and by (official, ours), (ours, ours) and (ours, official). Differences
-//! are printed, after normalising ids, times, versions and sizes. A difference that is intended has its reason in the
-//! script; any other makes the run fail. It also compares the v2 API (`v2`) and server startup (`starts`).
+//! The scripts in `xtask/compat/` are run four times, each time on fresh servers: by the official etcdctl
+//! against the official server, which is what is expected, and by (official, ours), (ours, ours) and (ours,
+//! official). Differences are printed, after normalising ids, times, versions and sizes. A difference that is
+//! intended has its reason in the script; any other makes the run fail. It also compares the v2 API (`v2`)
+//! and server startup (`starts`).
 
 mod clients;
 mod column;
@@ -37,14 +38,15 @@ use std::{
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Directory of the official `etcd` and `etcdctl`; by default the current release, and 3.5.1 for the v2 API and startup.
+    /// Directory of the official `etcd` and `etcdctl`; by default the current release, and 3.5.1 for the v2
+    /// API and startup.
     #[arg(long)]
     official: Option<PathBuf>,
     /// Directory of our `etcd` and `etcdctl`; by default they are built.
     #[arg(long)]
     ours: Option<PathBuf>,
-    /// Run only the scripts whose file name contains this; `v2` selects the v2 API, `starts` or `starts=TEXT` server startup,
-    /// `surface` the flags, routes, metrics and raw exchanges of the current release.
+    /// Run only the scripts whose file name contains this; `v2` selects the v2 API, `starts` or `starts=TEXT`
+    /// server startup, `surface` the flags, routes, metrics and raw exchanges of the current release.
     #[arg(long, default_value = "")]
     only: String,
     /// Which pairs to compare with the official one, as letters of etcdctl and server (o: official, u: ours).

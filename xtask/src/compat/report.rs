@@ -45,7 +45,8 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Compares each pair's output with the first pair's, and prints the intended differences. The others go into `summary`.
+/// Compares each pair's output with the first pair's, and prints the intended differences. The others go into
+/// `summary`.
 pub(crate) fn compare(
     script: &Script,
     columns: &[Column],

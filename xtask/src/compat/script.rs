@@ -23,7 +23,8 @@
 //! ```
 //!
 //! A word `NAME=value` before the command is an environment variable. `{client}` is the server's address,
-//! `{dir}` an empty directory, `{large}` a word of 4 KiB. A job's stdin stays open until it is stopped. All of a file runs on one server, in order.
+//! `{dir}` an empty directory, `{large}` a word of 4 KiB. A job's stdin stays open until it is stopped. All
+//! of a file runs on one server, in order.
 
 use super::{
     column::{Column, Maker, Version},

@@ -1,4 +1,5 @@
-//! Compares the flags, HTTP routes, metrics and [raw exchanges](wire) of the official server and ours, after the same workload.
+//! Compares the flags, HTTP routes, metrics and [raw exchanges](wire) of the official server and ours, after
+//! the same workload.
 
 use super::wire;
 use crate::paths;
@@ -37,12 +38,13 @@ const WORK: [(&str, &str); 16] = [
     ("maintenance/defragment", "{}"),
 ];
 
-/// Series that count the workload: they must change by the same amount on both servers. Any other must change on ours
-/// if it does on the official one. Messages and ranges are not among them: see `docs/differences.md`.
+/// Series that count the workload: they must change by the same amount on both servers. Any other must change
+/// on ours if it does on the official one. Messages and ranges are not among them: see `docs/differences.md`.
 const EXACT: &str = "^grpc_server_(started|handled)|^etcd_mvcc_(put|delete|txn)_total|^etcd_debugging_(lease_|auth_)\
     |^etcd_server_(apply|request)_duration_seconds_count|^etcd_server_client_requests\
     |^etcd_debugging_mvcc_(.*_revision|keys_total|total_put_size|events_total|watcher_total|watch_stream_total)";
-/// Series that depend on time, machine load, the engine's layout, or the last steps and health checks of startup.
+/// Series that depend on time, machine load, the engine's layout, or the last steps and health checks of
+/// startup.
 const UNSTEADY: &str = "^process_|^os_|_bucket|seconds_sum|slow|pending|inflight|_db_total_size|open_read|failed\
     |leader|cluster_version|ClusterVersion|ClusterMember|op=.unknown|health|type=.Range|range_duration";
 

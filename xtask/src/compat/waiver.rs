@@ -1,7 +1,7 @@
 //! The expected difference between two outputs. All that it does not name must be equal.
 //!
-//! Patterns are regular expressions over one text: the exit status, standard output, and standard error with `stderr: `
-//! before each line.
+//! Patterns are regular expressions over one text: the exit status, standard output, and standard error with
+//! `stderr: ` before each line.
 
 use super::run::Record;
 use anyhow::Result;
@@ -35,7 +35,8 @@ impl Waiver {
         official.is_some() && official == self.remainder(ours, &self.ours_only)
     }
 
-    /// The text without the last match of each `required` pattern, and without what varies. `None` if one is missing.
+    /// The text without the last match of each `required` pattern, and without what varies. `None` if one is
+    /// missing.
     fn remainder(&self, record: &Record, required: &[Regex]) -> Option<String> {
         let mut text = format!("{}\n{}", record.status, record.stdout);
         text.extend(record.stderr.lines().flat_map(|line| ["stderr: ", line, "\n"]));

@@ -1,6 +1,8 @@
-//! Compares raw exchanges with the official server and ours: headers, trailers, and where frames and chunks end.
+//! Compares raw exchanges with the official server and ours: headers, trailers, and where frames and chunks
+//! end.
 //!
-//! Each exchange becomes a transcript, which leaves out only what `docs/differences.md` lists under "On the wire".
+//! Each exchange becomes a transcript, which leaves out only what `docs/differences.md` lists under "On the
+//! wire".
 
 use anyhow::{Context, Result, bail};
 use bytes::{Buf, Bytes};
@@ -166,7 +168,8 @@ fn fields(headers: &HeaderMap) -> String {
     fields.join(" ")
 }
 
-/// Whether each chunk of a watch is one JSON value, up to the event of the large value that [`calls`] has written.
+/// Whether each chunk of a watch is one JSON value, up to the event of the large value that [`calls`] has
+/// written.
 fn watch_chunks(server: &Member) -> Result<Vec<String>> {
     // The key is `wire/large`. The workload has compacted the revisions before 4.
     let create = r#"{"create_request":{"key":"d2lyZS9sYXJnZQ==","start_revision":5}}"#;

@@ -120,8 +120,8 @@ fn normalise(message: &mut DynamicMessage) {
     }
 }
 
-/// Removes the leases from the responses to keys-only ranges, also within transactions. etcd 3.7.1 omits most of them: see
-/// docs/differences.md.
+/// Removes the leases from the responses to keys-only ranges, also within transactions. etcd 3.7.1 omits most
+/// of them: see docs/differences.md.
 fn normalise_keys_only(request: &DynamicMessage, response: &mut DynamicMessage) {
     let (asked, answered) = match response.descriptor().name() {
         "RangeResponse" if request.has_field_by_name("keys_only") && response.has_field_by_name("kvs") => {

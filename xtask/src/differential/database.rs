@@ -1,4 +1,5 @@
-//! The database of our server, and the faults that hit both between two steps. None may change any later response.
+//! The database of our server, and the faults that hit both between two steps. None may change any later
+//! response.
 
 use anyhow::Result;
 use oxetcd_testkit::{FaultyPostgres, Member, Postgres, Signal};
@@ -8,7 +9,8 @@ use std::{cell::RefCell, collections::BTreeMap, thread::sleep, time::Duration};
 const FAULT_INTERVAL: usize = 100;
 /// Longer than the election timeout.
 const PAUSE: Duration = Duration::from_millis(700);
-/// A member has recovered once this many probes in a row succeed. Its connections for records recover by themselves.
+/// A member has recovered once this many probes in a row succeed. Its connections for records recover by
+/// themselves.
 const PROBES: usize = 15;
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 

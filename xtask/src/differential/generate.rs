@@ -227,8 +227,8 @@ impl Generator {
     }
 }
 
-/// Turns ranges that do not end after their start into single keys. Whether etcd permits such a range depends on the
-/// shape of its permission tree: see `docs/differences.md`.
+/// Turns ranges that do not end after their start into single keys. Whether etcd permits such a range depends
+/// on the shape of its permission tree: see `docs/differences.md`.
 fn drop_backward_ends(message: &mut DynamicMessage) {
     let bytes = |name| message.get_field_by_name(name)?.as_bytes().cloned();
     if bytes("key").zip(bytes("range_end")).is_some_and(|(key, end)| end <= key && end != "\0") {

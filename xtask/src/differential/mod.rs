@@ -1,8 +1,10 @@
-//! `cargo xtask differential`: sends random requests to the official server and to ours, and compares all responses.
+//! `cargo xtask differential`: sends random requests to the official server and to ours, and compares all
+//! responses.
 //!
-//! Sequences of calls, watches and restarts are generated from a seed and sent to two fresh members in lockstep.
-//! Responses, errors and watch events must be equal except for member ids, terms, tokens and remaining TTLs. A failing
-//! sequence is shrunk and printed, with requests as JSON that `curl` can send to the gateway.
+//! Sequences of calls, watches and restarts are generated from a seed and sent to two fresh members in
+//! lockstep. Responses, errors and watch events must be equal except for member ids, terms, tokens and
+//! remaining TTLs. A failing sequence is shrunk and printed, with requests as JSON that `curl` can send to
+//! the gateway.
 
 mod call;
 mod database;
@@ -43,7 +45,8 @@ pub(crate) struct Options {
     /// Print a sequence that differs in full, and continue with the next seed.
     #[arg(long)]
     keep_going: bool,
-    /// Directory of the official binaries; by default the release whose behaviour ours follows, built with Go.
+    /// Directory of the official binaries; by default the release whose behaviour ours follows, built with
+    /// Go.
     #[arg(long)]
     official: Option<PathBuf>,
     /// Our server; built by default.
@@ -52,13 +55,14 @@ pub(crate) struct Options {
     /// Run ours on PostgreSQL: a temporary server, or `OXETCD_TEST_POSTGRES_URL`.
     #[arg(long)]
     postgres: bool,
-    /// Between steps, pause ours, cut its connections to the database, and promote a standby of a temporary server.
+    /// Between steps, pause ours, cut its connections to the database, and promote a standby of a temporary
+    /// server.
     #[arg(long, requires = "postgres")]
     faults: bool,
 }
 
-/// Runs a fixed number of sequences, with the programs already built. The seeds are fixed, so that a failure points to
-/// the change under test.
+/// Runs a fixed number of sequences, with the programs already built. The seeds are fixed, so that a failure
+/// points to the change under test.
 pub(crate) fn run_briefly() -> Result<()> {
     let on_raft = Options {
         // The same sequences on every machine.

@@ -32,7 +32,8 @@ pub(super) struct Programs<'a> {
 
 /// The furthest ahead of the current revision that a watch may start.
 const FARTHEST_START: usize = 2;
-/// Ends a step in which a server does not respond. The waits for watches are shorter, because their errors say more.
+/// Ends a step in which a server does not respond. The waits for watches are shorter, because their errors
+/// say more.
 const STEP_LIMIT: Duration = Duration::from_secs(300);
 
 pub(super) struct Pair<'a> {
@@ -116,7 +117,8 @@ impl<'a> Pair<'a> {
                         return Ok(None);
                     }
                     compactions.extend(named);
-                    // HashKV at this revision changes its response once the background compaction has finished.
+                    // HashKV at this revision changes its response once the background compaction has
+                    // finished.
                     call.request.set_field_by_name("physical", Value::Bool(true));
                 }
                 let Some((official, ours)) = call_both(official, ours, *user, call).await? else {
@@ -190,7 +192,8 @@ impl<'a> Pair<'a> {
     }
 }
 
-/// Both answers; `None` for a grant that only ours refuses, which etcd then does not get: see `docs/differences.md`.
+/// Both answers; `None` for a grant that only ours refuses, which etcd then does not get: see
+/// `docs/differences.md`.
 async fn call_both(
     official: &Side,
     ours: &Side,

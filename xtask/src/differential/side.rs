@@ -27,7 +27,8 @@ impl Side {
     /// A fresh member.
     pub(super) async fn start(program: &Path, datastore: Option<String>) -> Result<Side> {
         let dir = TempDir::with_prefix("differential-")?;
-        // Password hashes and elections are quick, snapshots are frequent, and nothing is compacted unless it is asked for.
+        // Password hashes and elections are quick, snapshots are frequent, and nothing is compacted unless it
+        // is asked for.
         let server = Member::new(program, "member", dir.path())
             .quiet()
             .with_flags([

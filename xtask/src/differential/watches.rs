@@ -1,7 +1,7 @@
 //! All watches of one server on one stream, and the responses that each has received.
 //!
-//! Events arrive asynchronously. To compare two servers, each gets a progress request after a last write: it responds
-//! once all watches of the stream have received everything up to its revision.
+//! Events arrive asynchronously. To compare two servers, each gets a progress request after a last write: it
+//! responds once all watches of the stream have received everything up to its revision.
 
 use anyhow::{Context, Result, bail};
 use oxetcd_api::{etcdserverpb::*, mvccpb};
@@ -21,8 +21,8 @@ use watch_request::RequestUnion;
 /// The retry interval of progress requests, which a server ignores while a watch catches up.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const LIMIT: Duration = Duration::from_secs(60);
-/// A stream without watches gets no progress response, so a permanent watch covers this key, which no other request
-/// writes.
+/// A stream without watches gets no progress response, so a permanent watch covers this key, which no other
+/// request writes.
 const ALWAYS: &str = "always";
 
 /// An event or notification that a watch received, independent of batching.
@@ -79,8 +79,8 @@ impl Watches {
         }
     }
 
-    /// Returns once the server has cancelled the watch. An unknown id gets no response, so a request that always fails
-    /// follows as a barrier.
+    /// Returns once the server has cancelled the watch. An unknown id gets no response, so a request that
+    /// always fails follows as a barrier.
     pub(super) async fn cancel(&mut self, watch_id: i64) -> Result<()> {
         self.send_cancel(watch_id).await?;
         self.create(WatchCreateRequest { key: "b".into(), range_end: "a".into(), ..Default::default() }).await

@@ -1,4 +1,5 @@
-//! The container image, in the format of `docker save`. Making it needs no container engine and no base image.
+//! The container image, in the format of `docker save`. Making it needs no container engine and no base
+//! image.
 
 use super::{
     VERSION,

@@ -25,14 +25,15 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Package statically linked binaries for this target, instead of programs for this machine. Building them needs
-    /// cargo-zigbuild; another architecture also needs qemu-user.
+    /// Package statically linked binaries for this target, instead of programs for this machine. Building
+    /// them needs cargo-zigbuild; another architecture also needs qemu-user.
     #[arg(long, value_name = "TRIPLE")]
     target: Option<Target>,
     /// Directory with etcd, etcdctl and etcdutl; by default they are built with the `dist` profile.
     #[arg(long)]
     programs: Option<PathBuf>,
-    /// File with the licence notices of the programs' dependencies; by default Cargo lists those of the default features.
+    /// File with the licence notices of the programs' dependencies; by default Cargo lists those of the
+    /// default features.
     #[arg(long, value_name = "FILE")]
     notices: Option<PathBuf>,
     /// Packages to build, comma-separated.

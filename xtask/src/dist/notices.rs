@@ -1,4 +1,5 @@
-//! The licence notices of the third-party crates in the programs, with those of the C libraries that they bundle.
+//! The licence notices of the third-party crates in the programs, with those of the C libraries that they
+//! bundle.
 
 use crate::{build, command};
 use anyhow::{Context, Result, ensure};
@@ -59,7 +60,8 @@ pub(crate) fn notices(triple: Option<&str>) -> Result<String> {
     Ok(notices)
 }
 
-/// `cargo metadata` has the details, but merges in the features of tests; `cargo tree` selects as the build does.
+/// `cargo metadata` has the details, but merges in the features of tests; `cargo tree` selects as the build
+/// does.
 fn linked(triple: Option<&str>) -> Result<Vec<Package>> {
     let cargo = command::output_of(&mut command::cargo(&["--version", "--verbose"]))?;
     let host = cargo.lines().find_map(|line| line.strip_prefix("host: "));

@@ -1,4 +1,5 @@
-//! `cargo xtask failover`: how long clients wait when the leader fails, its disk is slow, or members are far apart.
+//! `cargo xtask failover`: how long clients wait when the leader fails, its disk is slow, or members are far
+//! apart.
 //!
 //! The subcommands check that the short waits are safe. They are the long forms of the tests in
 //! `server/tests/cluster/failover/repeated.rs`.

@@ -1,4 +1,5 @@
-//! The keys and values of a client: random bytes that follow from the key, so that any response can be checked.
+//! The keys and values of a client: random bytes that follow from the key, so that any response can be
+//! checked.
 
 use super::scenario::Plan;
 use bytes::Bytes;

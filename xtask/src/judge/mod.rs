@@ -1,7 +1,7 @@
 //! `cargo xtask judge`: random well-behaved clients must fare as well with ours as with the official server.
 //!
-//! A seed draws a [`scenario`]. Each [`side`] plays it on fresh [`members`], both at the same time, and the [`verdict`]
-//! compares what the clients got. Times are printed, but not judged.
+//! A seed draws a [`scenario`]. Each [`side`] plays it on fresh [`members`], both at the same time, and the
+//! [`verdict`] compares what the clients got. Times are printed, but not judged.
 
 mod client;
 mod data;
@@ -35,7 +35,8 @@ pub(crate) struct Options {
     /// Seeds that run at the same time. They mostly wait.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     jobs: u16,
-    /// Directory of the official binaries; by default the release whose behaviour ours follows, built with Go.
+    /// Directory of the official binaries; by default the release whose behaviour ours follows, built with
+    /// Go.
     #[arg(long)]
     official: Option<PathBuf>,
     /// Our server; built by default.

@@ -1,7 +1,8 @@
 //! `cargo xtask manual`: runs the commands of the manual as they are written, and checks its links and paths.
 //!
-//! Each script in `xtask/manual` follows sections of some pages and checks the outcome. It runs in an empty directory
-//! outside the checkout, and in namespaces of its own: the pages' fixed ports are free there, and no process outlives it.
+//! Each script in `xtask/manual` follows sections of some pages and checks the outcome. It runs in an empty
+//! directory outside the checkout, and in namespaces of its own: the pages' fixed ports are free there, and
+//! no process outlives it.
 
 mod links;
 mod source_paths;

@@ -1,4 +1,5 @@
-//! The paths that the developers' pages name in backticks must exist, so that moving a file cannot leave them stale.
+//! The paths that the developers' pages name in backticks must exist, so that moving a file cannot leave them
+//! stale.
 //!
 //! In the design guide they must also be whole, from the root of the checkout: many files share a name.
 

@@ -129,8 +129,8 @@ impl Programs<'_> {
         Ok(format!("{revision}\nhash {}\n{leases}{keys}", hash.unwrap_or_default()))
     }
 
-    /// The hash and the revision that etcdutl of this family finds in a snapshot. (What it counts as keys, and whether there is
-    /// a version, differs between releases.)
+    /// The hash and the revision that etcdutl of this family finds in a snapshot. (What it counts as keys,
+    /// and whether there is a version, differs between releases.)
     fn status(self, snapshot: &Path) -> Result<Vec<String>> {
         let mut command = Command::new(self.program("etcdutl"));
         let said = output_of(command.args(["snapshot", "status", "-w", "fields"]).arg(snapshot))?;

@@ -1,11 +1,12 @@
 //! Tests the migration of v2 keys to v3 by `etcdutl migrate-v2`.
 //!
-//! etcd 3.5.1 with `--enable-v2` is filled by its own etcdctl, and migrated first while it runs, then from its data
-//! directory. Part of the tree is then in a `.snap` file and part in the WAL. Our server must end up with what was
-//! written. Then our `etcdctl backup` copies the directory for our server, and that server's directory for etcd 3.5.1.
+//! etcd 3.5.1 with `--enable-v2` is filled by its own etcdctl, and migrated first while it runs, then from
+//! its data directory. Part of the tree is then in a `.snap` file and part in the WAL. Our server must end up
+//! with what was written. Then our `etcdctl backup` copies the directory for our server, and that server's
+//! directory for etcd 3.5.1.
 //!
-//! covers: etcdutl migrate-v2 --data-dir --wal-dir --from --from-user --endpoints --prefix --dest-prefix --dry-run
-//! covers: etcdutl migrate-v2 --overwrite --command-timeout --user
+//! covers: etcdutl migrate-v2 --data-dir --wal-dir --from --from-user --endpoints --prefix --dest-prefix
+//! --dry-run covers: etcdutl migrate-v2 --overwrite --command-timeout --user
 
 use crate::command::output_of;
 use anyhow::{Context, Result, bail, ensure};
@@ -79,7 +80,8 @@ pub(super) fn run(official: &Path, ours: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Backs up the data directory `old` and starts our server on the copy, then backs that up for the official server.
+/// Backs up the data directory `old` and starts our server on the copy, then backs that up for the official
+/// server.
 fn copies(official: &Path, ours: &Path, dir: &Path) -> Result<()> {
     let extra = ["--enable-v2=true", "--force-new-cluster=true"];
     let mut from = "old";

@@ -22,8 +22,9 @@ pub(super) fn assemble(packages: &Path) -> Result<()> {
 
 /// Packages the chart with this release as its default `image.tag`.
 ///
-/// With the checkout's default, `latest`, each node would run whichever release it pulled first. The tag is written to
-/// the values, not derived from `appVersion`, so that `helm upgrade --reuse-values` with any chart keeps the image.
+/// With the checkout's default, `latest`, each node would run whichever release it pulled first. The tag is
+/// written to the values, not derived from `appVersion`, so that `helm upgrade --reuse-values` with any chart
+/// keeps the image.
 fn package_chart(packages: &Path) -> Result<()> {
     const DEFAULT_TAG: &str = "tag: latest";
     let chart = tempfile::tempdir()?;

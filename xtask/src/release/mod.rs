@@ -1,4 +1,5 @@
-//! `cargo xtask release`: the steps of `.github/workflows/release.yml` around `cargo xtask dist`. None uploads anything.
+//! `cargo xtask release`: the steps of `.github/workflows/release.yml` around `cargo xtask dist`. None
+//! uploads anything.
 
 mod assets;
 mod notes;
@@ -22,14 +23,16 @@ pub(crate) struct Options {
 
 #[derive(Subcommand)]
 enum Step {
-    /// Run the checks that `.ci/run` leaves to a release: other builds, the API, benchmarks, packaged crates, more seeds.
+    /// Run the checks that `.ci/run` leaves to a release: other builds, the API, benchmarks, packaged crates,
+    /// more seeds.
     Check,
     /// Check that the tag, the crates, the chart and the changelog have one version, and print its changes.
     Notes {
         /// `v` and the version.
         tag: String,
     },
-    /// Unpack this machine's tarball: its programs must name the commit, and pass the tutorial and a migration.
+    /// Unpack this machine's tarball: its programs must name the commit, and pass the tutorial and a
+    /// migration.
     Test,
     /// Add the chart, and SHA256SUMS for all packages of this version. Needs Helm.
     Assemble,

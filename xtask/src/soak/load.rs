@@ -1,4 +1,5 @@
-//! The load of the soak test: requests of a restricted user over TLS, whose events several watchers read back.
+//! The load of the soak test: requests of a restricted user over TLS, whose events several watchers read
+//! back.
 
 use crate::target::Target;
 use anyhow::{Context, Result, ensure};
@@ -84,7 +85,8 @@ impl Load {
         self.counts.lock().expect("no task panics while it counts")
     }
 
-    /// Sends requests until [`Load::stop`] is cancelled and all events have arrived, or until the first error.
+    /// Sends requests until [`Load::stop`] is cancelled and all events have arrived, or until the first
+    /// error.
     pub(super) async fn run(self: &Arc<Self>, clients: u64) -> Result<()> {
         let mut tasks = JoinSet::new();
         for _ in 0..WATCHERS {

@@ -1,7 +1,7 @@
 //! `cargo xtask soak`: one member at full load for minutes, with TLS and authentication.
 //!
-//! No request may fail, memory must be stable after a warm-up, and at the end the member's metrics must match the
-//! requests and events exactly.
+//! No request may fail, memory must be stable after a warm-up, and at the end the member's metrics must match
+//! the requests and events exactly.
 
 mod load;
 

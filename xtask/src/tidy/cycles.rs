@@ -1,7 +1,7 @@
 //! Imports between a crate's top-level modules must form no cycle.
 //!
-//! An edge is a path from one top-level module into another. Method calls name no path and are not seen. Test modules and
-//! the deprecated layer are left out.
+//! An edge is a path from one top-level module into another. Method calls name no path and are not seen. Test
+//! modules and the deprecated layer are left out.
 
 use super::{
     outline::{Mention, Outline},
@@ -53,7 +53,8 @@ fn graph<'a>(root: &str, sources: &'a Sources, violations: &mut Vec<String>) -> 
     graph
 }
 
-/// The top-level module behind each name in a crate's root: the modules themselves, and what is imported from them.
+/// The top-level module behind each name in a crate's root: the modules themselves, and what is imported from
+/// them.
 fn root_names(root: &Outline) -> BTreeMap<&str, &str> {
     let modules = root.modules.iter().map(|module| module[0].as_str()).filter(|name| *name != DEPRECATED);
     let mut owners: BTreeMap<_, _> = modules.map(|name| (name, name)).collect();
@@ -66,7 +67,8 @@ fn root_names(root: &Outline) -> BTreeMap<&str, &str> {
     owners
 }
 
-/// The name that a path looks up in the crate's root, if it reaches the root from a file `depth` modules below.
+/// The name that a path looks up in the crate's root, if it reaches the root from a file `depth` modules
+/// below.
 fn name_in_root(mention: &Mention, depth: usize) -> Option<&str> {
     if mention.path.first()? == "crate" {
         return mention.path.get(1).map(String::as_str);

@@ -3,8 +3,8 @@
 use super::{manifests::Crate, tables::Table};
 use std::collections::BTreeSet;
 
-/// Every crate must be in the table, every dependency within the workspace must be allowed directly or transitively,
-/// and a restricted third-party crate may be used only where it is listed.
+/// Every crate must be in the table, every dependency within the workspace must be allowed directly or
+/// transitively, and a restricted third-party crate may be used only where it is listed.
 pub(crate) fn check(crates: &[Crate], allowed: &Table, restricted: &Table) -> Vec<String> {
     let mut violations = Vec::new();
     for one in crates {

@@ -1,4 +1,5 @@
-//! Rules for a crate's `src/deprecated.rs` and its submodules: their items are deprecated and hidden, and our own code does not use them.
+//! Rules for a crate's `src/deprecated.rs` and its submodules: their items are deprecated and hidden, and our
+//! own code does not use them.
 //!
 //! The compiler warns of any use, so the second rule only has to find where that warning is silenced.
 

@@ -67,8 +67,8 @@ pub(crate) fn check(root: &Path, crates: &[Crate]) -> Result<Vec<String>> {
     Ok(violations)
 }
 
-/// Whether a crate uses `etcd-client` without the crate in which `.cargo/protoc` finds a compiler for it. Such a crate
-/// builds only after another crate's build has downloaded that compiler.
+/// Whether a crate uses `etcd-client` without the crate in which `.cargo/protoc` finds a compiler for it.
+/// Such a crate builds only after another crate's build has downloaded that compiler.
 fn lacks_protoc(manifest: &str) -> bool {
     let uses = |name: &str| manifest.lines().any(|line| line.split(['.', ' ']).next() == Some(name));
     uses("etcd-client") && !uses("protoc-bin-vendored")

@@ -1,7 +1,7 @@
 //! `cargo xtask tidy`: checks the rules of the architecture that no compiler lint checks.
 //!
-//! The allowed dependencies are read from docs/design/crate-rules.md, so that page cannot drift from the code.
-//! `cargo test -p xtask` runs all rules on this checkout.
+//! The allowed dependencies are read from docs/design/crate-rules.md, so that page cannot drift from the
+//! code. `cargo test -p xtask` runs all rules on this checkout.
 
 mod cycles;
 mod dependencies;

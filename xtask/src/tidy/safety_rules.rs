@@ -1,8 +1,8 @@
 //! Each safety rule of the design guide and of ARCHITECTURE.md names a test, and that test exists.
 //!
-//! A rule is a list item or a table row under one of [`HEADINGS`]. An item ends with "Test:" or "Tests:" and the names in
-//! backticks; a row has them in its last cell. A name that several tests share needs a part of its file's path in
-//! front, as in `node/tests/sim::seeds`.
+//! A rule is a list item or a table row under one of [`HEADINGS`]. An item ends with "Test:" or "Tests:" and
+//! the names in backticks; a row has them in its last cell. A name that several tests share needs a part of
+//! its file's path in front, as in `node/tests/sim::seeds`.
 
 use super::{
     sources::Sources,

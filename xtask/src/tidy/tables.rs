@@ -1,12 +1,13 @@
 //! The tables of docs/design/crate-rules.md.
 //!
-//! Each is a Markdown table between the comments `<!-- tidy: NAME -->` and `<!-- tidy: end -->`. Only names in
-//! backticks are parsed.
+//! Each is a Markdown table between the comments `<!-- tidy: NAME -->` and `<!-- tidy: end -->`. Only names
+//! in backticks are parsed.
 
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maps each name in a table's first column to those in the second. A directory that ends in `/*` matches all below it.
+/// Maps each name in a table's first column to those in the second. A directory that ends in `/*` matches all
+/// below it.
 pub(super) type Table = BTreeMap<String, BTreeSet<String>>;
 
 /// For each crate's directory, the workspace crates that it may depend on.

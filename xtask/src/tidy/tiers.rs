@@ -1,7 +1,7 @@
 //! Each test is in one tier, so that none is left out by accident.
 //!
-//! `cargo test` runs the tests that are not ignored. `cargo test-all` adds the ignored ones, and skips every test whose
-//! path contains [`EXTERNAL`].
+//! `cargo test` runs the tests that are not ignored. `cargo test-all` adds the ignored ones, and skips every
+//! test whose path contains [`EXTERNAL`].
 
 use super::sources::Sources;
 

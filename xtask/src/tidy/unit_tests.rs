@@ -1,4 +1,5 @@
-//! A target without unit tests has `test = false`, which saves a compilation. A test that it gains later would never run.
+//! A target without unit tests has `test = false`, which saves a compilation. A test that it gains later
+//! would never run.
 
 use super::sources::{self, Sources};
 

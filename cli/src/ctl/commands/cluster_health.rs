@@ -1,7 +1,7 @@
 //! `cluster-health`: checks the health of every member.
 //!
-//! etcdctl has this command only for the v2 API, but runbooks use it without setting the version. This variant lists
-//! the members over gRPC and requests `/health` from each.
+//! etcdctl has this command only for the v2 API, but runbooks use it without setting the version. This
+//! variant lists the members over gRPC and requests `/health` from each.
 
 use super::failed;
 use crate::{

@@ -109,7 +109,8 @@ pub(super) fn begin(invocation: &mut Invocation) -> Result<Session, Failure> {
     }
 }
 
-/// Prints chunks as they arrive. The command timeout limits the wait for each, so the reader's time does not count.
+/// Prints chunks as they arrive. The command timeout limits the wait for each, so the reader's time does not
+/// count.
 async fn stream(
     session: &Session,
     client: &Client,

@@ -1,4 +1,5 @@
-//! Notices that the key of a lock or a leadership is gone. Renewals would notice a revoked lease late, and a deleted key never.
+//! Notices that the key of a lock or a leadership is gone. Renewals would notice a revoked lease late, and a
+//! deleted key never.
 
 use bytes::Bytes;
 use futures::StreamExt as _;

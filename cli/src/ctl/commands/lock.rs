@@ -1,7 +1,7 @@
 //! `lock`: holds a named lock until ^C, or while a command runs.
 //!
-//! However the command ends, the session's lease is revoked, so that the next waiter gets the lock at once; only a
-//! killed process leaves its lock to expire with the lease's TTL.
+//! However the command ends, the session's lease is revoked, so that the next waiter gets the lock at once;
+//! only a killed process leaves its lock to expire with the lease's TTL.
 
 use super::{
     bad_args, close_session, exec, failed,
@@ -94,7 +94,8 @@ async fn hold(session: &Session, client: &Client, mutex: &Mutex) -> Result<(), F
     Err(failed("session expired"))
 }
 
-/// Runs the command, and fails if the lock did not last as long. The command is not stopped, as that could do more harm.
+/// Runs the command, and fails if the lock did not last as long. The command is not stopped, as that could do
+/// more harm.
 async fn run_guarded(
     session: &Session,
     mutex: &Mutex,
@@ -108,7 +109,8 @@ async fn run_guarded(
         () = held.lost() => None,
     };
     if let Some(result) = &finished {
-        // The news of a loss may still be on its way. If the cluster does not answer, the last renewal decides.
+        // The news of a loss may still be on its way. If the cluster does not answer, the last renewal
+        // decides.
         let has_lease = mutex.is_held();
         let deadline = session.deadline().min(tokio::time::Instant::now() + LAST_READ_TIMEOUT);
         let is_held = match tokio::time::timeout_at(deadline, held.held_at()).await {

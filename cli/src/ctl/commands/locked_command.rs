@@ -1,8 +1,8 @@
 //! Waits for the command of `lock`, and passes termination signals on to it.
 //!
 //! Two things must not happen. The command must not get a signal twice, because many programs take the second
-//! one as a request to skip their cleanup. And a signal that etcdctl has passed on must not end the lock while
-//! the command's work goes on, as it would if a shell died and left its current step running.
+//! one as a request to skip their cleanup. And a signal that etcdctl has passed on must not end the lock
+//! while the command's work goes on, as it would if a shell died and left its current step running.
 
 use crate::interrupt::Interrupt;
 use rustix::process::{Pid, Signal, kill_process};
@@ -17,12 +17,13 @@ use tokio::process::{Child, Command};
 /// How long a supervisor gets to signal the other processes of a service after the first.
 const BROADCAST_DELAY: Duration = Duration::from_millis(100);
 
-/// An idle child process that shows whether a signal was sent to etcdctl alone. A terminal, `timeout` and systemd
-/// signal all processes of a group, and so kill the witness too.
+/// An idle child process that shows whether a signal was sent to etcdctl alone. A terminal, `timeout` and
+/// systemd signal all processes of a group, and so kill the witness too.
 pub(super) struct Witness(Option<Child>);
 
 impl Witness {
-    /// Starts the witness, which exits with etcdctl. Without `cat`, every signal counts as sent to etcdctl alone.
+    /// Starts the witness, which exits with etcdctl. Without `cat`, every signal counts as sent to etcdctl
+    /// alone.
     pub(super) fn start() -> Self {
         let mut idle = Command::new("cat");
         Witness(idle.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok())
@@ -34,7 +35,8 @@ impl Witness {
     }
 }
 
-/// Waits for `command` to exit. If it was passed a signal, this also ends and waits for what it has left running.
+/// Waits for `command` to exit. If it was passed a signal, this also ends and waits for what it has left
+/// running.
 pub(super) async fn wait(
     mut command: Child,
     mut witness: Witness,
@@ -80,8 +82,8 @@ mod orphans {
 
     const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-    /// From now on, a descendant whose parent exits becomes a child of this process. A daemon that the command has
-    /// detached earlier is left alone.
+    /// From now on, a descendant whose parent exits becomes a child of this process. A daemon that the
+    /// command has detached earlier is left alone.
     pub(super) fn adopt() {
         if let Err(error) = set_child_subreaper(Some(getpid())) {
             errln!("Warning: processes that the command has started may outlast the lock: {error}");

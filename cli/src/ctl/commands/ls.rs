@@ -1,6 +1,7 @@
 //! `ls`: lists one level of keys, with the number of keys in each folder.
 //!
-//! Pages hold keys only. When one ends inside a folder, the server counts the rest, and the next page starts behind it.
+//! Pages hold keys only. When one ends inside a folder, the server counts the rest, and the next page starts
+//! behind it.
 
 use super::{
     bad_args, failed,
@@ -92,7 +93,8 @@ impl Lister {
         }
     }
 
-    /// The folder that `prefix` names, if there is one; a key of that name is listed first. Otherwise `prefix`.
+    /// The folder that `prefix` names, if there is one; a key of that name is listed first. Otherwise
+    /// `prefix`.
     async fn resolve(&mut self, prefix: Bytes) -> Result<Bytes, Failure> {
         let folder = Bytes::from([&prefix[..], &self.separator].concat());
         if prefix.is_empty()

@@ -99,7 +99,8 @@ fn failed(error: impl ToString) -> Failure {
     Failure::new(exit::ERROR, error)
 }
 
-/// Grants the lease of a lock or a campaign. There is no timeout: a waiter also waits for the cluster to become reachable.
+/// Grants the lease of a lock or a campaign. There is no timeout: a waiter also waits for the cluster to
+/// become reachable.
 async fn open_session(
     session: &Session,
     client: &Client,
@@ -109,8 +110,8 @@ async fn open_session(
     waiting::explain(&what, concurrency::Session::new(client.clone(), ttl_s)).await.map_err(failed)
 }
 
-/// Revokes the session's lease, which releases its locks. A failure is only logged: the lease expires anyway, and the
-/// command's own result stands.
+/// Revokes the session's lease, which releases its locks. A failure is only logged: the lease expires anyway,
+/// and the command's own result stands.
 async fn close_session(session: &Session, lease_session: concurrency::Session<Client>) {
     let lease = lease_session.lease();
     let problem = match tokio::time::timeout_at(session.deadline(), lease_session.close()).await {
@@ -128,7 +129,8 @@ async fn close_session(session: &Session, lease_session: concurrency::Session<Cl
     );
 }
 
-/// Converts an argument for a protobuf string field. Lossy conversion would yield a different name or password.
+/// Converts an argument for a protobuf string field. Lossy conversion would yield a different name or
+/// password.
 fn text(bytes: impl Into<Vec<u8>>) -> Result<String, Failure> {
     const INVALID_UTF8: &str =
         "rpc error: code = Internal desc = grpc: error while marshaling: string field contains invalid UTF-8";

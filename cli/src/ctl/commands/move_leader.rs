@@ -32,8 +32,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     session.show(&LeaderMoved { from, to, response })
 }
 
-/// Returns a client of the leader, and the leader's id. All endpoints are asked at once, so that a dead one delays nothing.
-/// Their failures are reported only if none of the others is the leader.
+/// Returns a client of the leader, and the leader's id. All endpoints are asked at once, so that a dead one
+/// delays nothing. Their failures are reported only if none of the others is the leader.
 async fn find_leader(session: &Session, endpoints: &[String]) -> Result<(Client, u64), Failure> {
     let mut answers: FuturesUnordered<_> =
         endpoints.iter().map(async |endpoint| (endpoint, ask_if_leader(session, endpoint).await)).collect();

@@ -63,8 +63,8 @@ impl<'a> Pages<'a> {
         Ok(page)
     }
 
-    /// Moves past the keys that remain below `prefix`, and returns their number. The last page must end within `prefix`.
-    /// Also returns whether the range may have more keys.
+    /// Moves past the keys that remain below `prefix`, and returns their number. The last page must end
+    /// within `prefix`. Also returns whether the range may have more keys.
     pub(super) async fn skip(&mut self, prefix: Bytes) -> Result<(i64, bool), Failure> {
         let end = RangeRequest::prefix(prefix).range_end;
         let rest =

@@ -42,7 +42,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     session.show(&client.put(request).await.map_err(failed)?)
 }
 
-/// Builds the request from arguments and flags; `txn` uses it too. `read` supplies the value if it is not an argument.
+/// Builds the request from arguments and flags; `txn` uses it too. `read` supplies the value if it is not an
+/// argument.
 pub(super) fn put_request(
     matches: &Matches,
     read: impl FnOnce() -> Option<Vec<u8>>,

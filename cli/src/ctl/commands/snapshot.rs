@@ -123,7 +123,8 @@ async fn save(invocation: &mut Invocation) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warns that the snapshot may be stale. That is no error, because a survivor without a quorum must be able to give a backup.
+/// Warns that the snapshot may be stale. That is no error, because a survivor without a quorum must be able
+/// to give a backup.
 async fn warn_if_leaderless(client: &Client) {
     let status = timeout(STATUS_TIMEOUT, client.status(StatusRequest::default())).await;
     if matches!(status, Ok(Ok(status)) if status.leader == 0) {
@@ -143,8 +144,8 @@ fn is_stream(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|data| !data.is_dir() && (of_system || !data.is_file()))
 }
 
-/// Downloads to `PATH.part`, and renames that once it is complete and synced. A [stream](is_stream) is written
-/// directly. Returns the server's version, and the client.
+/// Downloads to `PATH.part`, and renames that once it is complete and synced. A [stream](is_stream) is
+/// written directly. Returns the server's version, and the client.
 async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<(String, Client), SaveError> {
     let [endpoint] = session.endpoints() else {
         return Err(SaveError::MultipleEndpoints(session.endpoints().to_vec()));

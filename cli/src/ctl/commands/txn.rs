@@ -1,7 +1,7 @@
 //! `txn`: comparisons, and the operations to run on success or failure.
 //!
-//! The transaction is read from standard input: comparisons, a blank line, operations, a blank line, operations, a blank
-//! line. An operation is a `put`, `get` or `del` command with its flags.
+//! The transaction is read from standard input: comparisons, a blank line, operations, a blank line,
+//! operations, a blank line. An operation is a `put`, `get` or `del` command with its flags.
 
 use super::{bad_args, del, failed, get, put};
 use crate::{
@@ -20,8 +20,8 @@ use oxetcd_api::etcdserverpb::{
 };
 use std::io::{self, BufRead, BufReader, Read};
 
-/// The size of the buffer for standard input, and how much input after the transaction is examined. It exceeds the standard
-/// library's own buffer, which is therefore bypassed and hides no input.
+/// The size of the buffer for standard input, and how much input after the transaction is examined. It
+/// exceeds the standard library's own buffer, which is therefore bypassed and hides no input.
 const BUFFER_BYTES: usize = 64 << 10;
 
 static INTERACTIVE: Flag = Flag::switch("interactive", "prompt for each part").short('i');
@@ -76,8 +76,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let mut stdin = BufReader::with_capacity(BUFFER_BYTES, io::stdin().lock());
     let request = read_txn(&mut stdin, &session.out, interactive).await?;
     let response = client.txn(request).await;
-    // Checked after the call, to give a slow writer time. But the response is not shown yet, since a caller may react to
-    // it with input for the next command.
+    // Checked after the call, to give a slow writer time. But the response is not shown yet, since a caller
+    // may react to it with input for the next command.
     if has_more_text(stdin) {
         errln!(
             "Warning: txn ignores the input after the third blank line; exactly one blank line ends each of the \
@@ -87,7 +87,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     session.show(&response.map_err(failed)?)
 }
 
-/// Whether anything but white space has arrived on standard input. Never waits, as the caller may keep its pipe open.
+/// Whether anything but white space has arrived on standard input. Never waits, as the caller may keep its
+/// pipe open.
 fn has_more_text(stdin: BufReader<impl Read>) -> bool {
     let available = stdin.buffer().len() as u64 + input::pending_bytes().min(BUFFER_BYTES as u64);
     stdin.take(available).bytes().map_while(Result::ok).any(|byte| !byte.is_ascii_whitespace())

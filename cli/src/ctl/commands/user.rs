@@ -210,8 +210,8 @@ fn new_password(matches: &Matches, out: &Output, user: &str) -> Result<String, F
     if first == second { Ok(first) } else { Err(bad_args("given passwords are different")) }
 }
 
-/// Warns if more than a blank line follows the passwords on standard input. That input stays unread, because it may be meant
-/// for the script's next command.
+/// Warns if more than a blank line follows the passwords on standard input. That input stays unread, because
+/// it may be meant for the script's next command.
 fn warn_of_more_lines() {
     if crate::input::pending_bytes() > "\r\n".len() as u64 {
         errln!("Warning: the password is only the first line of standard input, which has more lines");

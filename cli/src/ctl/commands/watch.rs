@@ -55,7 +55,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     Err(Failure::new(exit::INTERRUPTED, "watch is canceled by the server"))
 }
 
-/// Starts watches from lines of standard input. They share one stream, so a progress request covers all of them.
+/// Starts watches from lines of standard input. They share one stream, so a progress request covers all of
+/// them.
 async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironment) -> Result<(), Failure> {
     let session = super::get::begin(invocation)?;
     let watcher = session.connect().await?.require_leader().watcher();

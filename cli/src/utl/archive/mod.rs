@@ -115,8 +115,8 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
     show(&invocation.out, style, &report::Reached { restored: &restored, output: &output, bump })
 }
 
-/// Chooses a revision above any that clients have seen. Unix time in microseconds grows faster than any cluster's
-/// revision, so it also exceeds that of an earlier restore which this archive does not cover.
+/// Chooses a revision above any that clients have seen. Unix time in microseconds grows faster than any
+/// cluster's revision, so it also exceeds that of an earlier restore which this archive does not cover.
 fn bumped_revision(highest: i64, now: jiff::Timestamp) -> i64 {
     const MARGIN: i64 = 1_000_000_000;
     if now.as_microsecond() > highest {

@@ -46,8 +46,8 @@ pub(super) fn parse(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeEr
     }
 }
 
-/// An RFC 2822 date with an offset, or in UTC. That format's other zones are left to [`zone`], because its parser takes
-/// unknown abbreviations for UTC, and ambiguous ones for American.
+/// An RFC 2822 date with an offset, or in UTC. That format's other zones are left to [`zone`], because its
+/// parser takes unknown abbreviations for UTC, and ambiguous ones for American.
 fn email_date(text: &str) -> Option<Timestamp> {
     let before_comment = text.split('(').next()?;
     let zone = before_comment.split_whitespace().next_back()?;
@@ -201,7 +201,8 @@ fn day(text: &str, today: Date) -> Result<Date, TimeError> {
     if dates.all(|other| other == first) { Ok(first) } else { Err(TimeError::DayAndMonth) }
 }
 
-/// Abbreviations other than UTC are ambiguous, so only that of the zone `here` is accepted, as its clocks show `local`.
+/// Abbreviations other than UTC are ambiguous, so only that of the zone `here` is accepted, as its clocks
+/// show `local`.
 fn zone(name: &str, here: &TimeZone, local: DateTime) -> Option<TimeZone> {
     if let Some(digits) = name.strip_prefix(['+', '-']) {
         let (hours, minutes) = digits

@@ -1,8 +1,8 @@
 //! `migrate-v2`: copies v2 keys into the v3 key space.
 //!
-//! [`source`] reads them from a running server over HTTP, or from the data directory of an etcd 3.4 or 3.5 member;
-//! [`target`] writes them to a running cluster over gRPC. [`plan`] maps the keys without I/O. Existing keys are
-//! skipped, so an interrupted run can be repeated.
+//! [`source`] reads them from a running server over HTTP, or from the data directory of an etcd 3.4 or 3.5
+//! member; [`target`] writes them to a running cluster over gRPC. [`plan`] maps the keys without I/O.
+//! Existing keys are skipped, so an interrupted run can be repeated.
 
 mod plan;
 mod source;

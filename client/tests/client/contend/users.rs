@@ -1,7 +1,8 @@
-//! The contest through the Lock and Election services: with short tokens, changing roles, shared leases and killed leaders.
+//! The contest through the Lock and Election services: with short tokens, changing roles, shared leases and
+//! killed leaders.
 //!
-//! The history is judged in the same way. When the faults have ended, every client must get another turn. Odd seeds use
-//! JWTs, and even ones simple tokens.
+//! The history is judged in the same way. When the faults have ended, every client must get another turn. Odd
+//! seeds use JWTs, and even ones simple tokens.
 
 use super::{
     DEFAULT_S, MEMBERS,

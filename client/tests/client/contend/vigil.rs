@@ -23,7 +23,8 @@ const LAST_PAUSE: Duration = Duration::from_millis(20);
 const ANSWER: Duration = Duration::from_secs(5);
 /// The members' election timeout, which they add when they begin to lead.
 const ELECTION_S: i64 = 1;
-/// Renewals that were on their way when their client died: of its last stream, and of one that had just been cut.
+/// Renewals that were on their way when their client died: of its last stream, and of one that had just been
+/// cut.
 const LATE_RENEWALS: u64 = 2;
 /// Maximum consecutive polls that report a TTL of zero. The leader retries a failed revocation after three
 /// seconds.

@@ -74,7 +74,8 @@ pub struct Script {
     pub put_errors: VecDeque<Status>,
     /// Number of progress requests that arrived.
     pub progress_requests: usize,
-    /// The number of the first progress request that is answered, counted from 1. With `None`, all are dropped.
+    /// The number of the first progress request that is answered, counted from 1. With `None`, all are
+    /// dropped.
     pub first_answered_progress: Option<usize>,
     /// Revisions that answers to reads carry, then 0.
     pub revisions: VecDeque<i64>,

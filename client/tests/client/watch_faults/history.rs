@@ -1,4 +1,5 @@
-//! A store of events that can be watched: the part of a server that watches need, simple enough to be believed.
+//! A store of events that can be watched: the part of a server that watches need, simple enough to be
+//! believed.
 
 use oxetcd_api::{
     etcdserverpb::{

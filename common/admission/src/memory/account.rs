@@ -31,7 +31,8 @@ pub struct Exhausted;
 /// The memory that one call holds, and the call's progress.
 pub struct Account {
     connection: Arc<Connection>,
-    /// The key among the accounts that are checked for stalls. Assigned lazily: most calls never wait for their client.
+    /// The key among the accounts that are checked for stalls. Assigned lazily: most calls never wait for
+    /// their client.
     id: OnceLock<u64>,
     is_watch: AtomicBool,
     /// The bytes held in [`Part::Calls`] or [`Part::Watches`].
@@ -63,7 +64,8 @@ pub struct Reservation {
     account: Arc<Account>,
     part: Part,
     shared: Permit,
-    /// The permit of the [fallback](Account::fallback) pool, if the reservation did not fit into the main pool.
+    /// The permit of the [fallback](Account::fallback) pool, if the reservation did not fit into the main
+    /// pool.
     fallback: Option<Permit>,
     awaits_client: bool,
     /// The interval in which the reservation was made.
@@ -118,7 +120,8 @@ impl Account {
         self.progress.resumes_only_after_close.store(true, Relaxed);
     }
 
-    /// Reports the size of the events that a watch stream is sending. The hub has charged them, and other streams may share them.
+    /// Reports the size of the events that a watch stream is sending. The hub has charged them, and other
+    /// streams may share them.
     pub fn set_event_bytes(&self, bytes: usize) {
         self.event_bytes.store(bytes, Relaxed);
     }
@@ -208,7 +211,8 @@ impl Account {
     /// Waits in turn for `bytes`. `idle_bytes` is what the call holds meanwhile. Cancel-safe.
     ///
     /// # Errors
-    /// When the waiting calls hold too much. The first to wait is never refused, nor is a connection whose waiting calls hold little.
+    /// When the waiting calls hold too much. The first to wait is never refused, nor is a connection whose
+    /// waiting calls hold little.
     pub async fn reserve(
         self: &Arc<Self>,
         bytes: usize,
@@ -230,14 +234,15 @@ impl Account {
         Ok(self.wait(bytes, idle_bytes).await)
     }
 
-    /// As [`Account::reserve`], for a call that is too far along to be refused. Keep polling the future: memory that is
-    /// granted between polls counts for no connection until the next poll.
+    /// As [`Account::reserve`], for a call that is too far along to be refused. Keep polling the future:
+    /// memory that is granted between polls counts for no connection until the next poll.
     pub async fn wait(self: &Arc<Self>, bytes: usize, idle_bytes: usize) -> Reservation {
         self.wait_in(self.part(), bytes, idle_bytes).await
     }
 
-    /// As [`Account::wait`], for a message that must be assembled whole before any of it is sent. The call may hold other
-    /// memory meanwhile, and may wait for more while it assembles the message. Drop the future only with the call.
+    /// As [`Account::wait`], for a message that must be assembled whole before any of it is sent. The call
+    /// may hold other memory meanwhile, and may wait for more while it assembles the message. Drop the future
+    /// only with the call.
     pub async fn wait_to_assemble(self: &Arc<Self>, bytes: usize) -> Reservation {
         self.awaits_assembly.store(true, Relaxed);
         let reservation = self.wait_in(Part::Assembly, bytes, 0).await;
@@ -284,8 +289,8 @@ impl Account {
         self.connection.traffic.close.poll(context)
     }
 
-    /// Ready when the call must be reset. Poll the call first: this registers no waker until the call has waited for
-    /// its client.
+    /// Ready when the call must be reset. Poll the call first: this registers no waker until the call has
+    /// waited for its client.
     pub fn poll_reset(&self, context: &Context<'_>) -> Poll<()> {
         if self.id.get().is_some() { self.progress.reset.poll(context) } else { Poll::Pending }
     }
@@ -322,8 +327,8 @@ impl Account {
         self.connection.id
     }
 
-    /// Chooses how to end this stalled call. `stalled_calls` counts the stalled calls of its connection, this one
-    /// included.
+    /// Chooses how to end this stalled call. `stalled_calls` counts the stalled calls of its connection, this
+    /// one included.
     pub(super) fn remedy(&self, stalled_calls: usize) -> Remedy {
         // One account is the connection's own.
         let has_other_calls = Arc::strong_count(&self.connection) > 1 + stalled_calls;

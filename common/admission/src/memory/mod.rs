@@ -38,15 +38,16 @@ type Report = Box<dyn Fn(&Account, Shortage) + Send + Sync>;
 enum Part {
     Calls,
     Watches,
-    /// Messages that are assembled whole before they are sent. Assembling one takes memory of the other parts, and would
-    /// deadlock if the messages could use that up.
+    /// Messages that are assembled whole before they are sent. Assembling one takes memory of the other
+    /// parts, and would deadlock if the messages could use that up.
     Assembly,
 }
 
 /// The memory of one [`Part`].
 struct Pools {
     main: Arc<Pool>,
-    /// An extra eighth of the limit, for medium-sized reservations. Many large ones can block `main` for minutes.
+    /// An extra eighth of the limit, for medium-sized reservations. Many large ones can block `main` for
+    /// minutes.
     reserve: Arc<Pool>,
 }
 
@@ -83,9 +84,9 @@ impl Memory {
     /// How often [`Memory::close_stalled`] must be called.
     pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-    /// Creates a budget of `limit_bytes` for calls, another of the same size for watch streams, and one of half that
-    /// size for [whole messages](Account::wait_to_assemble). On top of that,
-    /// calls that wait for a reservation may hold slightly more than `limit_bytes`.
+    /// Creates a budget of `limit_bytes` for calls, another of the same size for watch streams, and one of
+    /// half that size for [whole messages](Account::wait_to_assemble). On top of that, calls that wait for a
+    /// reservation may hold slightly more than `limit_bytes`.
     pub fn new(limit_bytes: usize, report: impl Fn(&Account, Shortage) + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Memory {
             parts: [limit_bytes, limit_bytes, limit_bytes / 2].map(Pools::new),
@@ -118,7 +119,8 @@ impl Memory {
         self.pools(Part::Calls).spare_bytes()
     }
 
-    /// Opens the account of a connection, whose waiting calls may hold `max_waiting_bytes`. A unix socket has no `address`.
+    /// Opens the account of a connection, whose waiting calls may hold `max_waiting_bytes`. A unix socket has
+    /// no `address`.
     pub fn open(self: &Arc<Self>, address: Option<SocketAddr>, max_waiting_bytes: usize) -> Arc<Account> {
         let id = self.next_account.fetch_add(1, Relaxed);
         Arc::new(Account::new(self.clone(), id, address, max_waiting_bytes))
@@ -144,8 +146,8 @@ impl Memory {
         id
     }
 
-    /// Advances the clock by one interval. If stalled calls hold so much that the next waiter cannot be served, ends
-    /// them, largest first, until there is room for all waiters.
+    /// Advances the clock by one interval. If stalled calls hold so much that the next waiter cannot be
+    /// served, ends them, largest first, until there is room for all waiters.
     pub fn close_stalled(&self) {
         self.now.fetch_add(1, Relaxed);
         // Release the lock before any account is dropped, because dropping an account takes it too.
@@ -170,9 +172,9 @@ impl Memory {
         }
     }
 
-    /// Ends stalled watch streams that together hold more than the limit. Most events are queued without waiting for
-    /// memory, so no waiter would trigger this. The largest message is not counted: a revision cannot be split, so its
-    /// watcher would only reconnect and request it again.
+    /// Ends stalled watch streams that together hold more than the limit. Most events are queued without
+    /// waiting for memory, so no waiter would trigger this. The largest message is not counted: a revision
+    /// cannot be split, so its watcher would only reconnect and request it again.
     fn free_for_watches(&self, stalled: &[(&Account, Remedy)], held_bytes: usize) {
         let sizes = stalled.iter().map(|(account, _)| account.event_bytes());
         let largest_bytes = sizes.clone().max().unwrap_or(0);

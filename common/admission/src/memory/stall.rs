@@ -78,8 +78,8 @@ impl Progress {
         let stalled = self.stalled_intervals.fetch_add(1, Relaxed).saturating_add(1);
         let age = |at: &AtomicU32| now.saturating_sub(at.load(Relaxed));
         let is_own_fault = if self.is_responding.load(Relaxed) {
-            // Responses take turns on the link. So if a much newer frame was written, the client is not reading this
-            // one.
+            // Responses take turns on the link. So if a much newer frame was written, the client is not
+            // reading this one.
             let is_overtaken = age(&traffic.queued_at) + STALL_INTERVALS < stalled;
             is_overtaken || age(&traffic.wrote_at) > STALL_INTERVALS
         } else {
@@ -89,16 +89,17 @@ impl Progress {
         stalled > STALL_INTERVALS && is_own_fault
     }
 
-    /// Chooses between resetting the call and closing its connection. Call it once per interval while the call is
-    /// stalled. `has_other_calls` says whether the connection has calls that are not stalled.
+    /// Chooses between resetting the call and closing its connection. Call it once per interval while the
+    /// call is stalled. `has_other_calls` says whether the connection has calls that are not stalled.
     pub(super) fn remedy(&self, traffic: &Traffic, now: u32, has_other_calls: bool) -> Remedy {
         let age = |at: &AtomicU32| now.saturating_sub(at.load(Relaxed));
         let stalled = self.stalled_intervals.load(Relaxed);
         let is_heard = age(&traffic.heard_at) + IN_FLIGHT_INTERVALS < stalled.min(SILENT_INTERVALS);
         // A silent client may be suspended, and recovers best from a lost connection.
         let is_in_use = is_heard || (has_other_calls && !self.resumes_only_after_close.load(Relaxed));
-        // Close the connection if a reset has not helped in time: a reset frees no frames behind a full socket, nor
-        // those of a fully queued response. Wait longer on a busy link, where the reset must wait for its turn.
+        // Close the connection if a reset has not helped in time: a reset frees no frames behind a full
+        // socket, nor those of a fully queued response. Wait longer on a busy link, where the reset must wait
+        // for its turn.
         let patience =
             if age(&traffic.wrote_at) > STALL_INTERVALS { IN_FLIGHT_INTERVALS } else { STALL_INTERVALS };
         let has_reset_failed = self.reset.is_raised.load(Relaxed)

@@ -1,6 +1,7 @@
 //! The name servers of this machine, from `resolv.conf`.
 //!
-//! Windows has no such file, so this module is absent there, and callers name a server with [`Resolver::asking`].
+//! Windows has no such file, so this module is absent there, and callers name a server with
+//! [`Resolver::asking`].
 
 use super::Resolver;
 use crate::cache::{Cache, Failure};
@@ -47,8 +48,8 @@ impl Resolver {
     }
 }
 
-/// [`Resolver::names`] with the system's resolver, or the last good names while that is slow or silent. If it cannot be set up, the
-/// error is logged and there are none.
+/// [`Resolver::names`] with the system's resolver, or the last good names while that is slow or silent. If it
+/// cannot be set up, the error is logged and there are none.
 pub async fn names_of(address: IpAddr) -> Vec<String> {
     static NAMES: Cache<IpAddr, Vec<String>> = Cache::new();
     let query = Resolver::of_system().and_then(|resolver| {

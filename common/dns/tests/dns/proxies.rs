@@ -85,7 +85,8 @@ fn plain_requests_get_absolute_form_and_credentials() {
     }
 }
 
-/// Connects to `a.test:1` through a proxy that sends `response`. Returns what the proxy got, and what came through the tunnel.
+/// Connects to `a.test:1` through a proxy that sends `response`. Returns what the proxy got, and what came
+/// through the tunnel.
 async fn tunnel(url: &str, traffic: Traffic, response: &[u8]) -> (Vec<u8>, Result<Vec<u8>, String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("{url}{}", listener.local_addr().expect("bound"));

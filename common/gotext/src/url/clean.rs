@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-/// Removes the empty, `.` and `..` segments of an absolute path, as Go's HTTP router does. A final slash stays.
+/// Removes the empty, `.` and `..` segments of an absolute path, as Go's HTTP router does. A final slash
+/// stays.
 #[doc(hidden)]
 pub fn clean_path(path: &str) -> Cow<'_, str> {
     if path.starts_with('/') && !path.contains("//") && !path.contains("/.") {

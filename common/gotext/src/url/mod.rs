@@ -1,7 +1,7 @@
 //! URLs as Go's `net/url` parses and escapes them.
 //!
-//! [`Url::parse`] validates as Go does, and [`Url::parse_member`] adds etcd's rules for listen and advertise URLs.
-//! [`Parts`] only splits, for addresses whose scheme is optional.
+//! [`Url::parse`] validates as Go does, and [`Url::parse_member`] adds etcd's rules for listen and advertise
+//! URLs. [`Parts`] only splits, for addresses whose scheme is optional.
 //!
 //! ```
 //! use oxetcd_gotext::url::Url;
@@ -54,7 +54,8 @@ impl Url {
     /// Parses the URL of a member or a listener, ignoring surrounding white space.
     ///
     /// # Errors
-    /// Unless it is `http(s)://host:port` without a path, or has the scheme `unix` or `unixs`. The messages are etcd's.
+    /// Unless it is `http(s)://host:port` without a path, or has the scheme `unix` or `unixs`. The messages
+    /// are etcd's.
     pub fn parse_member(text: &str) -> Result<Url, MemberUrlError> {
         let text = text.trim();
         let url = Url::parse(text)?;

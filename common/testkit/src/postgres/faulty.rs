@@ -5,8 +5,9 @@ use crate::free_port;
 
 const WITH_POOLER: &str = "OXETCD_TEST_POOLER";
 
-/// A primary with a synchronous standby, or the database of `OXETCD_TEST_POSTGRES_URL`. With `OXETCD_TEST_POOLER=1`, clients
-/// reach the primary through a PgBouncer, which is repointed at each failover.
+/// A primary with a synchronous standby, or the database of `OXETCD_TEST_POSTGRES_URL`. With
+/// `OXETCD_TEST_POOLER=1`, clients reach the primary through a PgBouncer, which is repointed at each
+/// failover.
 pub struct FaultyPostgres {
     primary: Postgres,
     standby: Option<Postgres>,
@@ -59,16 +60,18 @@ impl FaultyPostgres {
         }
     }
 
-    /// Kills the primary, promotes the standby, and starts a new standby on a free port of the URL. On Citus a worker
-    /// follows. Returns `false` and does nothing on an external database.
+    /// Kills the primary, promotes the standby, and starts a new standby on a free port of the URL. On Citus
+    /// a worker follows. Returns `false` and does nothing on an external database.
     pub fn fail_over(&mut self) -> bool {
         self.promote(true)
     }
 
-    /// Like [`FaultyPostgres::fail_over`], but the old primary runs on until the next failover. It cannot commit.
+    /// Like [`FaultyPostgres::fail_over`], but the old primary runs on until the next failover. It cannot
+    /// commit.
     #[doc(hidden)]
     pub fn supersede(&mut self) -> bool {
-        // Two coordinators would resolve each other's prepared transactions, so Citus needs the old one stopped.
+        // Two coordinators would resolve each other's prepared transactions, so Citus needs the old one
+        // stopped.
         self.promote(self.standby.is_some() && self.primary.has_workers())
     }
 

@@ -59,8 +59,8 @@ impl Postgres {
         programs::directory().is_some()
     }
 
-    /// The database of `OXETCD_TEST_POSTGRES_URL`, or else a temporary one: Citus with `OXETCD_TEST_CITUS`, and
-    /// otherwise [`Postgres::start`].
+    /// The database of `OXETCD_TEST_POSTGRES_URL`, or else a temporary one: Citus with `OXETCD_TEST_CITUS`,
+    /// and otherwise [`Postgres::start`].
     pub fn any() -> Option<Postgres> {
         match env::var(EXTERNAL_URL) {
             Ok(url) if !url.is_empty() => Some(Postgres(Kind::External(url, Mutex::default()))),
@@ -168,8 +168,8 @@ impl Postgres {
         self.local().dir.path()
     }
 
-    /// Runs SQL in the database `etcd`, as a superuser unless it is external. Returns a line per row, with `|` between
-    /// columns.
+    /// Runs SQL in the database `etcd`, as a superuser unless it is external. Returns a line per row, with
+    /// `|` between columns.
     #[track_caller]
     pub fn sql(&self, sql: &str) -> String {
         match &self.0 {
@@ -185,7 +185,8 @@ impl Postgres {
         local.process().wait_until(holds).unwrap_or_else(|error| panic!("waiting for {query}: {error}"));
     }
 
-    /// Writes a file that only the server can read, such as `pg_hba.conf` or `server.key`, to its data directory.
+    /// Writes a file that only the server can read, such as `pg_hba.conf` or `server.key`, to its data
+    /// directory.
     pub fn write_file(&self, name: &str, content: impl AsRef<[u8]>) -> PathBuf {
         let path = self.local().dir.path().join("data").join(name);
         fs::write(&path, content).expect("the directory is writable");
@@ -234,7 +235,8 @@ impl Postgres {
         assert_eq!(self.sql("SELECT pg_promote(true, 150)"), "t");
     }
 
-    /// Replaces one of this Citus coordinator's workers by its standby, a different one each time. Does nothing without workers.
+    /// Replaces one of this Citus coordinator's workers by its standby, a different one each time. Does
+    /// nothing without workers.
     pub fn fail_over_worker(&self) {
         self.local().workers.fail_over(self);
     }
@@ -260,8 +262,8 @@ impl Postgres {
         self.restart();
     }
 
-    /// Starts PgBouncer in transaction mode in front of this server, and returns it with its port. If it is not
-    /// installed, calls [`skip`].
+    /// Starts PgBouncer in transaction mode in front of this server, and returns it with its port. If it is
+    /// not installed, calls [`skip`].
     pub fn pgbouncer(&self) -> Option<(Process, u16)> {
         let port = free_port();
         pooler::configure(self.socket_dir(), port, self.port(), 4);
@@ -296,7 +298,8 @@ impl Local {
     }
 
     fn wait_until_ready(&self) {
-        // The eighth line of the lock file is the server's state; the first tells a stale file from the current one.
+        // The eighth line of the lock file is the server's state; the first tells a stale file from the
+        // current one.
         let process = self.process();
         let is_ready = || {
             let file = fs::read_to_string(self.dir.path().join("data/postmaster.pid")).ok()?;

@@ -10,7 +10,8 @@ use std::{
 /// The user and group `nobody`.
 const NOBODY: u32 = 65_534;
 
-/// The directory of the server programs: that of `OXETCD_TEST_POSTGRES_BIN`, Debian's newest, or else the one in `PATH`.
+/// The directory of the server programs: that of `OXETCD_TEST_POSTGRES_BIN`, Debian's newest, or else the one
+/// in `PATH`.
 pub(super) fn directory() -> Option<PathBuf> {
     if let Some(dir) = env::var_os("OXETCD_TEST_POSTGRES_BIN").filter(|dir| !dir.is_empty()) {
         return Some(dir.into());

@@ -1,4 +1,5 @@
-//! The post-quantum key exchange X25519MLKEM768, which Go prefers. Key shares and the secret are ML-KEM's, followed by X25519's.
+//! The post-quantum key exchange X25519MLKEM768, which Go prefers. Key shares and the secret are ML-KEM's,
+//! followed by X25519's.
 
 use ml_kem::{Decapsulate, DecapsulationKey, EncapsulationKey, KeyExport, MlKem768};
 use rustls::{
@@ -61,7 +62,8 @@ impl ActiveKeyExchange for Offer {
         Ok([&secret, self.curve.complete(point)?.secret_bytes()].concat().into())
     }
 
-    /// Offers the X25519 half as a separate key share, which saves a round trip with servers that lack ML-KEM.
+    /// Offers the X25519 half as a separate key share, which saves a round trip with servers that lack
+    /// ML-KEM.
     fn hybrid_component(&self) -> Option<(NamedGroup, &[u8])> {
         Some((NamedGroup::X25519, self.curve.pub_key()))
     }

@@ -1,4 +1,5 @@
-//! The crypto provider of rustls: ring where possible, and RustCrypto for the other algorithms that Go accepts.
+//! The crypto provider of rustls: ring where possible, and RustCrypto for the other algorithms that Go
+//! accepts.
 
 mod ecdsa;
 mod hybrid;
@@ -24,7 +25,8 @@ pub(crate) const SIGNATURE_RULE: &str =
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
-/// The algorithms of each signature scheme. TLS 1.3 uses only the first; in TLS 1.2 a scheme does not fix the curve.
+/// The algorithms of each signature scheme. TLS 1.3 uses only the first; in TLS 1.2 a scheme does not fix the
+/// curve.
 static SCHEMES: LazyLock<Vec<(SignatureScheme, Vec<Algorithm>)>> = LazyLock::new(|| {
     let of_ring = ring::default_provider().signature_verification_algorithms.mapping;
     let extended = |scheme, of_ring: &[Algorithm]| match rsa::verifier(scheme) {

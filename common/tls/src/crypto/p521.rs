@@ -1,7 +1,7 @@
 //! Private keys and key exchange on the curve P-521, which ring lacks.
 //!
-//! etcd makes such keys for `--auto-tls` and `--peer-auto-tls`. In TLS 1.2 a certificate's curve must be offered for the key
-//! exchange as well.
+//! etcd makes such keys for `--auto-tls` and `--peer-auto-tls`. In TLS 1.2 a certificate's curve must be
+//! offered for the key exchange as well.
 
 use p521::{
     PublicKey, SecretKey,

@@ -1,4 +1,5 @@
-//! Public keys and signature algorithms, reduced to the canonical identifiers by which rustls names its verifiers.
+//! Public keys and signature algorithms, reduced to the canonical identifiers by which rustls names its
+//! verifiers.
 
 use super::{
     ParseError,

@@ -87,7 +87,8 @@ impl Certificate {
         })
     }
 
-    /// Whether its key may sign certificates. Versions before 3 have no constraints, and are accepted only as roots.
+    /// Whether its key may sign certificates. Versions before 3 have no constraints, and are accepted only as
+    /// roots.
     pub(crate) fn may_sign(&self) -> bool {
         !self.is_v3 || (self.extensions.is_ca && !self.extensions.forbids_cert_sign)
     }

@@ -5,7 +5,8 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 
 static SIGNATURES: SignatureCache = SignatureCache::new();
 
-/// Maximum number of issuers tried for one leaf. The other side chooses the intermediates, so the work must be bounded.
+/// Maximum number of issuers tried for one leaf. The other side chooses the intermediates, so the work must
+/// be bounded.
 const ATTEMPTS_MAX: usize = 100;
 
 /// What a leaf is verified against.
@@ -121,7 +122,8 @@ impl<'a> Verifier<'a> {
             .is_some_and(|one| SIGNATURES.is_valid(*one, &parent.key.bytes, &child.signed, &child.signature)))
     }
 
-    /// The rules for a whole chain, from leaf to root. The root's usages and name constraints count, its policies do not.
+    /// The rules for a whole chain, from leaf to root. The root's usages and name constraints count, its
+    /// policies do not.
     fn check_chain(&self, chain: &[&Certificate]) -> Result<(), VerifyError> {
         let below_root = chain.iter().rev().skip(1);
         let policies: Vec<_> =
@@ -140,7 +142,8 @@ impl<'a> Verifier<'a> {
     }
 }
 
-/// The distinct certificates of `pool` that have the name of `child`'s issuer. Key identifiers only decide their order.
+/// The distinct certificates of `pool` that have the name of `child`'s issuer. Key identifiers only decide
+/// their order.
 fn issuers<'a>(pool: &'a [Certificate], child: &Certificate) -> std::vec::IntoIter<&'a Certificate> {
     let mut found = Vec::new();
     for candidate in pool.iter().filter(|candidate| candidate.subject == child.issuer) {
@@ -156,8 +159,8 @@ fn issuers<'a>(pool: &'a [Certificate], child: &Certificate) -> std::vec::IntoIt
     found.into_iter()
 }
 
-/// Whether two certificates have the same subject, key and alternative names. This detects loops of cross-signed CAs,
-/// whose certificates otherwise differ.
+/// Whether two certificates have the same subject, key and alternative names. This detects loops of
+/// cross-signed CAs, whose certificates otherwise differ.
 fn is_same_subject(one: &Certificate, other: &Certificate) -> bool {
     one.subject == other.subject
         && one.key.encoded == other.key.encoded

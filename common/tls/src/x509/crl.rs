@@ -1,6 +1,7 @@
 //! Certificate revocation lists (RFC 5280, 5.1), of which only the serial numbers are used.
 //!
-//! The whole structure is checked, so that a damaged list, or a certificate in its place, is an error and not an empty list.
+//! The whole structure is checked, so that a damaged list, or a certificate in its place, is an error and not
+//! an empty list.
 
 use super::{
     ParseError,

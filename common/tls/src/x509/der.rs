@@ -1,4 +1,5 @@
-//! A DER reader. Every method returns `None` for input that is truncated, not minimally encoded, or of another type.
+//! A DER reader. Every method returns `None` for input that is truncated, not minimally encoded, or of
+//! another type.
 //!
 //! Like Go, callers mostly ignore what follows the fields they know.
 

@@ -1,4 +1,5 @@
-//! The hash of a certificate for the channel binding `tls-server-end-point` of RFC 5929, as OpenSSL's users compute it.
+//! The hash of a certificate for the channel binding `tls-server-end-point` of RFC 5929, as OpenSSL's users
+//! compute it.
 //!
 //! Only the signature's digest matters, also in a certificate that would not pass verification.
 

@@ -1,7 +1,7 @@
 //! The extensions of a certificate.
 //!
-//! Extensions that Go knows must be well formed, even if nothing depends on them. An unknown extension makes the
-//! certificate unusable if it is critical.
+//! Extensions that Go knows must be well formed, even if nothing depends on them. An unknown extension makes
+//! the certificate unusable if it is critical.
 
 use super::{
     ParseError,

@@ -13,7 +13,8 @@ impl Certificate {
         is_match && self.extensions.alt_names.encoded.is_empty()
     }
 
-    /// Checks a DNS name, or an IP address with or without brackets, against the alternative names of that kind.
+    /// Checks a DNS name, or an IP address with or without brackets, against the alternative names of that
+    /// kind.
     ///
     /// # Errors
     /// When none matches. The common name does not count.
@@ -43,7 +44,8 @@ impl Certificate {
     }
 }
 
-/// Between valid host names, a leading `*` stands for one label and the host may end with a dot. Others must be equal.
+/// Between valid host names, a leading `*` stands for one label and the host may end with a dot. Others must
+/// be equal.
 fn matches(pattern: &str, host: &str) -> bool {
     let relative = host.strip_suffix('.').unwrap_or(host);
     let parent = pattern.strip_prefix("*.");

@@ -1,7 +1,7 @@
 //! The IP ranges of a name constraint.
 //!
-//! Go searches a sorted list and compares one candidate. That is plain containment unless a range has host bits set or maps
-//! IPv4 into IPv6; for those, only the same search gives the same verdict.
+//! Go searches a sorted list and compares one candidate. That is plain containment unless a range has host
+//! bits set or maps IPv4 into IPv6; for those, only the same search gives the same verdict.
 
 use super::alt_names::address;
 use std::net::IpAddr;

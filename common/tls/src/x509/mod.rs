@@ -1,8 +1,9 @@
 //! Certificate parsing and path validation with the same results as Go's `crypto/x509`, which etcd uses.
 //!
-//! webpki follows the rules for browsers: it refuses version 1 certificates and leaves marked as CAs, which openssl makes by
-//! default, and ignores a root's expiry, policies and URI constraints. General-purpose parsers accept encodings that Go
-//! refuses, and the other way round. So this module does both, and `judge` compares it with Go on random chains.
+//! webpki follows the rules for browsers: it refuses version 1 certificates and leaves marked as CAs, which
+//! openssl makes by default, and ignores a root's expiry, policies and URI constraints. General-purpose
+//! parsers accept encodings that Go refuses, and the other way round. So this module does both, and `judge`
+//! compares it with Go on random chains.
 
 mod algorithm;
 mod alt_names;

@@ -45,8 +45,8 @@ impl NameConstraints {
         !self.permitted.has_unknown_kind && !self.excluded.has_unknown_kind
     }
 
-    /// Checks that a name is permitted and not excluded. `contain` returns whether a list has the name, or `None` if
-    /// the list has no names of that kind.
+    /// Checks that a name is permitted and not excluded. `contain` returns whether a list has the name, or
+    /// `None` if the list has no names of that kind.
     fn admit(
         &self,
         kind: &'static str,
@@ -61,8 +61,8 @@ impl NameConstraints {
     }
 }
 
-/// Checks a certificate's names against the constraints of those above it. Under any constraint, even one of another kind, a
-/// name that cannot be compared is an error.
+/// Checks a certificate's names against the constraints of those above it. Under any constraint, even one of
+/// another kind, a name that cannot be compared is an error.
 pub(super) fn check(names: &AltNames, above: &[&NameConstraints]) -> Result<(), NameError> {
     if above.is_empty() {
         return Ok(());
@@ -142,7 +142,8 @@ fn parent(name: &str) -> Option<&str> {
     name.split_once('.').map(|(_, parent)| parent)
 }
 
-/// `example.org` holds itself and its subdomains, `.example.org` only the subdomains, and the empty domain everything.
+/// `example.org` holds itself and its subdomains, `.example.org` only the subdomains, and the empty domain
+/// everything.
 fn is_within(name: &str, domain: &str) -> bool {
     let ends_label = |front: &str| front.is_empty() || front.ends_with('.') || domain.starts_with('.');
     domain.is_empty() || name.strip_suffix(domain).is_some_and(ends_label)

@@ -1,14 +1,15 @@
 //! Certificate policies (RFC 5280, 6.1).
 //!
-//! etcd asks for no particular policy. So all that matters is whether any policy is valid for the whole chain where one of its
-//! certificates requires that, and the RFC's policy tree reduces to its lowest level.
+//! etcd asks for no particular policy. So all that matters is whether any policy is valid for the whole chain
+//! where one of its certificates requires that, and the RFC's policy tree reduces to its lowest level.
 
 use super::der::{INTEGER, OID, Reader, primitive};
 use std::collections::{BTreeMap, BTreeSet};
 
 const ANY_POLICY: &[u8] = &[0x55, 0x1d, 32, 0];
 
-/// The policy extensions of one certificate. Each number counts the certificates that may follow before its rule applies.
+/// The policy extensions of one certificate. Each number counts the certificates that may follow before its
+/// rule applies.
 #[derive(Debug, Default)]
 pub(super) struct Policies {
     asserted: BTreeSet<Vec<u8>>,

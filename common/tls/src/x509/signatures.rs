@@ -1,5 +1,5 @@
-//! Remembers valid certificate signatures: a client that reconnects presents the same chain, and checking it is a third of a
-//! handshake on P-384.
+//! Remembers valid certificate signatures: a client that reconnects presents the same chain, and checking it
+//! is a third of a handshake on P-384.
 //!
 //! Only the signature check is skipped. Trust, expiry and revocation are decided anew for each handshake.
 

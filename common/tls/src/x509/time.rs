@@ -7,7 +7,8 @@ const UNIX_EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 pub(super) const UTC_TIME: u8 = 0x17;
 pub(super) const GENERALIZED_TIME: u8 = 0x18;
 
-/// Reads a time, in seconds since 1970. Offsets from UTC, and a UTCTime without seconds, are accepted as in Go.
+/// Reads a time, in seconds since 1970. Offsets from UTC, and a UTCTime without seconds, are accepted as in
+/// Go.
 pub(super) fn read(reader: &mut Reader<'_>) -> Option<i64> {
     let (tag, text) = reader.any()?;
     let text = ascii(text)?;
@@ -27,7 +28,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<i64> {
     let month = small(month)?;
     let day = small(day)?;
     let local = DateTime::new(year, month, day, small(hour)?, small(minute)?, small(second)?, 0).ok()?;
-    // Civil arithmetic: jiff's `Timestamp` ends before 9999-12-31T23:59:59Z, which RFC 5280 uses for "no expiry".
+    // Civil arithmetic: jiff's `Timestamp` ends before 9999-12-31T23:59:59Z, which RFC 5280 uses for "no
+    // expiry".
     Some(local.duration_since(UNIX_EPOCH).as_secs() - offset_minutes(zone)? * 60)
 }
 

@@ -48,7 +48,8 @@ impl Folder {
         }
     }
 
-    /// Connects with the client certificate `cert`. Returns its name if accepted, else the server's log message.
+    /// Connects with the client certificate `cert`. Returns its name if accepted, else the server's log
+    /// message.
     async fn call(&self, server: TlsOptions, cert: &str, key: &str) -> Result<Option<String>, String> {
         let client = TlsOptions {
             cert_file: Some(self.write("caller.crt", cert)),

@@ -68,7 +68,8 @@ impl Chain {
         Some(path)
     }
 
-    /// A certificate for `certified`, whose handshakes are signed with `signing`. Our own loader refuses a pair that differs.
+    /// A certificate for `certified`, whose handshakes are signed with `signing`. Our own loader refuses a
+    /// pair that differs.
     fn pair(&self, certified: &KeyPair, signing: &KeyPair) -> Arc<SingleCertAndKey> {
         let leaf = params("alice", 4).signed_by(certified, &self.root).unwrap();
         let key = any_supported_type(&PrivateKeyDer::Pkcs8(signing.serialize_der().into())).unwrap();
@@ -115,7 +116,8 @@ async fn handshake(server: &TlsOptions, client: &TlsOptions, from: Ipv4Addr) -> 
     Some(accepted.ok().filter(|_| connected)?.identity)
 }
 
-/// The kind of the handshake, if `server` accepts. The client reads to the end, and so gets any session tickets.
+/// The kind of the handshake, if `server` accepts. The client reads to the end, and so gets any session
+/// tickets.
 async fn accept(server: &ServerTls, client: &TlsConnector) -> Option<HandshakeKind> {
     let (near, far) = duplex(BUFFER_BYTES);
     let accepted = async {

@@ -1,12 +1,13 @@
 //! Replaces an `:authority` that h2 would refuse, inside an HPACK header block (RFC 7541).
 //!
-//! gRPC clients put their dial target there: a list of addresses, a socket path, nothing at all. grpc-go accepts any
-//! text, h2 only a URI authority.
+//! gRPC clients put their dial target there: a list of addresses, a socket path, nothing at all. grpc-go
+//! accepts any text, h2 only a URI authority.
 //!
-//! Blocks are scanned, not decoded: only the value of an authority is looked at. An invalid one becomes a literal
-//! [`PLACEHOLDER`] that is not indexed, so h2's dynamic table lacks an entry that the client's has, and references to older
-//! entries are renumbered. That needs two bits for each entry and no sizes: h2's table receives a subset of the client's
-//! insertions, so it still holds every other entry that the client has not evicted.
+//! Blocks are scanned, not decoded: only the value of an authority is looked at. An invalid one becomes a
+//! literal [`PLACEHOLDER`] that is not indexed, so h2's dynamic table lacks an entry that the client's has,
+//! and references to older entries are renumbered. That needs two bits for each entry and no sizes: h2's
+//! table receives a subset of the client's insertions, so it still holds every other entry that the client
+//! has not evicted.
 
 use crate::limits::server::HEADER_TABLE_BYTES;
 use httlib_huffman::DecoderSpeed;
@@ -51,7 +52,8 @@ impl Rewriter {
         let mut copied = 0;
         let mut replaced = 0;
         while let [first_byte, after @ ..] = rest {
-            // Most fields are an index of one byte. While both tables are equal, only the empty authority needs an edit.
+            // Most fields are an index of one byte. While both tables are equal, only the empty authority
+            // needs an edit.
             if self.withheld == 0 && (0x82..0xff).contains(first_byte) {
                 rest = after;
                 continue;
@@ -171,7 +173,8 @@ impl<'a> Field<'a> {
         Some(Field { kind, first_byte, mask, index, name, value })
     }
 
-    /// Writes a field that refers to the table, with another index. That is below 190, so three bytes hold it.
+    /// Writes a field that refers to the table, with another index. That is below 190, so three bytes hold
+    /// it.
     fn write(&self, index: usize, out: &mut Vec<u8>) {
         match index.checked_sub(usize::from(self.mask)) {
             None => out.push(self.first_byte & !self.mask | index as u8),

@@ -4,7 +4,8 @@
 //! * Small DATA frames that arrive together are merged, and empty ones dropped: h2 limits the number of both.
 //! * A header block in many small CONTINUATION frames is put into few large ones, for the same reason.
 //!
-//! Other payloads are skipped by their length, and input that needs no change is not copied. HTTP/1 passes untouched.
+//! Other payloads are skipped by their length, and input that needs no change is not copied. HTTP/1 passes
+//! untouched.
 
 use super::{
     authority::Rewriter,
@@ -67,8 +68,8 @@ impl Output<'_> {
 }
 
 impl Filter {
-    /// Processes input from the socket. Returns how many of its bytes pass unchanged to h2, followed by what was
-    /// appended to `buffer`.
+    /// Processes input from the socket. Returns how many of its bytes pass unchanged to h2, followed by what
+    /// was appended to `buffer`.
     pub fn push(&mut self, input: &[u8], buffer: &mut Vec<u8>) -> usize {
         self.bodiless.clear();
         self.opened.clear();
@@ -224,7 +225,8 @@ fn small_data(mut input: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     })
 }
 
-/// Writes a header block in as few frames as possible, the last with `last_flags`. h2 has no use for the priority.
+/// Writes a header block in as few frames as possible, the last with `last_flags`. h2 has no use for the
+/// priority.
 fn write_block(first: Head, mut block: &[u8], last_flags: u8, buffer: &mut Vec<u8>) {
     let mut head = Head { flags: first.flags & END_STREAM, ..first };
     while block.len() > FRAME_BYTES {

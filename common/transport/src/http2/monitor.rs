@@ -1,7 +1,9 @@
-//! Finds the errors that h2 sends by itself. It reports neither stream errors nor the cause of a connection error to its caller.
+//! Finds the errors that h2 sends by itself. It reports neither stream errors nor the cause of a connection
+//! error to its caller.
 //!
-//! h2 answers oversized headers with status 431, and resets the stream only if a body is to follow. Without one the response is
-//! recognised by having no field but `:status`: all of ours also have `date` or `content-type`.
+//! h2 answers oversized headers with status 431, and resets the stream only if a body is to follow. Without
+//! one the response is recognised by having no field but `:status`: all of ours also have `date` or
+//! `content-type`.
 
 use super::{
     authority::has_one_field,
@@ -92,8 +94,8 @@ impl SentError {
         let (code, debug_data) =
             payload.get(if head.kind == GOAWAY { 4 } else { 0 }..)?.split_first_chunk()?;
         match (head.kind, Reason::from(u32::from_be_bytes(*code))) {
-            // Not client errors: a call ended early or failed in its handler, or frames were in flight when it was
-            // reset.
+            // Not client errors: a call ended early or failed in its handler, or frames were in flight when
+            // it was reset.
             (_, Reason::NO_ERROR)
             | (RST_STREAM, Reason::CANCEL | Reason::INTERNAL_ERROR | Reason::STREAM_CLOSED) => None,
             (RST_STREAM, reason) => Some(SentError::Stream { id: head.stream, reason }),

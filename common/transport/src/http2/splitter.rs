@@ -1,12 +1,13 @@
 //! Splits outgoing DATA frames, so that each gRPC message begins a frame.
 //!
-//! grpc-go never puts two messages into one frame, and some clients rely on that: Erlang's eetcd decodes one message from
-//! each frame. Handing each message to h2 by itself would cost several locks and a queue slot per message, which is more
-//! than the rest of a watch event costs. So streams hand over many messages at once, and the frames are split here, while
-//! they are copied for the socket. Flow control counts only payloads, so h2's accounting stays correct.
+//! grpc-go never puts two messages into one frame, and some clients rely on that: Erlang's eetcd decodes one
+//! message from each frame. Handing each message to h2 by itself would cost several locks and a queue slot
+//! per message, which is more than the rest of a watch event costs. So streams hand over many messages at
+//! once, and the frames are split here, while they are copied for the socket. Flow control counts only
+//! payloads, so h2's accounting stays correct.
 //!
-//! Response headers are compressed, so a gRPC response is recognized by the prefix of its first message. Mistaking another
-//! body for one changes only the sizes of its frames.
+//! Response headers are compressed, so a gRPC response is recognized by the prefix of its first message.
+//! Mistaking another body for one changes only the sizes of its frames.
 
 use super::frame::{DATA, END_STREAM, HEAD_BYTES, HEADERS, Head, RST_STREAM};
 use crate::messages::PREFIX_BYTES;
@@ -129,8 +130,8 @@ impl Position {
     }
 }
 
-/// The fast path: writes a frame for each message at the start of `input` that is whole, and is not the last in the
-/// frame of `head`. Returns the number of bytes taken.
+/// The fast path: writes a frame for each message at the start of `input` that is whole, and is not the last
+/// in the frame of `head`. Returns the number of bytes taken.
 fn write_whole_messages(head: Head, input: &mut &[u8], out: &mut Vec<u8>) -> usize {
     let mut taken = 0;
     while let Some(length) = message_length(input).map(|length| length.saturating_add(PREFIX_BYTES))
@@ -163,7 +164,8 @@ mod tests {
     use super::*;
     use oxetcd_testkit::http2::{cancel, frame};
 
-    /// The output for `input` on the streams 1 and 3, which must all end. It must not depend on the size of the writes.
+    /// The output for `input` on the streams 1 and 3, which must all end. It must not depend on the size of
+    /// the writes.
     fn check(input: &[Vec<u8>], expected: &[Vec<u8>]) {
         let input = input.concat();
         for write_bytes in 1..=input.len() {

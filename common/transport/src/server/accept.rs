@@ -1,7 +1,7 @@
 //! The accept loop: one task per connection, until it is cancelled.
 //!
-//! Shutdown is graceful: connections finish their requests in flight, long-lived streams are ended by their owners,
-//! and connections still open after a grace period are closed.
+//! Shutdown is graceful: connections finish their requests in flight, long-lived streams are ended by their
+//! owners, and connections still open after a grace period are closed.
 
 use super::{
     Account, Remote, Server, TlsClient, activity::Activity, connection::Connection, executor::Placements,
@@ -52,7 +52,8 @@ pub trait Handler: Send + Sync + 'static {
         None
     }
 
-    /// Whether a new connection may use HTTP/2. Otherwise it gets one HTTP/1.1 request, and gRPC clients go elsewhere.
+    /// Whether a new connection may use HTTP/2. Otherwise it gets one HTTP/1.1 request, and gRPC clients go
+    /// elsewhere.
     #[doc(hidden)]
     fn accepts_http2(&self) -> bool {
         true

@@ -1,4 +1,5 @@
-//! Whether a connection has a request in progress, for the timeouts of headers and bodies and for [eviction](super::descriptors).
+//! Whether a connection has a request in progress, for the timeouts of headers and bodies and for
+//! [eviction](super::descriptors).
 
 use crate::limits::server::{BODY_TIMEOUT, CHUNKED_BODY_TIMEOUT, HEADER_TIMEOUT};
 use http::{Response, StatusCode};
@@ -14,7 +15,8 @@ use std::{
 use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::body::Body;
 
-/// The state of one connection. It is kept only for HTTP/1: no peer or scraper depends on an HTTP/2 connection.
+/// The state of one connection. It is kept only for HTTP/1: no peer or scraper depends on an HTTP/2
+/// connection.
 #[derive(Clone)]
 pub(super) struct Activity(Arc<Mutex<State>>);
 
@@ -88,8 +90,8 @@ impl Activity {
         self.0.lock().last_io = Instant::now();
     }
 
-    /// Records a read that returned `bytes`. Turns a pending read into a timeout error if a header or a body is
-    /// overdue.
+    /// Records a read that returned `bytes`. Turns a pending read into a timeout error if a header or a body
+    /// is overdue.
     pub(super) fn read(
         &self,
         outcome: Poll<io::Result<()>>,

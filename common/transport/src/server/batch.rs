@@ -1,8 +1,9 @@
 //! Makes h2 read in batches.
 //!
-//! h2 reads all that has arrived before it hands out the first request, and closes the connection if too many of those
-//! were already cancelled. After a stall that is normal. So reading pauses after each batch of frames until hyper has
-//! accepted its requests and few tasks have yet to run once, which ends the cancelled ones. The rest waits in the socket.
+//! h2 reads all that has arrived before it hands out the first request, and closes the connection if too many
+//! of those were already cancelled. After a stall that is normal. So reading pauses after each batch of
+//! frames until hyper has accepted its requests and few tasks have yet to run once, which ends the cancelled
+//! ones. The rest waits in the socket.
 //!
 //! Batches are small, so that connections take turns whatever their requests are.
 

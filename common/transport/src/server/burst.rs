@@ -13,7 +13,8 @@ const LIMIT_BYTES: usize = 64 << 10;
 /// The message bytes that cost one unit of tokio's cooperative budget, which has 128 units per poll.
 const UNIT_BYTES: usize = 1 << 10;
 
-/// Spends tokio's budget for a message that was received. hyper's bodies do not, so a stream could run for as long as it has input.
+/// Spends tokio's budget for a message that was received. hyper's bodies do not, so a stream could run for as
+/// long as it has input.
 pub(super) fn spend_budget(context: &mut Context<'_>, message_bytes: usize) {
     for _ in 0..=message_bytes / UNIT_BYTES {
         let Poll::Ready(unit) = coop::poll_proceed(context) else { break };

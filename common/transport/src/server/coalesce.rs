@@ -1,7 +1,8 @@
 //! Fewer writes on a busy connection.
 //!
-//! Each finished request wakes its connection, and tokio runs the task that was woken last first: one write per response.
-//! A connection with several open requests therefore lets the other ready tasks go first, and sends their responses together.
+//! Each finished request wakes its connection, and tokio runs the task that was woken last first: one write
+//! per response. A connection with several open requests therefore lets the other ready tasks go first, and
+//! sends their responses together.
 
 use futures::future::BoxFuture;
 use std::{

@@ -22,7 +22,8 @@ pub struct Connection {
     pub(super) permit: Option<Permit>,
 }
 
-// Keeps `Connection` unwind-safe, as in earlier releases. No lock of the permit is held while a caller's code runs.
+// Keeps `Connection` unwind-safe, as in earlier releases. No lock of the permit is held while a caller's code
+// runs.
 impl std::panic::UnwindSafe for Connection {}
 impl std::panic::RefUnwindSafe for Connection {}
 

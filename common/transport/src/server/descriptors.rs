@@ -1,8 +1,8 @@
 //! File descriptors: the process's limit, and the share that accepted connections may use.
 //!
-//! A member with none left for its WAL or database must stop, so connections beyond the share wait. The peer and metrics
-//! listeners also have a few of their own, which clients cannot take. While a connection waits, the idlest one of those two
-//! listeners is closed: peers and scrapers simply reconnect.
+//! A member with none left for its WAL or database must stop, so connections beyond the share wait. The peer
+//! and metrics listeners also have a few of their own, which clients cannot take. While a connection waits,
+//! the idlest one of those two listeners is closed: peers and scrapers simply reconnect.
 
 use super::{Listener, activity::Activity};
 use parking_lot::Mutex;
@@ -17,11 +17,12 @@ const RESERVED: u64 = 150;
 /// The reserved descriptors that belong to the peer listeners and to the metrics listeners.
 const PEER_RESERVE: usize = 40;
 const METRICS_RESERVE: usize = 4;
-/// A sixteenth of the limit above [`LOW_LIMIT`] is reserved too, for an engine with many files, up to [`MAX_ENGINE_FILES`].
+/// A sixteenth of the limit above [`LOW_LIMIT`] is reserved too, for an engine with many files, up to
+/// [`MAX_ENGINE_FILES`].
 const LOW_LIMIT: u64 = 1024;
 const MAX_ENGINE_FILES: u16 = 1024;
-/// How long a connection must be silent before it may be evicted: `IDLE_AFTER` without a complete request in progress,
-/// `STALLED_AFTER` with one. Raft's streams are never silent for that long.
+/// How long a connection must be silent before it may be evicted: `IDLE_AFTER` without a complete request in
+/// progress, `STALLED_AFTER` with one. Raft's streams are never silent for that long.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 
@@ -37,7 +38,8 @@ pub struct FileLimitError {
     pub limit: u64,
 }
 
-/// Raises the soft limit on open files to the hard limit. Its default is low for the sake of programs that use `select`.
+/// Raises the soft limit on open files to the hard limit. Its default is low for the sake of programs that
+/// use `select`.
 pub fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     // On failure the old limit stays, and connections are limited accordingly.

@@ -1,7 +1,7 @@
 //! Request bodies that are read to their end even if the handler responds without them.
 //!
-//! h2 resets a stream that is dropped before its request has ended. That is legal, but curl then discards the response.
-//! And curl 7.88 waits forever if a response without a body arrives before it has sent its request.
+//! h2 resets a stream that is dropped before its request has ended. That is legal, but curl then discards the
+//! response. And curl 7.88 waits forever if a response without a body arrives before it has sent its request.
 
 use super::ResponseFuture;
 use bytes::Bytes;
@@ -29,8 +29,8 @@ pub struct Drained {
 }
 
 impl Drained {
-    /// Passes `request` to `handler`. A response without a body waits for the end of a request that has declared its length,
-    /// unless it has `Expect: 100-continue`. The response to `HEAD` loses its body.
+    /// Passes `request` to `handler`. A response without a body waits for the end of a request that has
+    /// declared its length, unless it has `Expect: 100-continue`. The response to `HEAD` loses its body.
     pub fn serve(
         request: Request<Incoming>,
         handler: impl FnOnce(Request<Drained>) -> ResponseFuture,

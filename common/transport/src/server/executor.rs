@@ -1,7 +1,8 @@
 //! Where the requests of an HTTP/2 connection run.
 //!
-//! A request that does little but wait runs within its connection's task. That spares it a task, and the connection is woken once for
-//! all such responses. Other requests may compute, and get tasks to use all cores: the urgent ones on a runtime where no others queue.
+//! A request that does little but wait runs within its connection's task. That spares it a task, and the
+//! connection is woken once for all such responses. Other requests may compute, and get tasks to use all
+//! cores: the urgent ones on a runtime where no others queue.
 
 use super::{batch::Batch, is_compressed};
 use futures::{
@@ -23,8 +24,8 @@ use tokio::{runtime::Handle, task::coop::unconstrained};
 /// A panic in an inline request must not end the connection and its other requests.
 type Running = FuturesUnordered<CatchUnwind<AssertUnwindSafe<Call>>>;
 
-/// A request with its response. It ends early if its account says so: hyper does not poll the body of an unread response, but
-/// dropping it resets the stream.
+/// A request with its response. It ends early if its account says so: hyper does not poll the body of an
+/// unread response, but dropping it resets the stream.
 struct Call {
     request: BoxFuture<'static, ()>,
     account: Option<Arc<Account>>,
@@ -112,7 +113,8 @@ impl Executor {
     }
 }
 
-/// Polls the requests that were woken. tokio's budget is left to the connection, which has their responses to write.
+/// Polls the requests that were woken. tokio's budget is left to the connection, which has their responses to
+/// write.
 fn advance(running: &mut Running, context: &mut Context<'_>) {
     while let Poll::Ready(Some(_)) = pin!(unconstrained(running.next())).poll(context) {}
 }

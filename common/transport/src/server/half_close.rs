@@ -1,10 +1,13 @@
-//! Responses for HTTP/1 clients that close their sending side after the request, as `nc` and health checkers do.
+//! Responses for HTTP/1 clients that close their sending side after the request, as `nc` and health checkers
+//! do.
 //!
-//! By default hyper drops the request at EOF. It can be told to ignore EOF, but then a lock or a watch would outlive its
-//! client. So EOF is held back for a moment if a request is unanswered. Requests that acquire something are the exception:
-//! EOF is also how a client gives up, and it would then hold a lock without knowing.
+//! By default hyper drops the request at EOF. It can be told to ignore EOF, but then a lock or a watch would
+//! outlive its client. So EOF is held back for a moment if a request is unanswered. Requests that acquire
+//! something are the exception: EOF is also how a client gives up, and it would then hold a lock without
+//! knowing.
 //!
-//! HTTP/1 reads are also capped here: hyper doubles its buffer whenever a read fills it, and an idle connection keeps it.
+//! HTTP/1 reads are also capped here: hyper doubles its buffer whenever a read fills it, and an idle
+//! connection keeps it.
 
 use super::socket::poll_read_at_most;
 use std::{

@@ -1,6 +1,7 @@
 //! Gives response headers and trailers the form that etcd's have, whichever handler made them.
 //!
-//! Some clients do not use a full gRPC library. They compare `grpc-message` with etcd's error texts without decoding it.
+//! Some clients do not use a full gRPC library. They compare `grpc-message` with etcd's error texts without
+//! decoding it.
 
 use http::{
     HeaderMap, HeaderValue,
@@ -47,8 +48,8 @@ pub(super) fn complete_status(fields: &mut HeaderMap) {
     }
 }
 
-/// Decodes the escapes of printable ASCII, such as the `%20` that tonic writes for each space. A percent sign stays
-/// escaped, and so does a space at either end, where HTTP/2 forbids it.
+/// Decodes the escapes of printable ASCII, such as the `%20` that tonic writes for each space. A percent sign
+/// stays escaped, and so does a space at either end, where HTTP/2 forbids it.
 fn without_needless_escapes(mut encoded: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(encoded.len());
     while let [first, rest @ ..] = encoded {

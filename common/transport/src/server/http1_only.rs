@@ -1,7 +1,8 @@
 //! Connections of a listener that takes no gRPC clients for now.
 //!
-//! A gRPC client uses every address at which HTTP/2 answers, and picks another only if the connection fails. So these connections
-//! speak only HTTP/1.1, which is enough for probes. Each serves one request, so that none outlasts the restriction.
+//! A gRPC client uses every address at which HTTP/2 answers, and picks another only if the connection fails.
+//! So these connections speak only HTTP/1.1, which is enough for probes. Each serves one request, so that
+//! none outlasts the restriction.
 
 use super::{Remote, Server, TlsClient, headers::complete_headers};
 use futures::TryFutureExt;

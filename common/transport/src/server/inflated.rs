@@ -1,7 +1,8 @@
 //! Requests that were compressed with gzip, as clients with a compressor send them.
 //!
 //! Each message has its own compression flag. This body decompresses such messages, so that handlers see only
-//! uncompressed ones. Responses are not compressed: a client that accepts compression accepts uncompressed messages too.
+//! uncompressed ones. Responses are not compressed: a client that accepts compression accepts uncompressed
+//! messages too.
 
 use super::{
     Account, Charge, burst,
@@ -41,8 +42,8 @@ where
     request.map(|body| tonic::body::Body::new(Inflated { body, limit_bytes, pending: BytesMut::new() }))
 }
 
-/// As [`inflated`] for a unary call, within the memory budget. The request's extensions get the [`Charge`] for its message, or the
-/// [`Status`] with which the call must fail.
+/// As [`inflated`] for a unary call, within the memory budget. The request's extensions get the [`Charge`]
+/// for its message, or the [`Status`] with which the call must fail.
 pub async fn inflated_unary<B>(
     request: Request<B>,
     limit_bytes: usize,

@@ -43,8 +43,8 @@ enum Socket {
     Unix(UnixListener, PathBuf),
 }
 
-/// Binds `urls`: `http://host:port`, `unix://path`, and with `tls` also `https` and `unixs`. An address that is listed both with
-/// and without TLS gets one listener that accepts both. `reuse_port` sets `SO_REUSEPORT`.
+/// Binds `urls`: `http://host:port`, `unix://path`, and with `tls` also `https` and `unixs`. An address that
+/// is listed both with and without TLS gets one listener that accepts both. `reuse_port` sets `SO_REUSEPORT`.
 ///
 /// # Errors
 /// When a scheme is unknown or lacks its TLS settings, or an address cannot be bound.
@@ -148,7 +148,8 @@ impl Listener {
         match &self.socket {
             Socket::Tcp(listener) => {
                 let (stream, from) = listener.accept().await?;
-                // macOS fails here if the client has already reset the connection, which the first read reports.
+                // macOS fails here if the client has already reset the connection, which the first read
+                // reports.
                 let _ = stream.set_nodelay(true);
                 // A dual-stack socket reports IPv4 addresses as `::ffff:10.0.0.1`.
                 let from = SocketAddr::new(from.ip().to_canonical(), from.port());

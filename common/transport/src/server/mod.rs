@@ -92,7 +92,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server that neither limits streams nor pings. `audience` names the listener in the log: `client` or `peer`.
+    /// A server that neither limits streams nor pings. `audience` names the listener in the log: `client` or
+    /// `peer`.
     ///
     /// Over TLS each request has an `Arc<Identity>` among its extensions.
     pub fn new(
@@ -122,8 +123,9 @@ impl Server {
         Server { max_concurrent_streams: (1..u32::MAX).contains(&max).then_some(max), ..self }
     }
 
-    /// Pings an HTTP/2 client after `interval` without traffic, at most once a second, and closes the connection unless it
-    /// answers within `timeout`. An interval of zero is never; a timeout of zero is 20 s.
+    /// Pings an HTTP/2 client after `interval` without traffic, at most once a second, and closes the
+    /// connection unless it answers within `timeout`. An interval of zero is never; a timeout of zero is
+    /// 20 s.
     #[must_use]
     pub fn with_keepalive(self, interval: Duration, timeout: Duration) -> Self {
         let ping_interval = limits::ping_interval(interval, MIN_PING_INTERVAL);
@@ -255,7 +257,8 @@ impl Server {
             .keep_alive_interval(self.ping_interval)
             .keep_alive_timeout(limits::ping_timeout(self.ping_timeout))
             .max_pending_accept_reset_streams(PENDING_RESETS)
-            // h2 counts over the connection's lifetime, harmless races included. `Filtered` bounds the queue instead.
+            // h2 counts over the connection's lifetime, harmless races included. `Filtered` bounds the queue
+            // instead.
             .max_local_error_reset_streams(None);
         builder
             .http1()
@@ -264,7 +267,8 @@ impl Server {
             .max_buf_size(HTTP1_BUFFER_BYTES)
             // Scripts search for `Content-Type:` in this spelling.
             .title_case_headers(true)
-            // hyper's timeout would also close idle connections, which etcd keeps. `Activity` enforces ours instead.
+            // hyper's timeout would also close idle connections, which etcd keeps. `Activity` enforces ours
+            // instead.
             .header_read_timeout(None);
         builder
     }

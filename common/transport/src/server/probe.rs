@@ -1,8 +1,9 @@
 //! Saves the write that would acknowledge a bandwidth probe.
 //!
-//! A grpc-go client answers received data with a ping, and sizes its windows by how much arrives until the acknowledgement. On a
-//! connection with many small calls, those acknowledgements are half of all writes, and the windows are large enough anyway. There one
-//! waits for the next write. Other pings, and probes during large transfers, are acknowledged at once.
+//! A grpc-go client answers received data with a ping, and sizes its windows by how much arrives until the
+//! acknowledgement. On a connection with many small calls, those acknowledgements are half of all writes, and
+//! the windows are large enough anyway. There one waits for the next write. Other pings, and probes during
+//! large transfers, are acknowledged at once.
 
 use crate::limits::server::{PROBE_DELAY, PROBE_MAX_BYTES, PROBE_MIN_FRAMES};
 use std::{io::IoSlice, pin::Pin, task::Context};

@@ -79,7 +79,8 @@ struct RateLimit {
 }
 
 impl RateLimit {
-    /// Takes a token, and returns the number of lines suppressed since the last one; `None` if the bucket is empty.
+    /// Takes a token, and returns the number of lines suppressed since the last one; `None` if the bucket is
+    /// empty.
     fn admit(&mut self, now: Instant) -> Option<u64> {
         let full_at = self.full_at.map_or(now, |full_at| full_at.max(now)) + LOG_INTERVAL;
         if full_at > now + LOG_INTERVAL * LOG_BURST {

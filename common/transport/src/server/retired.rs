@@ -1,5 +1,5 @@
-//! Deprecated types; their methods are in `deprecated.rs`. They are not hidden, because cargo-semver-checks cannot see that a hidden
-//! type is `Send` and `Sync`.
+//! Deprecated types; their methods are in `deprecated.rs`. They are not hidden, because cargo-semver-checks
+//! cannot see that a hidden type is `Send` and `Sync`.
 
 use oxetcd_admission::Memory;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The rules that every listener applies before it routes a request: whether the request is gRPC, and whether its
-//! path must be cleaned first.
+//! The rules that every listener applies before it routes a request: whether the request is gRPC, and whether
+//! its path must be cleaned first.
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};

@@ -1,8 +1,8 @@
 //! The stream that hyper gets: input passes the [`Filter`], output the [`Monitor`], the [`ProbeAck`], the
 //! [`Splitter`] and the [`Cork`].
 //!
-//! It also applies backpressure that h2 lacks. h2 goes on reading from a client that does not read, and queues a response
-//! or a reset for everything. Here reading pauses once too many frames are unanswered.
+//! It also applies backpressure that h2 lacks. h2 goes on reading from a client that does not read, and
+//! queues a response or a reset for everything. Here reading pauses once too many frames are unanswered.
 
 use super::{
     Remote,
@@ -30,7 +30,8 @@ pub(super) struct Filtered<S> {
     log: Arc<RefusalLog>,
     batch: Batch,
     activity: Activity,
-    /// Caps a read at about one batch of frames, while frames are so small that a full read would hold several batches.
+    /// Caps a read at about one batch of frames, while frames are so small that a full read would hold
+    /// several batches.
     read_limit_bytes: usize,
     filter: Filter,
     /// Output of the filter, and how much of it hyper has read.

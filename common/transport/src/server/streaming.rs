@@ -1,10 +1,10 @@
 //! Long-lived gRPC streams that hold no buffer while they are idle.
 //!
-//! tonic encodes each message whole, into a buffer that never shrinks. Here a response is written in bounded pieces as
-//! the connection asks for them, and large shared bytes are sent without a copy.
+//! tonic encodes each message whole, into a buffer that never shrinks. Here a response is written in bounded
+//! pieces as the connection asks for them, and large shared bytes are sent without a copy.
 //!
-//! Small messages that are ready together share a piece, and the connection later gives each its own DATA frame. Such a
-//! piece fits into one frame, so h2 cuts no message that etcd would send whole.
+//! Small messages that are ready together share a piece, and the connection later gives each its own DATA
+//! frame. Such a piece fits into one frame, so h2 cuts no message that etcd would send whole.
 
 use super::{Charge, burst, memory::SharesBytes, unary};
 use crate::{limits::server::FRAME_BYTES, messages::Messages};
@@ -21,7 +21,8 @@ use tonic::{Status, body::Body};
 
 /// A large message is written in pieces of about this size.
 const PIECE_BYTES: usize = 32 << 10;
-/// Shared bytes are handed over in slices of this size, so that flow control stops the response at its current message.
+/// Shared bytes are handed over in slices of this size, so that flow control stops the response at its
+/// current message.
 const SLICE_BYTES: usize = 128 << 10;
 
 /// A message that is written in steps.
@@ -29,7 +30,8 @@ pub trait Outgoing: Send + 'static {
     /// The length of the whole message. It is called once, before the first step.
     fn encoded_len(&self) -> usize;
 
-    /// Waits until the next part can be written. An error aborts the response, because the message cannot be completed.
+    /// Waits until the next part can be written. An error aborts the response, because the message cannot be
+    /// completed.
     #[doc(hidden)]
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
         Poll::Ready(Ok(()))
@@ -181,9 +183,10 @@ impl<M: Outgoing + Unpin> http_body::Body for Pieces<M> {
     }
 }
 
-/// Whether the caller with this `User-Agent` may be etcd's Go client, which closes a running watch without an error when
-/// the server cancels it. Only a stream that ends with `Unavailable` gets a reason through: the client then creates its
-/// watches again, each from its last revision, and reports an error if the server refuses to create one.
+/// Whether the caller with this `User-Agent` may be etcd's Go client, which closes a running watch without an
+/// error when the server cancels it. Only a stream that ends with `Unavailable` gets a reason through: the
+/// client then creates its watches again, each from its last revision, and reports an error if the server
+/// refuses to create one.
 #[doc(hidden)]
 pub fn drops_cancel_reasons(user_agent: &[u8]) -> bool {
     String::from_utf8_lossy(user_agent).contains("grpc-go/")

@@ -1,8 +1,8 @@
 //! TCP listeners that behave like Go's.
 //!
-//! An empty host, `0.0.0.0` and `[::]` all bind every local address, IPv4 and, if the host has it, IPv6. A name that resolves
-//! to both families, as `localhost` often does, binds its IPv4 address. TCP keepalive is on, or the connection of a client that
-//! lost power would never close.
+//! An empty host, `0.0.0.0` and `[::]` all bind every local address, IPv4 and, if the host has it, IPv6. A
+//! name that resolves to both families, as `localhost` often does, binds its IPv4 address. TCP keepalive is
+//! on, or the connection of a client that lost power would never close.
 
 pub use crate::keepalive::keep_alive;
 
@@ -28,7 +28,8 @@ pub async fn listen(address: &str, reuse_port: bool) -> io::Result<TcpListener> 
     bind_first(ipv4_first(addresses), |address| open(address, reuse_port))
 }
 
-/// Binds the first address that this machine has. One that is in use is not skipped: two servers would share the name.
+/// Binds the first address that this machine has. One that is in use is not skipped: two servers would share
+/// the name.
 fn bind_first<T>(addresses: Vec<SocketAddr>, open: impl Fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
     let mut first_error = None;
     for address in addresses {

@@ -84,7 +84,8 @@ pub fn within<T>(
     }
 }
 
-/// Resolves to the status that ends a response stream early: that of `interrupt`, or [`deadline_exceeded`]. `None` if there is neither.
+/// Resolves to the status that ends a response stream early: that of `interrupt`, or [`deadline_exceeded`].
+/// `None` if there is neither.
 pub fn end<F>(
     interrupt: Option<F>,
     deadline: Option<Instant>,

@@ -10,8 +10,8 @@ pub(super) struct TlsClient {
     name_for_logs: Option<NameForLogs>,
 }
 
-/// The common name of a certificate that was verified, on a listener that takes no user names from certificates.
-/// It is kept apart from the [`Identity`], so that no permission can depend on it.
+/// The common name of a certificate that was verified, on a listener that takes no user names from
+/// certificates. It is kept apart from the [`Identity`], so that no permission can depend on it.
 #[derive(Clone)]
 struct NameForLogs(Arc<str>);
 

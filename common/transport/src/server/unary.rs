@@ -1,8 +1,8 @@
 //! The fast path for unary calls: the hot calls skip tonic's general streaming machinery.
 //!
-//! On the wire a unary call is a body of one message (a zero byte, the length, the message) and a response of the
-//! same form with the status in trailers. That is read and written here directly; a response may be several
-//! buffers, so that a large one never exists twice.
+//! On the wire a unary call is a body of one message (a zero byte, the length, the message) and a response of
+//! the same form with the status in trailers. That is read and written here directly; a response may be
+//! several buffers, so that a large one never exists twice.
 
 use super::{Account, Burst, Charge, memory::Upload, message_too_large};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -42,7 +42,8 @@ where
     Ok(read_charged(body, limit_bytes, None).await?.0)
 }
 
-/// As [`read`], but once the length is known it waits for a reservation in `account`. Flow control stops the client meanwhile.
+/// As [`read`], but once the length is known it waits for a reservation in `account`. Flow control stops the
+/// client meanwhile.
 ///
 /// # Errors
 /// As [`read`], and when too many requests wait.
@@ -89,7 +90,8 @@ where
 
 /// Marks the error of a response that has begun as one that clients retry.
 ///
-/// No status can follow half a message. The stream is reset instead, and gRPC's clients derive `Unavailable` from this code only.
+/// No status can follow half a message. The stream is reset instead, and gRPC's clients derive `Unavailable`
+/// from this code only.
 #[doc(hidden)]
 pub fn retryable(mut status: Status) -> Status {
     status.set_source(Arc::new(h2::Error::from(h2::Reason::REFUSED_STREAM)));

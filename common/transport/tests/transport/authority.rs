@@ -64,7 +64,8 @@ async fn only_invalid_authorities_are_replaced() {
 #[tokio::test]
 async fn references_to_the_dynamic_table_keep_their_meaning() {
     let mut peer = Peer::http2(describing(), 1 << 16).await;
-    // Each request inserts an authority and a tag, 81 bytes at most, and refers to all tags that are sure to remain.
+    // Each request inserts an authority and a tag, 81 bytes at most, and refers to all tags that are sure to
+    // remain.
     for round in 0..200usize {
         let (authority, expected) = if round % 3 == 0 { ("m", "m") } else { ("/", REPLACED) };
         let tag = |round: usize| format!("{round:03}");

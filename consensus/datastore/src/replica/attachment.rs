@@ -5,7 +5,8 @@
 //! records. A member that cannot renew it is *detached*. A detached leader still appends, but neither applies
 //! nor flushes, and so soon stops the writes of all members.
 //!
-//! A detached leader cannot read the other registrations either, so every message says whether its sender is detached:
+//! A detached leader cannot read the other registrations either, so every message says whether its sender is
+//! detached:
 //!
 //! | The peers | The detached leader |
 //! |---|---|
@@ -16,8 +17,8 @@
 use super::{Replica, Successor};
 use std::{collections::BTreeMap, time::Duration};
 
-/// A detached leader gives way after this many renewal timeouts. A member counts as detached after one timeout, so if the
-/// outage affects all members, each has reported it by then.
+/// A detached leader gives way after this many renewal timeouts. A member counts as detached after one
+/// timeout, so if the outage affects all members, each has reported it by then.
 const GIVE_WAY_TIMEOUTS: u32 = 3;
 
 #[derive(Default)]
@@ -64,7 +65,8 @@ impl<R> Replica<R> {
         self.attachment.outage >= self.renewal_timeout()
     }
 
-    /// Records a peer's report. Expired reports are dropped whenever a new peer appears, which bounds the map.
+    /// Records a peer's report. Expired reports are dropped whenever a new peer appears, which bounds the
+    /// map.
     pub(super) fn note_attachment(&mut self, peer: u64, is_detached: bool) {
         let report = Report { is_detached, expires_at: self.now + self.election_timeout };
         let is_new_peer = self.attachment.peers.insert(peer, report).is_none();
@@ -95,8 +97,8 @@ impl<R> Replica<R> {
 
     /// Whether this term covers at least half of the outage so far.
     ///
-    /// If the peers are learners or dead, a leader that resigns is elected again. Waiting for this condition doubles the
-    /// time between such futile resignations.
+    /// If the peers are learners or dead, a leader that resigns is elected again. Waiting for this condition
+    /// doubles the time between such futile resignations.
     fn has_led_for_half_of_outage(&self) -> bool {
         2 * (self.now - self.roster.term_began_at) >= self.attachment.outage
     }

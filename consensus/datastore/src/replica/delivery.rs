@@ -5,14 +5,16 @@
 //! ──────────┴──── backlog ─────┴───── missing ──────┴── perhaps not durable ─┴──> log index
 //! ```
 //!
-//! A row that can be read is not necessarily durable: a primary shows a commit that its standby may never get. So a row
-//! is delivered only with one of two proofs:
+//! A row that can be read is not necessarily durable: a primary shows a commit that its standby may never
+//! get. So a row is delivered only with one of two proofs:
 //!
 //! * A leader's message, or this member's confirmed claim or append, has named the row's last position.
-//! * Another row follows it, because a leader appends only after the previous batch is confirmed. This proof lets a member
-//!   that hears no leader keep up. The last row of a page is *held* until the next page continues it.
+//! * Another row follows it, because a leader appends only after the previous batch is confirmed. This proof
+//!   lets a member that hears no leader keep up. The last row of a page is *held* until the next page
+//!   continues it.
 //!
-//! A position includes the log's running hash, so a log with replaced entries is noticed even if it has the same length.
+//! A position includes the log's running hash, so a log with replaced entries is noticed even if it has the
+//! same length.
 
 use super::{Call, Output, ReadCall, Replica, Stop};
 use crate::{Batch, Evidence, Head, Position, store::extends};
@@ -39,7 +41,8 @@ pub(super) struct Delivery {
     hash: Option<u64>,
     /// The highest position that is known to be durable.
     confirmed: Option<Position>,
-    /// The end of the log when this member last read the head as a follower. It is reset if the rows turn out to be absent.
+    /// The end of the log when this member last read the head as a follower. It is reset if the rows turn out
+    /// to be absent.
     pub(super) visible: u64,
     /// The last row read, which nothing has confirmed yet.
     held: Option<Batch>,
@@ -93,7 +96,8 @@ impl Delivery {
     /// Whether a confirmation of the log up to `last` is merely late, and can be ignored.
     fn is_outdated(&self, last: Position, batch_term: BatchTerm) -> bool {
         match self.confirmed {
-            // Within a term, messages may be reordered. A new term with a shorter log has lost commits instead.
+            // Within a term, messages may be reordered. A new term with a shorter log has lost commits
+            // instead.
             Some(known) => batch_term == BatchTerm::Current && last.index < known.index,
             // Nothing is confirmed yet. The state that this member loaded at startup may be newer than the
             // message.
@@ -133,7 +137,8 @@ impl<R> Replica<R> {
         Evidence { term: self.term, index: 0, position: self.delivery.confirmed }
     }
 
-    /// Raises a doubt if `head` is halted or contradicts `evidence`. Returns whether the caller may act on `head`.
+    /// Raises a doubt if `head` is halted or contradicts `evidence`. Returns whether the caller may act on
+    /// `head`.
     pub(super) fn check_head(&mut self, evidence: Evidence, head: &Head) -> bool {
         if let Some(stop) = self.reason_to_stop(evidence, head) {
             self.raise_doubt(evidence, stop);
@@ -141,9 +146,11 @@ impl<R> Replica<R> {
         !self.is_stopped && !self.is_in_doubt()
     }
 
-    /// The reason for which `head` would stop the replica, if any. `head` must have been read after the last input.
+    /// The reason for which `head` would stop the replica, if any. `head` must have been read after the last
+    /// input.
     ///
-    /// A host that is stopping for another reason can use this to find out whether a rollback or a halt is the cause.
+    /// A host that is stopping for another reason can use this to find out whether a rollback or a halt is
+    /// the cause.
     pub fn verify(&self, head: &Head) -> Option<Stop> {
         self.reason_to_stop(self.evidence(), head)
     }
@@ -162,7 +169,8 @@ impl<R> Replica<R> {
         Stop::RolledBack { index, term: self.term }
     }
 
-    /// Takes a batch that a leader has confirmed. If it cannot be delivered now, it is read from the database later.
+    /// Takes a batch that a leader has confirmed. If it cannot be delivered now, it is read from the database
+    /// later.
     pub(super) fn confirm(&mut self, batch: &Batch, batch_term: BatchTerm) {
         let last = batch.last;
         if self.delivery.is_outdated(last, batch_term) {
@@ -182,7 +190,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Delivers the new entries of a durable batch, after checking that the batch continues the delivered log.
+    /// Delivers the new entries of a durable batch, after checking that the batch continues the delivered
+    /// log.
     fn deliver(&mut self, batch: &Batch) {
         let Delivery { index, hash, .. } = self.delivery;
         if batch.last.index <= index || self.is_in_doubt() {
@@ -276,7 +285,8 @@ impl<R> Replica<R> {
 
     /// Handles a page that is empty, or does not continue the held row.
     ///
-    /// Rows that were only visible may vanish in a failover. If confirmed rows are absent, the head shows whether they are lost.
+    /// Rows that were only visible may vanish in a failover. If confirmed rows are absent, the head shows
+    /// whether they are lost.
     fn on_missing_rows(&mut self, confirmed: Option<Position>, had_held_row: bool) {
         self.delivery.visible = 0;
         let Some(confirmed) = confirmed else { return };

@@ -1,5 +1,5 @@
-//! A follower: it tracks the leader, and claims the next term when the head has not changed for an election timeout, or
-//! longer on a slow database (see `pace`).
+//! A follower: it tracks the leader, and claims the next term when the head has not changed for an election
+//! timeout, or longer on a slow database (see `pace`).
 //!
 //! The *head* is the row that every write updates, and its *beat* is a counter that every write raises. The
 //! election timer restarts when the follower *observes* a new term or beat. It does not restart on every
@@ -52,7 +52,8 @@ struct Observed {
 }
 
 impl Following {
-    /// Handles a [`Message::Handover`]: this member reads the head, and claims without the usual wait if the head is vacant.
+    /// Handles a [`Message::Handover`]: this member reads the head, and claims without the usual wait if the
+    /// head is vacant.
     pub(super) fn take_over(&mut self) {
         self.is_successor = true;
         self.needs_head = true;
@@ -62,24 +63,27 @@ impl Following {
         self.heard = None;
     }
 
-    /// Whether a message shows a later state of the head than the observed one. Messages may arrive out of order.
+    /// Whether a message shows a later state of the head than the observed one. Messages may arrive out of
+    /// order.
     fn is_later_beat(&self, term: u64, beat: u64) -> bool {
         self.observed.is_none_or(|seen| (seen.term, seen.beat) < (term, beat))
     }
 
-    /// Whether `head` differs from the observed state. A lower beat counts too: a failover can lose unconfirmed beats, and a
-    /// claim must name the beat that the head has now.
+    /// Whether `head` differs from the observed state. A lower beat counts too: a failover can lose
+    /// unconfirmed beats, and a claim must name the beat that the head has now.
     fn has_head_changed(&self, head: &Head) -> bool {
         self.observed.is_none_or(|seen| (seen.term, seen.beat) != (head.term, head.beat))
     }
 
-    /// Whether to acknowledge a commit: regularly to show that this member is alive, and by size to keep its window open.
+    /// Whether to acknowledge a commit: regularly to show that this member is alive, and by size to keep its
+    /// window open.
     fn is_ack_due(&self, offset: u64, now: Duration) -> bool {
         now >= self.next_ack
             || offset >= self.acked_offset.saturating_add(Limit::DatastoreWindowBytes.cap(ACK_BYTES))
     }
 
-    /// The state of a leader that has stepped down, and last saw the head at `term` and `beat`. It claims after `patience`.
+    /// The state of a leader that has stepped down, and last saw the head at `term` and `beat`. It claims
+    /// after `patience`.
     pub(super) fn after_leading(term: u64, beat: u64, now: Duration, patience: Duration) -> Self {
         let observed = Observed { term, beat, claim_at: now + patience, awaits_write: !patience.is_zero() };
         Following { observed: Some(observed), ..Following::default() }
@@ -93,7 +97,8 @@ impl<R> Replica<R> {
         (self.now < heard.at + self.election_timeout).then_some(heard.leader)
     }
 
-    /// Handles a leader's batch or heartbeat, and follows the sender unless its log contradicts this member's.
+    /// Handles a leader's batch or heartbeat, and follows the sender unless its log contradicts this
+    /// member's.
     pub(super) fn on_commit(&mut self, from: u64, commit: Commit) {
         let Commit { batch, beat, timeout_ms, offset } = commit;
         let term = batch.term;
@@ -140,7 +145,8 @@ impl<R> Replica<R> {
         self.election_timeout.max(Duration::from_millis(leader_timeout_ms))
     }
 
-    /// The time between reads of the head. It exceeds the heartbeat interval, so that punctual heartbeats prevent all polls.
+    /// The time between reads of the head. It exceeds the heartbeat interval, so that punctual heartbeats
+    /// prevent all polls.
     fn poll_interval(&self) -> Duration {
         (self.election_timeout / 4).max(self.config.heartbeat * 3 / 2)
     }
@@ -185,7 +191,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// How long `head` must stay unchanged before this member claims; `None` leaves the election timer running.
+    /// How long `head` must stay unchanged before this member claims; `None` leaves the election timer
+    /// running.
     fn patience_for(&self, head: &Head) -> Option<Duration> {
         let is_vacant = optional_id(head.leader.id).is_none();
         let is_first_observation = self.following.observed.is_none();
@@ -201,7 +208,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Starts the follower's work that is due: forwarding requests, polling the head, and claiming the next term.
+    /// Starts the follower's work that is due: forwarding requests, polling the head, and claiming the next
+    /// term.
     pub(super) fn follow(&mut self, is_awaited: &dyn Fn(u64) -> bool) {
         if let Some(leader) = self.heard_leader() {
             if !self.following.is_unreachable {

@@ -11,10 +11,11 @@
 //! renew their leases during the stall, and a new term renews all leases.
 //!
 //! # Linearizable reads
-//! A linearizable read needs proof that no later term has begun. A confirmed append is such a proof. A read of the head
-//! is cheaper, because it needs no commit, but a replaced primary still shows the old term. So a read of the head is used
-//! only in the *exclusive period*: half an election timeout from the start of a confirmed append, when no other member
-//! can have claimed a term. A stale read would take both a replaced primary and a clock that has stopped.
+//! A linearizable read needs proof that no later term has begun. A confirmed append is such a proof. A read
+//! of the head is cheaper, because it needs no commit, but a replaced primary still shows the old term. So a
+//! read of the head is used only in the *exclusive period*: half an election timeout from the start of a
+//! confirmed append, when no other member can have claimed a term. A stale read would take both a replaced
+//! primary and a clock that has stopped.
 
 use super::{
     Call, FollowerStatus, Following, Output, Replica, WriteCall, delivery::BatchTerm, optional_id,
@@ -25,7 +26,8 @@ use bytes::Bytes;
 use oxetcd_limits::{CodePath, Limit};
 use std::{collections::BTreeMap, time::Duration};
 
-/// A follower with this many unacknowledged bytes gets only positions, and reads the entries from the database.
+/// A follower with this many unacknowledged bytes gets only positions, and reads the entries from the
+/// database.
 const WINDOW_BYTES: u64 = 8 << 20;
 
 /// An idle leader raises the head's beat this many times per election timeout.
@@ -117,10 +119,12 @@ impl Leading {
         self.next_heartbeat
     }
 
-    /// Extends the exclusive period after a confirmed append, unless that append only makes up for a failed one.
+    /// Extends the exclusive period after a confirmed append, unless that append only makes up for a failed
+    /// one.
     ///
-    /// Each failed append may have raised the beat on a primary that was then replaced. A follower that saw such a beat
-    /// started its election timer then, and does not restart the timer when the new primary reaches the same beat.
+    /// Each failed append may have raised the beat on a primary that was then replaced. A follower that saw
+    /// such a beat started its election timer then, and does not restart the timer when the new primary
+    /// reaches the same beat.
     fn extend_exclusive_period(&mut self, until: Duration) {
         if self.unsettled_beats > 0 {
             self.unsettled_beats -= 1;
@@ -154,7 +158,8 @@ impl<R> Replica<R> {
         Some((leading.last.index, leading.followers.iter().map(status).collect()))
     }
 
-    /// Becomes the leader after a confirmed claim, unless the new `head` raises a doubt or its term is already outdated.
+    /// Becomes the leader after a confirmed claim, unless the new `head` raises a doubt or its term is
+    /// already outdated.
     pub(super) fn on_claimed(&mut self, evidence: Evidence, head: Head) {
         if !self.check_head(evidence, &head) || head.term <= self.term {
             return;
@@ -192,7 +197,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Records a follower's progress. An unknown sender is a member that is about to join, and is tracked too.
+    /// Records a follower's progress. An unknown sender is a member that is about to join, and is tracked
+    /// too.
     pub(super) fn on_ack(&mut self, from: u64, term: u64, offset: u64, index: u64) {
         let Some(leading) = &mut self.leading else { return };
         let follower = leading.followers.entry(from).or_default();
@@ -236,19 +242,22 @@ impl<R> Replica<R> {
         self.release_reads(reads_end, batch.last.index);
         if is_stalled {
             self.step_down();
-            // The append shows that no other member has taken over, so this member claims the next term at once.
+            // The append shows that no other member has taken over, so this member claims the next term at
+            // once.
             self.following = Following::after_leading(self.term, beat, self.now, Duration::ZERO);
         }
     }
 
-    /// Counts a failed append. The batch stays pending: only a successful repetition can show that it is durable.
+    /// Counts a failed append. The batch stays pending: only a successful repetition can show that it is
+    /// durable.
     pub(super) fn on_append_failed(&mut self) {
         if let Some(leading) = &mut self.leading {
             leading.unsettled_beats = leading.unsettled_beats.saturating_add(1);
         }
     }
 
-    /// Ends the exclusive period after a failure in the read lane, so that an append releases the waiting reads instead.
+    /// Ends the exclusive period after a failure in the read lane, so that an append releases the waiting
+    /// reads instead.
     pub(super) fn on_read_failed(&mut self) {
         if let Some(leading) = &mut self.leading {
             leading.exclusive_until = Duration::ZERO;
@@ -284,7 +293,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Sends the end of the log to all followers, after forgetting the silent ones that are not in the member list.
+    /// Sends the end of the log to all followers, after forgetting the silent ones that are not in the member
+    /// list.
     fn send_heartbeat(&mut self) {
         let Some(leading) = &mut self.leading else { return };
         leading.next_heartbeat = self.now + self.config.heartbeat;
@@ -295,7 +305,8 @@ impl<R> Replica<R> {
         self.broadcast(&heartbeat, Recipients::All);
     }
 
-    /// Plans a resignation if this leader is cut off from most members (see `roster`) or from the records (see `attachment`).
+    /// Plans a resignation if this leader is cut off from most members (see `roster`) or from the records
+    /// (see `attachment`).
     fn consider_giving_way(&mut self) {
         let Some(leading) = &self.leading else { return };
         if leading.successor.is_some() {
@@ -310,8 +321,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Starts the next write, if one is due. A failed append is repeated before anything else, because its outcome decides
-    /// where the log ends.
+    /// Starts the next write, if one is due. A failed append is repeated before anything else, because its
+    /// outcome decides where the log ends.
     fn write(&mut self, reads_need_append: bool, is_awaited: &dyn Fn(u64) -> bool) {
         let Some(leading) = &self.leading else { return };
         if let Some(failed) = &leading.pending {

@@ -65,10 +65,11 @@ use std::time::Duration;
 /// The polling interval while delivery waits for the state machine, whose progress does not wake the host.
 const BACKLOG_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The protocol state of one member. `R` is the handle of a pending read, which is dropped if the read times out.
+/// The protocol state of one member. `R` is the handle of a pending read, which is dropped if the read times
+/// out.
 ///
-/// The host passes any number of inputs, then calls [`Replica::poll`] and carries out its outputs. It also polls at
-/// [`Replica::deadline`]. `now` is the time since the replica was made, by a monotonic clock.
+/// The host passes any number of inputs, then calls [`Replica::poll`] and carries out its outputs. It also
+/// polls at [`Replica::deadline`]. `now` is the time since the replica was made, by a monotonic clock.
 pub struct Replica<R> {
     config: Config,
     election_timeout: Duration,
@@ -191,8 +192,9 @@ impl<R> Replica<R> {
         }
     }
 
-    /// A replica that takes part in failovers. Besides its outputs, the host carries out [`Replica::take_recovery`], passes
-    /// it the [roster](Replica::set_roster), and [seals](Replica::seal) its messages. `session` is not 0.
+    /// A replica that takes part in failovers. Besides its outputs, the host carries out
+    /// [`Replica::take_recovery`], passes it the [roster](Replica::set_roster), and [seals](Replica::seal)
+    /// its messages. `session` is not 0.
     #[doc(hidden)]
     pub fn with_session(config: Config, session: u64) -> Self {
         let mut replica = Replica::new(config);
@@ -273,7 +275,8 @@ impl<R> Replica<R> {
         let Some(call) = call else { return };
         match (call, response) {
             (WriteCall::Claim(evidence), Response::Claim(Some(head))) => self.on_claimed(evidence, head),
-            // The claim was refused, or its outcome is unknown. The next claim needs the current term and beat.
+            // The claim was refused, or its outcome is unknown. The next claim needs the current term and
+            // beat.
             (WriteCall::Claim(_), _) => self.following.needs_head = true,
             (WriteCall::Append { began }, Response::Append(Some(beat))) => self.on_appended(began, beat),
             // The append was refused: the head is no longer as this leader left it.
@@ -285,14 +288,16 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Sets the ids of all members, and whether this member may lead. A leader resigns if `can_lead` is false.
+    /// Sets the ids of all members, and whether this member may lead. A leader resigns if `can_lead` is
+    /// false.
     pub fn set_members(&mut self, members: Vec<u64>, can_lead: bool) {
         self.members = members;
         self.can_lead = can_lead;
         self.update_followers();
     }
 
-    /// Reports that the state machine has applied `index`. Delivery pauses while the backlog of unapplied entries is full.
+    /// Reports that the state machine has applied `index`. Delivery pauses while the backlog of unapplied
+    /// entries is full.
     pub fn applied(&mut self, index: u64) {
         self.delivery.applied(index);
     }
@@ -359,7 +364,8 @@ impl<R> Replica<R> {
         self.emit(Output::Call(Call::Head));
     }
 
-    /// Queues `output` for the host. Outputs after an [`Output::Stop`] are dropped, so callers need not check for one.
+    /// Queues `output` for the host. Outputs after an [`Output::Stop`] are dropped, so callers need not check
+    /// for one.
     fn emit(&mut self, output: Output<R>) {
         if !self.is_stopped {
             self.is_stopped = matches!(output, Output::Stop(_));

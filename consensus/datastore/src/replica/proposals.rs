@@ -1,10 +1,10 @@
 //! Proposals that wait for an append or for a leader.
 //!
-//! A proposal is in one place at a time: a queue, a message or a batch. It is never copied, so it is committed at most
-//! once.
+//! A proposal is in one place at a time: a queue, a message or a batch. It is never copied, so it is
+//! committed at most once.
 //!
-//! A *fenced* proposal is a leader's own decision, such as the expiry of a lease. It is valid only in the term in which it
-//! was made, so it is rejected instead of forwarded when that term ends.
+//! A *fenced* proposal is a leader's own decision, such as the expiry of a lease. It is valid only in the
+//! term in which it was made, so it is rejected instead of forwarded when that term ends.
 
 use super::{Output, Replica};
 use crate::{Entry, Message};

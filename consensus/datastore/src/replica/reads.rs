@@ -1,8 +1,9 @@
 //! Linearizable reads that wait for their read index.
 //!
-//! Reads are numbered in order of arrival. A proof of leadership is valid only for reads that arrived before the proof was
-//! requested. So each request, whether an append, a read of the head or a follower's [`Message::ReadIndex`], notes the
-//! number of the next read as its `reads_end`. Its response releases the reads below that number.
+//! Reads are numbered in order of arrival. A proof of leadership is valid only for reads that arrived before
+//! the proof was requested. So each request, whether an append, a read of the head or a follower's
+//! [`Message::ReadIndex`], notes the number of the next read as its `reads_end`. Its response releases the
+//! reads below that number.
 
 use super::{Output, Replica};
 use crate::Message;
@@ -111,7 +112,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Handles the leader's response. An id beyond the reads of this process answers an earlier process, and is ignored.
+    /// Handles the leader's response. An id beyond the reads of this process answers an earlier process, and
+    /// is ignored.
     pub(super) fn on_read_at(&mut self, id: u64, index: u64) {
         let reads_end = id.wrapping_sub(self.reads.id_base);
         if reads_end <= self.reads.end() {

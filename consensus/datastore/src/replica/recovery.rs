@@ -1,12 +1,13 @@
 //! Handles a database server that contradicts this member, or with which the member makes no progress.
 //!
-//! A replaced primary, or a standby that still replays, looks like a database that has lost commits. Such a server may
-//! even show a halted head that was never durable. But it cannot commit. So a contradiction at first raises only a *doubt*:
+//! A replaced primary, or a standby that still replays, looks like a database that has lost commits. Such a
+//! server may even show a halted head that was never durable. But it cannot commit. So a contradiction at
+//! first raises only a *doubt*:
 //!
 //! 1. The member stops following, claiming and delivering, and has its host search for a better server.
 //! 2. The host repeats the check in a transaction, which halts the head if the commits are missing.
-//! 3. If the halt commits, the loss is real and the member stops. If the server has the commits, the member continues.
-//!    If the call fails, it is repeated.
+//! 3. If the halt commits, the loss is real and the member stops. If the server has the commits, the member
+//!    continues. If the call fails, it is repeated.
 
 use super::{Output, ReadCall, Replica, Stop};
 use crate::Evidence;
@@ -21,8 +22,8 @@ const MAX_SEARCH_INTERVAL: u32 = 8;
 pub enum Recovery {
     /// Call [`LogStore::reconnect`](crate::LogStore::reconnect).
     Reconnect,
-    /// Call [`LogStore::halt_if_behind`](crate::LogStore::halt_if_behind) in the read lane, and pass its result to
-    /// [`Replica::verified`].
+    /// Call [`LogStore::halt_if_behind`](crate::LogStore::halt_if_behind) in the read lane, and pass its
+    /// result to [`Replica::verified`].
     Verify(Evidence, String),
 }
 
@@ -46,7 +47,8 @@ struct Doubt {
 }
 
 impl Recovering {
-    /// When to search for a better server. The intervals double, because the fault may lie with the peers instead.
+    /// When to search for a better server. The intervals double, because the fault may lie with the peers
+    /// instead.
     fn next_search(&self, election_timeout: Duration) -> Duration {
         let last = self.searched_at.unwrap_or(self.progress_at);
         let without_progress = last - self.progress_at;
@@ -61,7 +63,8 @@ impl<R> Replica<R> {
         std::mem::take(&mut self.recovering.work)
     }
 
-    /// Ends a [`Recovery::Verify`] that has succeeded. A failure is a [`Response::Failed`](super::Response::Failed).
+    /// Ends a [`Recovery::Verify`] that has succeeded. A failure is a
+    /// [`Response::Failed`](super::Response::Failed).
     #[doc(hidden)]
     pub fn verified(&mut self, now: Duration, halted: Option<String>) {
         self.now = now;
@@ -74,7 +77,8 @@ impl<R> Replica<R> {
                 self.emit(Output::Stop(stop));
             }
             (_, Some(reason)) => self.emit(Output::Stop(Stop::Halted(reason))),
-            // The contradiction came from a stale server. The pause avoids a busy loop if that server answers again.
+            // The contradiction came from a stale server. The pause avoids a busy loop if that server answers
+            // again.
             (_, None) => {
                 self.read_lane.retry_at = now + self.config.heartbeat;
                 self.following.needs_head = true;
@@ -86,8 +90,8 @@ impl<R> Replica<R> {
         self.recovering.doubt.is_some()
     }
 
-    /// Raises a doubt, because a server or a leader has contradicted `evidence`. A replica without a session stops at once,
-    /// since its host carries out no [`Recovery`].
+    /// Raises a doubt, because a server or a leader has contradicted `evidence`. A replica without a session
+    /// stops at once, since its host carries out no [`Recovery`].
     pub(super) fn raise_doubt(&mut self, evidence: Evidence, stop: Stop) {
         if self.roster.own_session.is_none() {
             self.emit(Output::Stop(stop));
@@ -114,8 +118,8 @@ impl<R> Replica<R> {
         }
     }
 
-    /// Whether a leader is serving, and neither a doubt nor failing reads keep this member from delivering. A detached member may
-    /// hear a leader and yet be on a replaced primary, where that leader never sees it.
+    /// Whether a leader is serving, and neither a doubt nor failing reads keep this member from delivering. A
+    /// detached member may hear a leader and yet be on a replaced primary, where that leader never sees it.
     fn is_making_progress(&self) -> bool {
         let cannot_catch_up = self.delivery.missing().is_some() && self.read_lane.failures > 0;
         self.serving_leader().is_some() && !cannot_catch_up && !self.is_in_doubt() && !self.is_detached()
@@ -124,7 +128,8 @@ impl<R> Replica<R> {
     /// Starts the transaction that settles the doubt, if there is one.
     fn verify_doubt(&mut self) {
         let Some(Doubt { evidence, stop }) = self.recovering.doubt.clone() else { return };
-        // A halted head keeps its reason. This reason is stored only if the server lacks commits, so it must name a rollback.
+        // A halted head keeps its reason. This reason is stored only if the server lacks commits, so it must
+        // name a rollback.
         let reason = if matches!(stop, Stop::Halted(_)) { self.rollback() } else { stop };
         self.read_lane.call = Some(ReadCall::Verify);
         self.recovering.work.push(Recovery::Verify(evidence, reason.to_string()));

@@ -1,12 +1,12 @@
 //! The *roster*: the sessions that are registered in this member's database. It answers two questions.
 //!
-//! **Whose messages count?** Only those of a registered session that has also found this member's session in its own
-//! database. That keeps out members that run on a copy of the database; see [`Seal`].
+//! **Whose messages count?** Only those of a registered session that has also found this member's session in
+//! its own database. That keeps out members that run on a copy of the database; see [`Seal`].
 //!
-//! **Is the leader on the wrong side of a partition?** No quorum forces such a leader out, since it needs only the
-//! database. A member is *served* if it acknowledges the leader's messages, and *stranded* if it does not although it
-//! keeps writing to the database. A leader *yields*, that is resigns and lets the others claim first, if more members are
-//! stranded than served, counting itself as served.
+//! **Is the leader on the wrong side of a partition?** No quorum forces such a leader out, since it needs
+//! only the database. A member is *served* if it acknowledges the leader's messages, and *stranded* if it
+//! does not although it keeps writing to the database. A leader *yields*, that is resigns and lets the others
+//! claim first, if more members are stranded than served, counting itself as served.
 //!
 //! The stranded members may not reach each other either, so a leader waits twice as long before each further
 //! yield. The wait has no upper limit. Each new term renews all leases, so a lease can expire only once a
@@ -47,13 +47,15 @@ struct Registered {
 }
 
 impl Registered {
-    /// Whether the member still wrote to the database `patience` after its last acknowledgement. A crashed member does not.
+    /// Whether the member still wrote to the database `patience` after its last acknowledgement. A crashed
+    /// member does not.
     fn is_stranded(&self, patience: Duration) -> bool {
         self.alive_at >= self.served_at + patience
     }
 }
 
-/// A leader's count of the peers that write to the database. A peer that has just gone silent is neither served nor stranded.
+/// A leader's count of the peers that write to the database. A peer that has just gone silent is neither
+/// served nor stranded.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Reach {
     alive: usize,
@@ -74,7 +76,8 @@ impl Reach {
 }
 
 impl Roster {
-    /// Notes that this member has become the leader. Every member gets the full time to acknowledge the new term.
+    /// Notes that this member has become the leader. Every member gets the full time to acknowledge the new
+    /// term.
     pub(super) fn begin_term(&mut self, now: Duration) {
         self.term_began_at = now;
         for member in self.registered.values_mut() {
@@ -94,7 +97,8 @@ impl Roster {
         }
     }
 
-    /// Whether the sender has yet to find this member's session in its database. Releases that send no seal are exempt.
+    /// Whether the sender has yet to find this member's session in its database. Releases that send no seal
+    /// are exempt.
     fn is_unknown_to_sender(&self, seal: Seal) -> bool {
         let sender_has_session = optional_id(seal.from).is_some();
         sender_has_session && optional_id(seal.to) != self.own_session
@@ -102,7 +106,8 @@ impl Roster {
 }
 
 impl<R> Replica<R> {
-    /// Replaces the roster. The host calls this whenever it has read the registrations in a transaction that has committed.
+    /// Replaces the roster. The host calls this whenever it has read the registrations in a transaction that
+    /// has committed.
     #[doc(hidden)]
     pub fn set_roster(&mut self, now: Duration, registrations: &[Registration]) {
         let roster = &mut self.roster;
@@ -118,7 +123,8 @@ impl<R> Replica<R> {
         Seal { from: self.roster.own_session.unwrap_or(0), to, is_detached: self.is_detached() }
     }
 
-    /// [`Replica::step`], if the sender and this member use the same database. Returns whether the sender is registered.
+    /// [`Replica::step`], if the sender and this member use the same database. Returns whether the sender is
+    /// registered.
     #[doc(hidden)]
     pub fn step_sealed(&mut self, now: Duration, from: u64, seal: Seal, message: Message) -> bool {
         if !seal.is_from(self.roster.registered.keys().copied()) {
@@ -129,8 +135,8 @@ impl<R> Replica<R> {
             None => self.roster.sessions.remove(&from),
         };
         if self.roster.is_unknown_to_sender(seal) {
-            // The message does not count yet. The two members only exchange introductions, from which the sender learns
-            // this member's session.
+            // The message does not count yet. The two members only exchange introductions, from which the
+            // sender learns this member's session.
             match message {
                 Message::Ack { index, .. } => self.step(now, from, introduction(index)),
                 _ => self.introduce(from),
@@ -162,7 +168,8 @@ impl<R> Replica<R> {
         stranded.map(|(session, _)| *session).collect()
     }
 
-    /// Counts the peers that this leader serves, and those that have been stranded for long enough to yield to them.
+    /// Counts the peers that this leader serves, and those that have been stranded for long enough to yield
+    /// to them.
     pub(super) fn reach(&self) -> Reach {
         let mut reach = Reach::default();
         for (_, peer) in self.live_peers() {
@@ -176,8 +183,8 @@ impl<R> Replica<R> {
         reach
     }
 
-    /// Increments `yields` if this leader is outnumbered by stranded peers. Resets the count once the partition is
-    /// over.
+    /// Increments `yields` if this leader is outnumbered by stranded peers. Resets the count once the
+    /// partition is over.
     pub(super) fn update_yields(&mut self, reach: Reach) {
         // During a term's first election timeout, peers count as served without having acknowledged anything.
         let is_reach_proven = self.now >= self.roster.term_began_at + self.election_timeout;
@@ -222,7 +229,8 @@ impl<R> Replica<R> {
     }
 }
 
-/// An acknowledgement of no term, from a member that has delivered `index`. It makes a leader send heartbeats to that member.
+/// An acknowledgement of no term, from a member that has delivered `index`. It makes a leader send heartbeats
+/// to that member.
 fn introduction(index: u64) -> Message {
     Message::Ack { term: 0, offset: 0, index }
 }

@@ -99,7 +99,8 @@ impl Cluster {
         self.start(at, at as u64 + 1);
     }
 
-    /// Copies the database, and starts member `id` on the copy. It may have the id and address of a running member.
+    /// Copies the database, and starts member `id` on the copy. It may have the id and address of a running
+    /// member.
     pub(crate) fn start_on_copy(&mut self, id: u64) {
         if self.copy.is_none() {
             self.copy = Some((Database::restored(&self.database.standby), self.history.clone()));

@@ -1,4 +1,5 @@
-//! The tables on a primary with a synchronous standby, as `LogStore` specifies them, and the servers that only look like it.
+//! The tables on a primary with a synchronous standby, as `LogStore` specifies them, and the servers that
+//! only look like it.
 
 use oxetcd_datastore::{Batch, Call, Evidence, Head, Leader, Registration, Response};
 use std::collections::BTreeMap;

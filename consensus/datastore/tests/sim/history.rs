@@ -7,7 +7,8 @@ pub(crate) type Verdict = Result<(), String>;
 
 #[derive(Clone, Default)]
 pub(crate) struct History {
-    /// The term and proposal of each entry that any member has delivered. A leader's first entry is proposal 0.
+    /// The term and proposal of each entry that any member has delivered. A leader's first entry is
+    /// proposal 0.
     pub(crate) log: Vec<(u64, u64)>,
     pub(crate) committed: BTreeSet<u64>,
     rejected: BTreeSet<u64>,

@@ -1,7 +1,7 @@
 //! The protocol under random faults, and single scenarios.
 //!
-//! No member may stop unless an acknowledged write was lost, and then all must. Members that reach each other and the
-//! database must make progress, if they are more than the others that reach it.
+//! No member may stop unless an acknowledged write was lost, and then all must. Members that reach each other
+//! and the database must make progress, if they are more than the others that reach it.
 
 mod cluster;
 mod database;
@@ -63,7 +63,8 @@ fn inject_fault(cluster: &mut Cluster) {
     }
 }
 
-/// Restores the network and the database. A member that is connected to a useless server must leave that by itself.
+/// Restores the network and the database. A member that is connected to a useless server must leave that by
+/// itself.
 fn heal(cluster: &mut Cluster) {
     (cluster.database.is_down, cluster.pooler) = (false, Server::Primary);
     for member in &mut cluster.members {
@@ -84,7 +85,8 @@ fn advance(cluster: &mut Cluster, ms: u64) -> Verdict {
     }
 }
 
-/// Whether, within so many election timeouts, `count` of the members `among` write, read and deliver at the same time.
+/// Whether, within so many election timeouts, `count` of the members `among` write, read and deliver at the
+/// same time.
 fn serve(cluster: &mut Cluster, among: &[usize], count: usize, timeouts: u64) -> Result<bool, String> {
     for _ in 0..2 * timeouts {
         let begin = |at: &usize| {
@@ -106,7 +108,8 @@ fn serve(cluster: &mut Cluster, among: &[usize], count: usize, timeouts: u64) ->
     Ok(false)
 }
 
-/// The database works again, but some members still lack the records. None of them may lead if another member can.
+/// The database works again, but some members still lack the records. None of them may lead if another member
+/// can.
 fn outlast_detachment(cluster: &mut Cluster) -> Verdict {
     (cluster.database.is_down, cluster.pooler, cluster.fault_percent) = (false, Server::Primary, 0);
     cluster.sync_ms = 0;
@@ -148,8 +151,8 @@ fn outlast_partition(cluster: &mut Cluster) -> Verdict {
     if serves { Ok(()) } else { Err(format!("no progress of {count} of the members {among:?}")) }
 }
 
-/// Every sync takes up to a little more than an election timeout. Once the members have noticed, one of them must keep its term, and
-/// all must serve.
+/// Every sync takes up to a little more than an election timeout. Once the members have noticed, one of them
+/// must keep its term, and all must serve.
 fn outlast_slow_syncs(cluster: &mut Cluster) -> Verdict {
     cluster.sync_ms = cluster.rng.u64(TIMEOUT_MS / 4..=TIMEOUT_MS * 6 / 5);
     advance(cluster, 40 * cluster.sync_ms)?;

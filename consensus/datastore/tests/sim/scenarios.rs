@@ -157,7 +157,8 @@ fn halt_mark_on_replaced_primary_is_ignored() -> Verdict {
     Ok(())
 }
 
-/// A follower sees no beat on a replaced primary, and claims on the new one. The leader then reads from the replaced one.
+/// A follower sees no beat on a replaced primary, and claims on the new one. The leader then reads from the
+/// replaced one.
 fn claim_early(sabotage: Option<Sabotage>) -> Verdict {
     let (mut cluster, leader) = settled()?;
     let other = 1 - leader;

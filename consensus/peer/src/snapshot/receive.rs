@@ -26,8 +26,9 @@ use tokio::{
 
 /// Size of the write buffer.
 const WRITE_BYTES: usize = 1 << 20;
-/// Bytes between the starts of two syncs. Up to about twice as many are unsynced, which bounds the delay of other processes'
-/// syncs and the dirty pages of a small container. This member's own WAL is normally idle until the snapshot has arrived.
+/// Bytes between the starts of two syncs. Up to about twice as many are unsynced, which bounds the delay of
+/// other processes' syncs and the dirty pages of a small container. This member's own WAL is normally idle
+/// until the snapshot has arrived.
 const SYNC_BYTES: usize = 8 << 20;
 
 /// Why a snapshot was not received. Displays the response text.

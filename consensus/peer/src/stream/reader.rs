@@ -42,8 +42,8 @@ pub(crate) async fn read(peer: &Peer, kind: Kind) {
                     unread::close_after(peer, timed_out_at.elapsed());
                 }
                 let _reading = peer.status.reads();
-                // Keep this log text: Bitnami's entrypoint treats it as proof that the member still belongs to the
-                // cluster.
+                // Keep this log text: Bitnami's entrypoint treats it as proof that the member still belongs
+                // to the cluster.
                 tracing::info!(
                     "stream-reader-type" = kind.etcd_name(),
                     "local-member-id" = %Id(peer.common.id),
@@ -95,8 +95,8 @@ fn log_cluster_mismatch(peer: &Peer, cluster: &str) {
 
 /// Dials without the backoff, because an election may wait for the result.
 ///
-/// A dying process closes its sockets one by one, so its port may still accept a connection, and reset it a moment later.
-/// A second dial is then refused.
+/// A dying process closes its sockets one by one, so its port may still accept a connection, and reset it a
+/// moment later. A second dial is then refused.
 async fn dial_after_loss(peer: &Peer, kind: Kind) -> Result<(Connection, Incoming), PeerError> {
     match dial(peer, kind).await {
         Err(error @ (PeerError::Io(_) | PeerError::Http(_))) if !error.is_port_closed() => {

@@ -1,5 +1,5 @@
-//! A request that is given up frees its body, even if the peer keeps the connection open and reads nothing. The body of a
-//! snapshot holds a view of the database.
+//! A request that is given up frees its body, even if the peer keeps the connection open and reads nothing.
+//! The body of a snapshot holds a view of the database.
 
 use crate::support::{Member, Told, message, snapshot, until};
 use bytes::Bytes;
@@ -14,7 +14,8 @@ const PEER: u64 = 0xb;
 /// More than the kernel buffers for a connection.
 const BODY_MIB: usize = 48;
 
-/// Adds a peer, sends it `message`, and returns the peer's end of the post, of which only the first bytes are read.
+/// Adds a peer, sends it `message`, and returns the peer's end of the post, of which only the first bytes are
+/// read.
 async fn post_to_frozen_peer(member: &Member, message: Message) -> TcpStream {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     member.peers.add(PEER, &[format!("http://{}", listener.local_addr().unwrap())]);

@@ -76,7 +76,8 @@ impl Process {
         );
     }
 
-    /// Ends the requests that have timed out. The client of an unsent proposal is told to repeat it, so it must never be applied.
+    /// Ends the requests that have timed out. The client of an unsent proposal is told to repeat it, so it
+    /// must never be applied.
     fn expire(&mut self, env: &mut Env<'_>) -> Check {
         let mut withdrawn = Vec::new();
         self.host.waiting.retain(|&id, waiting| {

@@ -1,4 +1,5 @@
-//! One member. The server's threads run here in turn: [`raft`] hosts the replica, [`apply`] feeds the machine.
+//! One member. The server's threads run here in turn: [`raft`] hosts the replica, [`apply`] feeds the
+//! machine.
 
 mod apply;
 mod raft;
@@ -19,7 +20,8 @@ pub(crate) use start::Factories;
 
 /// The client's request timeout.
 const TIMEOUT_MS: u64 = 70 * TICK_MS;
-/// One in this many proposals is withdrawn at any tick that finds it unsent. Few would last until their timeout.
+/// One in this many proposals is withdrawn at any tick that finds it unsent. Few would last until their
+/// timeout.
 const EARLY_WITHDRAWALS: u64 = 8;
 
 /// A membership change of the member `id`.

@@ -152,8 +152,8 @@ impl Member {
         Ok(replica.with_log_limit(plan.log_memory_bytes))
     }
 
-    /// Simulates a power cut, or a process crash: the next process then reads the page cache, even where a sync has
-    /// failed.
+    /// Simulates a power cut, or a process crash: the next process then reads the page cache, even where a
+    /// sync has failed.
     pub(crate) fn crash(&mut self, random: &mut Random) -> Check {
         let Some(mut machine) = self.process.take().map(|process| process.machine) else { return Ok(()) };
         let power_cut = random.chance(700);

@@ -1,7 +1,9 @@
-//! A drill in which a follower has no room for entries, and [sheds](oxetcd_consensus::node::shed) all appends.
+//! A drill in which a follower has no room for entries, and [sheds](oxetcd_consensus::node::shed) all
+//! appends.
 //!
-//! Resending is safe, so random faults find nothing wrong with it. Here it is a violation if entries still flow to the follower
-//! long after the last write, whatever has made the leader probe, or if the follower is slow to resume.
+//! Resending is safe, so random faults find nothing wrong with it. Here it is a violation if entries still
+//! flow to the follower long after the last write, whatever has made the leader probe, or if the follower is
+//! slow to resume.
 
 use super::World;
 use super::drill::{BRIEF_WAIT_MS, ELECTION_MS};
@@ -70,7 +72,8 @@ impl World {
         Ok(())
     }
 
-    /// Gives the leader time to send each entry, at one for each heartbeat, and fails if it sends more afterwards.
+    /// Gives the leader time to send each entry, at one for each heartbeat, and fails if it sends more
+    /// afterwards.
     fn expect_quiet(&mut self, cause: &str) -> Check {
         let shed_entries = |world: &World| world.busy_follower.map_or(0, |busy| busy.shed_entries);
         self.pass(5 * ELECTION_MS)?;

@@ -1,7 +1,7 @@
 //! A failover drill: one fault at a time in a healthy cluster.
 //!
-//! Under random faults, any election and any timeout may be justified. Here a needless election, a slow one and an unanswered
-//! write are violations.
+//! Under random faults, any election and any timeout may be justified. Here a needless election, a slow one
+//! and an unanswered write are violations.
 
 use super::World;
 use crate::machine::Check;

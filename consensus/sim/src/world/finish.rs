@@ -52,9 +52,9 @@ impl World {
         self.until(Process::propose_empty, |world| world.oracle.newest_seen_write > before)
     }
 
-    /// Sends `request` to every member, and retries until `done`. An attempt does not count against `TRIES` if members
-    /// made progress on the entries that they lacked at the start: with one entry in flight and slow syncs, catching up
-    /// can take very long.
+    /// Sends `request` to every member, and retries until `done`. An attempt does not count against `TRIES`
+    /// if members made progress on the entries that they lacked at the start: with one entry in flight and
+    /// slow syncs, catching up can take very long.
     pub(super) fn until(
         &mut self,
         request: impl Fn(&mut Process, &mut Env<'_>) -> Check,

@@ -1,8 +1,9 @@
 //! The simulated cluster and its event loop.
 //!
 //! Events wait in a queue ordered by simulated time. A step takes the next event, runs the member
-//! concerned, and queues the resulting events. All times are in milliseconds of true time; only a member's own
-//! clock drifts. Each start of a member begins a new *incarnation*, and a crash drops the events of the old one.
+//! concerned, and queues the resulting events. All times are in milliseconds of true time; only a member's
+//! own clock drifts. Each start of a member begins a new *incarnation*, and a crash drops the events of the
+//! old one.
 //!
 //! A *drill* is a fixed scenario that replaces the random faults, to reach a state that they seldom reach.
 
@@ -75,7 +76,8 @@ pub(crate) enum Event {
     Operate,
 }
 
-/// The requests and faults of a scripted run so far, one line each. It is shared, so that it outlives a panic.
+/// The requests and faults of a scripted run so far, one line each. It is shared, so that it outlives a
+/// panic.
 pub(crate) type Story = Rc<RefCell<Vec<String>>>;
 
 /// A cluster and its simulated environment.

@@ -49,8 +49,8 @@ impl World {
         }
     }
 
-    /// Answers a ReadIndex request of member `id` with a duplicate of the earlier answer to the same request id, if there was
-    /// one. A random delay almost never lasts until just that moment.
+    /// Answers a ReadIndex request of member `id` with a duplicate of the earlier answer to the same request
+    /// id, if there was one. A random delay almost never lasts until just that moment.
     fn replay_read_answer(&mut self, id: u64, message: &Message) {
         let request_id = || message.entries.first().map(|entry| entry.data().to_vec()).unwrap_or_default();
         if message.r#type() == MessageType::MsgReadIndexResp {
@@ -62,8 +62,8 @@ impl World {
         }
     }
 
-    /// Delivers duplicates of the last ReadIndex request that member `id` got, and of the acknowledgements since. They must not
-    /// confirm the read that it has just begun.
+    /// Delivers duplicates of the last ReadIndex request that member `id` got, and of the acknowledgements
+    /// since. They must not confirm the read that it has just begun.
     pub(super) fn replay_read_round(&mut self, id: u64) -> Check {
         if !self.random.chance(5 * self.plan.duplication) {
             return Ok(());
@@ -118,7 +118,8 @@ impl World {
         }
     }
 
-    /// Tells member `to` what `from` declares now. A delayed message may stem from another release than these headers.
+    /// Tells member `to` what `from` declares now. A delayed message may stem from another release than these
+    /// headers.
     fn exchange_headers(&mut self, from: u64, to: u64) {
         let Some(release) = self.process(from).map(|process| process.host.release) else { return };
         let Some(process) = self.process_mut(to) else { return };
@@ -128,7 +129,8 @@ impl World {
         };
     }
 
-    /// Ends the streams from `peer` to each of `dialers`, after the messages in them, and refuses the next dials.
+    /// Ends the streams from `peer` to each of `dialers`, after the messages in them, and refuses the next
+    /// dials.
     pub(super) fn refuse(&mut self, peer: u64, dialers: &[u64]) {
         for &id in dialers.iter().filter(|id| **id != peer) {
             let drained = self.arrivals.get(&(peer, id)).map_or(0, |last| last.saturating_sub(self.now));

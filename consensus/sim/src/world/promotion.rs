@@ -1,7 +1,8 @@
 //! A drill in which the leader is lost while it promotes a learner.
 //!
-//! The other voters then need the learner's vote, which it refuses because its log is longer. It does not campaign either, until
-//! it learns that its promotion is committed. Random faults hide this deadlock, because they end with the leader's return.
+//! The other voters then need the learner's vote, which it refuses because its log is longer. It does not
+//! campaign either, until it learns that its promotion is committed. Random faults hide this deadlock,
+//! because they end with the leader's return.
 
 use super::World;
 use super::drill::{BRIEF_WAIT_MS, ELECTION_MS};

@@ -1,5 +1,5 @@
-//! What happens to a removed member. It stops when it learns of its removal from its own log or from a peer, or
-//! when an operator switches it off, after any one member has applied the removal.
+//! What happens to a removed member. It stops when it learns of its removal from its own log or from a peer,
+//! or when an operator switches it off, after any one member has applied the removal.
 
 use super::{Event, World};
 use crate::machine::Check;
@@ -68,7 +68,8 @@ impl World {
         self.after(1, Event::Start { id });
     }
 
-    /// Whether the hosts' [`RemovedPeerFilter`] keeps a message of `from` away from the replica of `to`. A removed sender is told why.
+    /// Whether the hosts' [`RemovedPeerFilter`] keeps a message of `from` away from the replica of `to`. A
+    /// removed sender is told why.
     pub(super) fn is_shut_out(&mut self, from: u64, to: u64) -> bool {
         let has_removed = |member: u64, other: u64| {
             self.process(member).is_some_and(|process| self.oracle.is_removed_at(other, process.host.applied))

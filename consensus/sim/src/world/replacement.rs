@@ -1,4 +1,5 @@
-//! Replaces a voter by an empty member while clients write. Random faults change the membership too, but only in some runs.
+//! Replaces a voter by an empty member while clients write. Random faults change the membership too, but only
+//! in some runs.
 
 use super::World;
 use crate::machine::Check;

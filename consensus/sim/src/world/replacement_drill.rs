@@ -1,4 +1,5 @@
-//! A drill in which a voter is replaced while another is away, the leader dies during a change, and power is cut afterwards.
+//! A drill in which a voter is replaced while another is away, the leader dies during a change, and power is
+//! cut afterwards.
 //!
 //! Random faults seldom let three changes succeed within one absence.
 
@@ -87,7 +88,8 @@ impl World {
         self.change_until(kind, id, |world| done(&world.membership()))
     }
 
-    /// Lets clients send requests. They may fail: a voter that has missed the commit of the removal may need the absent member.
+    /// Lets clients send requests. They may fail: a voter that has missed the commit of the removal may need
+    /// the absent member.
     fn write_a_lot(&mut self) -> Check {
         for id in self.up() {
             self.run(id, |process, env| {

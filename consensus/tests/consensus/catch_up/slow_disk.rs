@@ -4,8 +4,8 @@ use super::*;
 
 const TICK: Duration = Duration::from_millis(100);
 
-/// Sends 40 entries from a disk that reads an entry in `read_time`, with rounds only when the replica asks for them.
-/// Returns the duration of the longest round, and of the whole.
+/// Sends 40 entries from a disk that reads an entry in `read_time`, with rounds only when the replica asks
+/// for them. Returns the duration of the longest round, and of the whole.
 fn timed_catch_up(read_time: Duration) -> (Duration, Duration) {
     let mut leader = Leader::with_lagging_learner();
     leader.input(Input::Unreachable(LEARNER));
@@ -57,7 +57,8 @@ fn a_stalled_read_pauses_the_catch_up_for_a_second_at_most() {
     assert_eq!(leader.bytes_on_link(), ENTRY_BYTES);
 }
 
-/// Read-ahead would occupy the disk during the pauses. Proves nothing if the temporary directory is in memory.
+/// Read-ahead would occupy the disk during the pauses. Proves nothing if the temporary directory is in
+/// memory.
 #[cfg(target_os = "linux")]
 #[test]
 fn the_kernel_reads_no_more_than_the_leader_asks_for() {

@@ -1,4 +1,5 @@
-//! Random membership changes from the bootstrap on, with power cuts and a bad network. `MEMBER_SEEDS` sets the number of runs.
+//! Random membership changes from the bootstrap on, with power cuts and a bad network. `MEMBER_SEEDS` sets
+//! the number of runs.
 
 use oxetcd_consensus::{Member, Reply};
 use rand_xoshiro::SplitMix64;

@@ -57,7 +57,8 @@ fn a_removed_member_votes_until_every_voter_knows_of_the_removal() {
         let [removed, short, long] = [0, 1, 2].map(|offset| (leader + offset) % 4 + 1);
         cluster.write_all(leader, 0..1);
         let index = cluster.member(leader).status().last_index + 1;
-        // Only `long` gets the entry after the removal, so only it can be elected. It never learns of the commit.
+        // Only `long` gets the entry after the removal, so only it can be elected. It never learns of the
+        // commit.
         cluster.network = Box::new(move |message, now| {
             if message.to() != long {
                 message.entries.retain(|entry| entry.index() <= index);

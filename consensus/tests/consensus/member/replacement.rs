@@ -29,7 +29,8 @@ impl Run {
         self.pass(seconds * u64::from(SECOND));
     }
 
-    /// Makes a change. The leader that gets it first may die within a few messages, and is then down for a while.
+    /// Makes a change. The leader that gets it first may die within a few messages, and is then down for a
+    /// while.
     fn change(&mut self, change: Change, id: u64) {
         self.seconds(1);
         let leader = self.cluster.leader();
@@ -65,7 +66,8 @@ impl Run {
         }
     }
 
-    /// Starts a member that was away, and cuts one of its first writes short. Returns whether that has stopped it.
+    /// Starts a member that was away, and cuts one of its first writes short. Returns whether that has
+    /// stopped it.
     fn tear_catch_up(&mut self, id: u64) -> bool {
         self.cluster.start(id);
         let skip = (self.below)(2);

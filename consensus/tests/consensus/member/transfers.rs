@@ -30,8 +30,8 @@ fn a_follower_catches_up_although_a_snapshot_is_lost() {
     }
 }
 
-/// Returns how many snapshots were sent to a late member under load, if it is up to date three seconds after the first has
-/// arrived. With `is_ordered`, other messages wait behind snapshots.
+/// Returns how many snapshots were sent to a late member under load, if it is up to date three seconds after
+/// the first has arrived. With `is_ordered`, other messages wait behind snapshots.
 fn catch_up(transfer_s: u32, is_ordered: bool, catch_up_bytes: usize) -> Option<u32> {
     let mut cluster = Cluster::unstarted(3);
     cluster.config.snapshot_entries = 20;

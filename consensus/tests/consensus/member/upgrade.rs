@@ -1,7 +1,7 @@
 //! Directories and peers of format 1.
 //!
-//! `format1/` has the directories of three members that release 97d80f56 wrote, with these tests' settings and the commands 0
-//! to 11. The last commands are only in the logs.
+//! `format1/` has the directories of three members that release 97d80f56 wrote, with these tests' settings
+//! and the commands 0 to 11. The last commands are only in the logs.
 
 use std::{fs, path::Path};
 
@@ -37,7 +37,8 @@ fn upgraded() -> Cluster {
     cluster
 }
 
-/// Makes a member's messages look like those of that release, and checks that it gets no snapshot or entry of format 2.
+/// Makes a member's messages look like those of that release, and checks that it gets no snapshot or entry of
+/// format 2.
 fn pose_as_earlier(cluster: &mut Cluster, id: u64) {
     cluster.network = Box::new(move |message, now| {
         if message.from() == id {

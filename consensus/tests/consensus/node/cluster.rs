@@ -1,8 +1,8 @@
 //! Three members on a network that loses, doubles and reorders messages, and disks that lose what was not
 //! synced; everything drawn from a seed.
 //!
-//! Safety, at every step: members apply the same payloads at the same indexes, and none that was never proposed.
-//! Liveness: once the network works, every member gets every payload that any member has applied.
+//! Safety, at every step: members apply the same payloads at the same indexes, and none that was never
+//! proposed. Liveness: once the network works, every member gets every payload that any member has applied.
 
 use std::collections::BTreeMap;
 use std::io;

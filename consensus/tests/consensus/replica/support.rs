@@ -115,7 +115,8 @@ impl Member {
         self.round([Input::Step(Box::new(message))])
     }
 
-    /// Runs a round at each deadline up to `end_ms`. Returns the times of those that sent a message of this kind.
+    /// Runs a round at each deadline up to `end_ms`. Returns the times of those that sent a message of this
+    /// kind.
     pub(super) fn times_of(&mut self, kind: MessageType, end_ms: u64) -> Vec<u64> {
         let mut times = Vec::new();
         while self.replica.deadline() <= Duration::from_millis(end_ms) {

@@ -123,7 +123,8 @@ fn a_record_under_a_wrong_type_is_refused() {
 proptest! {
     #![proptest_config(cases())]
 
-    /// One flipped byte in the written log, other than a record's type, either causes an error or loses no record.
+    /// One flipped byte in the written log, other than a record's type, either causes an error or loses no
+    /// record.
     #[test]
     fn a_flipped_byte_is_found(position in any::<prop::sample::Index>(), flip in 1u8..) {
         let (disk, entries) = log(40);

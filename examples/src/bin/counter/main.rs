@@ -4,18 +4,21 @@
 //! counter 1 data1 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
 //! ```
 //!
-//! Each command gets a line in reply. The program ends with its input, after it has transferred its leadership.
+//! Each command gets a line in reply. The program ends with its input, after it has transferred its
+//! leadership.
 //!
-//! At every later start, put `--restart` before the id. A member that has lost its directory then fails instead of starting empty.
+//! At every later start, put `--restart` before the id. A member that has lost its directory then fails
+//! instead of starting empty.
 //!
-//! To replace member 1, start a member with a new id. Every command line keeps the initial members' addresses, and from now on adds that
-//! of the new member:
+//! To replace member 1, start a member with a new id. Every command line keeps the initial members'
+//! addresses, and from now on adds that of the new member:
 //!
 //! ```sh
 //! counter 4 data4 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003 4=127.0.0.1:7004
 //! ```
 //!
-//! Type `peer 4 127.0.0.1:7004` into the other members, and then `learner 4`, `promote 4` and `remove 1` into one of them.
+//! Type `peer 4 127.0.0.1:7004` into the other members, and then `learner 4`, `promote 4` and `remove 1` into
+//! one of them.
 
 mod state;
 mod tcp;

@@ -1,4 +1,5 @@
-//! Raft's messages over TCP, each after its length. There is no authentication: use it on a trusted network only.
+//! Raft's messages over TCP, each after its length. There is no authentication: use it on a trusted network
+//! only.
 
 use oxetcd_consensus::{Transport, decode_message, encode_message, raftpb::Message};
 use std::{

@@ -1,9 +1,9 @@
 //! Sorts records by value without keeping the values.
 //!
-//! A pass reads a group of records and compares each value with a pivot. It keeps only the value's [`Place`]: the
-//! length of the prefix shared with the pivot, and the next few bytes. Sorting by place orders all records except ties,
-//! which form the next groups. Random values and equal values take one pass. In the worst case a pass only splits its
-//! group at the pivot, as quicksort does.
+//! A pass reads a group of records and compares each value with a pivot. It keeps only the value's [`Place`]:
+//! the length of the prefix shared with the pivot, and the next few bytes. Sorting by place orders all
+//! records except ties, which form the next groups. Random values and equal values take one pass. In the
+//! worst case a pass only splits its group at the pivot, as quicksort does.
 
 use crate::{
     Result,
@@ -32,7 +32,8 @@ struct Item {
     place: Place,
 }
 
-/// A value relative to the pivot, with the length of their common prefix: the longer that is, the closer they are.
+/// A value relative to the pivot, with the length of their common prefix: the longer that is, the closer they
+/// are.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     Below(u32, Excerpt),
@@ -104,8 +105,8 @@ pub(crate) fn sort(
 
 /// Picks a pivot from `group`, which must not be empty, and reads every record of the group to set its place.
 fn place_all(shared: &Shared, group: &mut [Item], work: &Work<'_>) -> Result<()> {
-    // The pivot is pseudo-random. With the first record as the pivot, values that are prefixes of one another would
-    // take a pass each.
+    // The pivot is pseudo-random. With the first record as the pivot, values that are prefixes of one another
+    // would take a pass each.
     let mut hasher = DefaultHasher::new();
     (group[0].number, group.len()).hash(&mut hasher);
     let chosen = group[hasher.finish() as usize % group.len()].location;

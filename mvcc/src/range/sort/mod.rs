@@ -1,5 +1,5 @@
-//! Sorts a range by a field other than the key. Only a sort by value reads records; the other sorts work on the index,
-//! and keep only as many candidates as the request's limit.
+//! Sorts a range by a field other than the key. Only a sort by value reads records; the other sorts work on
+//! the index, and keep only as many candidates as the request's limit.
 //!
 //! Ties stay in ascending key order, whatever the direction.
 
@@ -40,8 +40,8 @@ const ENCODE_RECORDS: usize = 128;
 /// Keeps the `limit` smallest items (top-k selection).
 struct Least<T> {
     limit: usize,
-    /// The items, unordered, until there are `limit` and they move to `heap`. A sort without a limit never builds the
-    /// heap.
+    /// The items, unordered, until there are `limit` and they move to `heap`. A sort without a limit never
+    /// builds the heap.
     few: Vec<T>,
     heap: BinaryHeap<T>,
 }
@@ -168,8 +168,8 @@ impl<'a> Sort<'a> {
     /// Sorts by a field of the index.
     pub(crate) fn locations(mut self) -> (Vec<Location>, bool) {
         let (mut locations, more) = self.by_field(|_, key_version| Location::of(key_version));
-        // Frees the spare capacity: the vector reuses the candidates' larger allocation, and a reader may keep it for
-        // long.
+        // Frees the spare capacity: the vector reuses the candidates' larger allocation, and a reader may
+        // keep it for long.
         locations.shrink_to_fit();
         (locations, more)
     }
@@ -227,8 +227,8 @@ impl<'a> Sort<'a> {
         Ok((by_value::sort(self.shared, locations, self.descending, self.limit, self.work)?, more))
     }
 
-    /// As [`Sort::locations_by_value`], for a response of keys only. The sort has kept no keys, so the records are
-    /// read again.
+    /// As [`Sort::locations_by_value`], for a response of keys only. The sort has kept no keys, so the
+    /// records are read again.
     pub(crate) fn keys_by_value(self) -> Result<(EncodedKvs, bool)> {
         let Sort { shared, work, .. } = self;
         let (locations, more) = self.locations_by_value()?;

@@ -9,8 +9,8 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, range_request::SortTarget};
 
-/// The most bytes of records that a sort by value keeps in memory. A larger sort keeps locations, and reads the records
-/// again.
+/// The most bytes of records that a sort by value keeps in memory. A larger sort keeps locations, and reads
+/// the records again.
 const KEPT_VALUES_BYTES: usize = 8 << 20;
 /// Memory per candidate: its rank and its location or pointer, in a vector that grows by doubling.
 const CANDIDATE_BYTES: usize = 48;
@@ -53,8 +53,8 @@ impl Lengths {
 }
 
 impl Store {
-    /// Estimates the memory that sorting for `request` would take now. `pause` is called between batches, with no lock
-    /// held.
+    /// Estimates the memory that sorting for `request` would take now. `pause` is called between batches,
+    /// with no lock held.
     #[doc(hidden)]
     pub fn sort_size(&self, request: &RangeRequest, pause: &dyn Fn()) -> SortSize {
         self.sort_size_with(request, &Work::paced(pause))
@@ -93,8 +93,9 @@ impl Sort<'_> {
         self.candidates.clone().advance(&self.shared.index, self.work, |key, key_version| {
             records.add(Location::of(key_version).framed_len());
             keys.add(keys_only::framed_len_bound(key, key_version));
-            // A sort by an indexed field keeps only `limit` candidates, so the first `limit` serve as a sample. That
-            // keeps the estimate cheap for clients' locks, which run such a sort for every acquisition.
+            // A sort by an indexed field keeps only `limit` candidates, so the first `limit` serve as a
+            // sample. That keeps the estimate cheap for clients' locks, which run such a sort for every
+            // acquisition.
             self.target == SortTarget::Value || keys.count < self.limit
         });
         (records, keys)

@@ -1,4 +1,5 @@
-//! Format 1 of the archive: the names of objects, their encoding, and the records of the log. See docs/design/archive.md.
+//! Format 1 of the archive: the names of objects, their encoding, and the records of the log. See
+//! docs/design/archive.md.
 
 mod codec;
 mod keys;

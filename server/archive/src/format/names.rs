@@ -1,4 +1,5 @@
-//! Object names. They hold all metadata, so a listing describes an archive, and members need no secret key to continue one.
+//! Object names. They hold all metadata, so a listing describes an archive, and members need no secret key to
+//! continue one.
 //!
 //! A name is accepted only if it formats back to itself. Other objects are neither read nor deleted.
 

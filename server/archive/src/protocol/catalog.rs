@@ -1,7 +1,8 @@
 //! One history as its listing shows it: which states can be restored, and from which objects.
 //!
-//! A segment is *reachable* if a complete base of its chain lies within it (either end included), or if it begins where
-//! a reachable segment of its chain ends. Its [`Route`] records which. A *span* is a maximal range of restorable states.
+//! A segment is *reachable* if a complete base of its chain lies within it (either end included), or if it
+//! begins where a reachable segment of its chain ends. Its [`Route`] records which. A *span* is a maximal
+//! range of restorable states.
 //!
 //! ```text
 //! bases      100                             190
@@ -9,7 +10,8 @@
 //! spans      100..140                        190..230
 //! ```
 //!
-//! Here 171..180 is listed but not reachable. Segments may also overlap, because two members can upload at once.
+//! Here 171..180 is listed but not reachable. Segments may also overlap, because two members can upload at
+//! once.
 
 use super::objects::{Directory, Flow, Object, Objects};
 use crate::{
@@ -69,7 +71,8 @@ impl Base {
         self.first_missing_part().is_none()
     }
 
-    /// Whether the upload ran to its end. Parts are uploaded in order, so an interrupted upload lacks the last one.
+    /// Whether the upload ran to its end. Parts are uploaded in order, so an interrupted upload lacks the
+    /// last one.
     pub(super) fn was_finished(&self) -> bool {
         self.0.last().is_some_and(|part| part.object.number == part.object.count)
     }
@@ -134,7 +137,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// Groups `parts` into one base for each upload. Two uploads at one index may differ, so their parts never mix.
+    /// Groups `parts` into one base for each upload. Two uploads at one index may differ, so their parts
+    /// never mix.
     fn add_bases(&mut self, mut parts: Vec<Stored<Part>>) {
         let upload =
             |part: &Stored<Part>| (part.object.mark.index, part.object.mark.time_us, part.object.upload);
@@ -143,8 +147,8 @@ impl Catalog {
         self.bases.sort_by_key(|base| (base.mark().index, base.modified_us()));
     }
 
-    /// Maps each chain to the index of its newest complete base before `index`, which the chain's log from `index` on
-    /// would need. A chain with a base exactly at `index` needs no earlier one, and is left out.
+    /// Maps each chain to the index of its newest complete base before `index`, which the chain's log from
+    /// `index` on would need. A chain with a base exactly at `index` needs no earlier one, and is left out.
     pub(super) fn bases_before(&self, index: u64) -> BTreeMap<u32, u64> {
         let mut newest = BTreeMap::new();
         for (_, base) in self.complete_bases() {
@@ -156,7 +160,8 @@ impl Catalog {
         newest
     }
 
-    /// Whether `head`'s chain is worth continuing: `head` is reachable, or the chain has a base at or after it.
+    /// Whether `head`'s chain is worth continuing: `head` is reachable, or the chain has a base at or after
+    /// it.
     pub(super) fn restores(&self, head: &Segment) -> bool {
         let covers_head = |base: &Base| base.chain() == head.chain && base.mark().index >= head.last.index;
         let ends_at_head = |segment: &Segment| {
@@ -201,11 +206,12 @@ impl Catalog {
         self.bases.iter().enumerate().filter(|(_, base)| base.is_complete())
     }
 
-    /// For each of `segments`, the route from the newest base whose mark is `usable`; `None` if there is no route.
+    /// For each of `segments`, the route from the newest base whose mark is `usable`; `None` if there is no
+    /// route.
     pub(crate) fn routes(&self, usable: impl Fn(Mark) -> bool) -> Vec<Option<Route>> {
         let bases: Vec<_> = self.complete_bases().filter(|(_, base)| usable(base.mark())).collect();
-        // The route of a segment that begins at a given chain and position. One pass is enough, because a segment
-        // sorts after its predecessor.
+        // The route of a segment that begins at a given chain and position. One pass is enough, because a
+        // segment sorts after its predecessor.
         let mut continuations = HashMap::new();
         let mut routes = Vec::with_capacity(self.segments.len());
         for (at, Stored { object: segment, .. }) in self.segments.iter().enumerate() {
@@ -233,7 +239,8 @@ impl Catalog {
         let mut ranges: Vec<_> = self.complete_bases().map(|(_, base)| (base.mark(), base.mark())).collect();
         let mut reached_ends = HashSet::new();
         for (route, Stored { object: segment, .. }) in self.reachable_segments() {
-            // A segment with a reachable predecessor is restorable from its start, even if it holds a later base.
+            // A segment with a reachable predecessor is restorable from its start, even if it holds a later
+            // base.
             let has_predecessor = reached_ends.contains(&(segment.chain, segment.after.position()));
             let first = match self.oldest_base_within(segment, route) {
                 Some(base) if !has_predecessor => base.mark(),
@@ -245,7 +252,8 @@ impl Catalog {
         merge_ranges(ranges)
     }
 
-    /// The oldest complete base of `segment`'s chain within the segment. The search goes back from the base of `route`.
+    /// The oldest complete base of `segment`'s chain within the segment. The search goes back from the base
+    /// of `route`.
     fn oldest_base_within(&self, segment: &Segment, route: Route) -> Option<&Base> {
         let newest_first = self.bases[..=route.base].iter().rev();
         let within = newest_first.take_while(|base| base.mark().index >= segment.after.index);
@@ -259,7 +267,8 @@ impl Catalog {
         [base, segment].into_iter().flatten().min_by_key(|mark| mark.index)
     }
 
-    /// The furthest mark that the history is known to have reached, restorable or not; index 0 for an empty history.
+    /// The furthest mark that the history is known to have reached, restorable or not; index 0 for an empty
+    /// history.
     pub(crate) fn newest(&self) -> Mark {
         let segment = self.segments.last().map(|segment| segment.object.last);
         let head = self.heads.last().map(|head| head.last);
@@ -268,7 +277,8 @@ impl Catalog {
     }
 }
 
-/// Finds the newest of `bases` that is of `segment`'s chain and within the segment. Returns its position in the catalog.
+/// Finds the newest of `bases` that is of `segment`'s chain and within the segment. Returns its position in
+/// the catalog.
 fn newest_base_within(bases: &[(usize, &Base)], segment: &Segment) -> Option<usize> {
     let end = bases.partition_point(|(_, base)| base.mark().index <= segment.last.index);
     let mut within =
@@ -276,8 +286,8 @@ fn newest_base_within(bases: &[(usize, &Base)], segment: &Segment) -> Option<usi
     within.find(|(_, base)| base.chain() == segment.chain).map(|(at, _)| *at)
 }
 
-/// Merges ranges that overlap, or between which no revision is missing. A restart may begin a new chain at a later
-/// index but the same revision, which is no gap to a user.
+/// Merges ranges that overlap, or between which no revision is missing. A restart may begin a new chain at a
+/// later index but the same revision, which is no gap to a user.
 fn merge_ranges(mut ranges: Vec<(Mark, Mark)>) -> Vec<(Mark, Mark)> {
     ranges.sort_by_key(|(first, _)| first.index);
     let mut spans: Vec<(Mark, Mark)> = Vec::new();

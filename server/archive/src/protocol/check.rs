@@ -2,8 +2,9 @@
 //! restored. That needs a complete *base*, a snapshot of the database, and every segment from there to the
 //! head.
 //!
-//! It lists only the chain's newest known base and what follows, so the work does not grow with the archive's age where
-//! the store can list a range. It reads no object, and so notices lost and emptied objects but not altered ones.
+//! It lists only the chain's newest known base and what follows, so the work does not grow with the archive's
+//! age where the store can list a range. It reads no object, and so notices lost and emptied objects but not
+//! altered ones.
 
 use super::{
     catalog::{Catalog, Select},
@@ -14,8 +15,8 @@ use crate::{
     format::{Mark, Segment},
 };
 
-/// The least size that a segment counts for when deciding whether a base is due. This bounds the number of segments in
-/// a restore, and not just their bytes.
+/// The least size that a segment counts for when deciding whether a base is due. This bounds the number of
+/// segments in a restore, and not just their bytes.
 pub(super) const MIN_SEGMENT_BYTES: u64 = 4096;
 
 pub(crate) struct Check {
@@ -46,7 +47,8 @@ pub(super) struct VerifiedBase {
 impl Check {
     pub(crate) async fn run(self, store: &impl Objects) -> Result<Checked, Error> {
         let checked = self.attempt(store).await?;
-        // A loss must show twice: another member's retention may have deleted objects during the first listing.
+        // A loss must show twice: another member's retention may have deleted objects during the first
+        // listing.
         let seems_lost = checked.had_base && checked.base.is_none();
         if seems_lost { self.attempt(store).await } else { Ok(checked) }
     }
@@ -68,7 +70,8 @@ impl Check {
         Ok(checked)
     }
 
-    /// Lists the chain's bases from the known one on. No part is written empty, so a base with an empty part is dropped.
+    /// Lists the chain's bases from the known one on. No part is written empty, so a base with an empty part
+    /// is dropped.
     async fn list_bases(&self, store: &impl Objects) -> Result<Catalog, Error> {
         let select = |object: &Object| match object {
             Object::Part(part) if part.chain == self.head.chain => Select::Keep,
@@ -82,7 +85,8 @@ impl Check {
         Ok(catalog)
     }
 
-    /// Adds the chain's segments from the index `from` up to the head. An empty object is damaged, and is dropped.
+    /// Adds the chain's segments from the index `from` up to the head. An empty object is damaged, and is
+    /// dropped.
     async fn list_log(&self, store: &impl Objects, catalog: &mut Catalog, from: u64) -> Result<(), Error> {
         let select = |object: &Object| match object {
             Object::Segment(segment) if segment.last.index > self.head.last.index => Select::Beyond,

@@ -1,10 +1,10 @@
 //! Decides record by record where a replay stops and, for a target time, how certain that stop is.
 //!
-//! The replay stops by the records' timestamps. But a timestamp says when a member applied the entry, and the commit
-//! lies anywhere from `early_us` before it to `late_us` after it. So the cursor also keeps [`Bounds`] on the revision
-//! that the cluster really had at the target. An applied record that was certainly committed by then raises the lower
-//! bound. Every record raises the upper bound, until one was certainly committed later: the cursor is then *settled*.
-//! If the bounds differ, the restore warns.
+//! The replay stops by the records' timestamps. But a timestamp says when a member applied the entry, and the
+//! commit lies anywhere from `early_us` before it to `late_us` after it. So the cursor also keeps [`Bounds`]
+//! on the revision that the cluster really had at the target. An applied record that was certainly committed
+//! by then raises the lower bound. Every record raises the upper bound, until one was certainly committed
+//! later: the cursor is then *settled*. If the bounds differ, the restore warns.
 
 use super::{
     TOLERANCE_US,
@@ -42,7 +42,8 @@ impl Cursor {
         }
     }
 
-    /// Takes the next record of the plan's segments, with the marks before and after it. Returns whether to apply it.
+    /// Takes the next record of the plan's segments, with the marks before and after it. Returns whether to
+    /// apply it.
     pub(crate) fn advance(&mut self, before: Mark, record: &Record, mark: Mark) -> bool {
         // The first segment may begin with entries that the base holds already.
         let is_new = mark.index > self.at.index;
@@ -57,8 +58,8 @@ impl Cursor {
         should_apply
     }
 
-    /// Whether the entry at `next` is beyond the target. A target revision ends with the entry that made it, although
-    /// later changes of leases and users have the same revision.
+    /// Whether the entry at `next` is beyond the target. A target revision ends with the entry that made it,
+    /// although later changes of leases and users have the same revision.
     fn stops_before(&self, next: Mark) -> bool {
         let has_reached_revision = self.target == Target::Revision(self.at.revision);
         has_reached_revision || (next.index > self.passed_index && is_before(self.target, next))
@@ -68,7 +69,8 @@ impl Cursor {
     pub(crate) fn observe(&mut self, before: Mark, record: &Record) {
         let Target::Time(target_us) = self.target else { return };
         let is_applied = record.index <= self.at.index;
-        // A record that was left out and has no known lag raises no doubt if it is within the tolerance of the target.
+        // A record that was left out and has no known lag raises no doubt if it is within the tolerance of
+        // the target.
         let slack_us = if !is_applied && record.early_us == 0 { TOLERANCE_US } else { 0 };
         let is_committed_before = record.time_us.saturating_add(record.late_us) <= target_us;
         let is_committed_after =
@@ -97,13 +99,15 @@ impl Cursor {
         self.is_settled
     }
 
-    /// The lowest and highest revision that the cluster may have had at the target time; `None` if the revision reached
-    /// is certain. The highest is `None` if no entry was certainly committed after the target.
+    /// The lowest and highest revision that the cluster may have had at the target time; `None` if the
+    /// revision reached is certain. The highest is `None` if no entry was certainly committed after the
+    /// target.
     pub(crate) fn uncertainty(&self) -> Option<(i64, Option<i64>)> {
         let Target::Time(target_us) = self.target else { return None };
         let lowest = self.bounds.lowest.min(self.at.revision);
         let highest = self.bounds.highest.max(self.at.revision);
-        // At the end of the log no record could settle the cursor. A log that ends early has a warning of its own.
+        // At the end of the log no record could settle the cursor. A log that ends early has a warning of its
+        // own.
         let is_at_end = !self.is_done && (self.ends_early || target_us == self.at.time_us);
         let is_certain = lowest == highest && (self.is_settled || is_at_end);
         if is_certain {

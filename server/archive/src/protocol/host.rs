@@ -31,8 +31,8 @@ pub(crate) struct Settings {
 pub(crate) enum Keys {
     /// The member uploads plaintext.
     None,
-    /// A hash of the member's recipients. It forms the upper half of the number of each chain that the member begins,
-    /// so a listing shows whether a chain has the same recipients.
+    /// A hash of the member's recipients. It forms the upper half of the number of each chain that the member
+    /// begins, so a listing shows whether a chain has the same recipients.
     Recipients(u16),
     /// Recipients are configured but could not be read, so the member must not upload.
     Unreadable,
@@ -95,10 +95,12 @@ pub(crate) trait Host {
     /// Takes a consistent view of the applied state, and returns it with its position in the log.
     fn view(&self) -> Result<(Mark, Self::View), Error>;
 
-    /// A hash of the first key written at `revision`, with its value if `has_value`; 0 if there is no such key.
+    /// A hash of the first key written at `revision`, with its value if `has_value`; 0 if there is no such
+    /// key.
     fn witness(&self, revision: i64, has_value: bool) -> Result<u32, Error>;
 
-    /// Waits until all entries that were committed before the call are applied. Returns the applied index; `None` without a quorum.
+    /// Waits until all entries that were committed before the call are applied. Returns the applied index;
+    /// `None` without a quorum.
     async fn catch_up(&self) -> Result<Option<u64>, Error>;
 
     /// Proposes an entry that has a request id and counts as a change.

@@ -1,8 +1,9 @@
 //! The head markers in a store, and the history that a member belongs to.
 //!
-//! Cluster ids do not identify a history: a restored or recreated cluster may have the same id. Normally a member
-//! recognizes its history by a head whose last entry is in its tail. After a crash or an overflow the tail may not
-//! reach back that far, and [`ancestor`] compares a key instead: the *witness*, whose hash is in every head's name.
+//! Cluster ids do not identify a history: a restored or recreated cluster may have the same id. Normally a
+//! member recognizes its history by a head whose last entry is in its tail. After a crash or an overflow the
+//! tail may not reach back that far, and [`ancestor`] compares a key instead: the *witness*, whose hash is in
+//! every head's name.
 
 use super::{
     catalog::Stored,
@@ -97,11 +98,12 @@ impl Markers {
     }
 }
 
-/// Finds the history in which a new chain belongs, when the tail continues none of the `heads`. That history must end
-/// before the tail starts. It is the one `known` to this process, or else the latest whose witness the member has too.
+/// Finds the history in which a new chain belongs, when the tail continues none of the `heads`. That history
+/// must end before the tail starts. It is the one `known` to this process, or else the latest whose witness
+/// the member has too.
 ///
-/// A mistake here cannot mix two logs, because the chain gets a base of its own. But retention would delete the other
-/// cluster's objects.
+/// A mistake here cannot mix two logs, because the chain gets a base of its own. But retention would delete
+/// the other cluster's objects.
 pub(super) fn ancestor(heads: &[Segment], known: Option<HistoryId>, host: &impl Host) -> Option<HistoryId> {
     let tail_start = host.tail().start()?;
     let own_revision = host.revision();
@@ -120,15 +122,16 @@ pub(super) fn ancestor(heads: &[Segment], known: Option<HistoryId>, host: &impl 
     heads.iter().filter(is_ancestor).max_by_key(|head| head.last.time_us).map(|head| head.history)
 }
 
-/// Whether a match with `head`'s witness would be evidence. A witness of "no key" matches any cluster that has compacted
-/// that revision. So it counts only if the member is still at that revision, or the history never had a key.
+/// Whether a match with `head`'s witness would be evidence. A witness of "no key" matches any cluster that
+/// has compacted that revision. So it counts only if the member is still at that revision, or the history
+/// never had a key.
 fn is_witness_meaningful(head: &Segment, own_revision: i64) -> bool {
     let has_key = head.witness != 0;
     has_key || head.last.revision == own_revision || head.last.revision <= 1
 }
 
-/// Whether the member has the key that `head` witnesses. An encrypted archive hashes the key without its value. That
-/// proves little, so it counts only if no revision is missing between the head and the tail.
+/// Whether the member has the key that `head` witnesses. An encrypted archive hashes the key without its
+/// value. That proves little, so it counts only if no revision is missing between the head and the tail.
 fn has_same_witness(head: &Segment, tail_start: Mark, host: &impl Host) -> bool {
     let revision = head.last.revision;
     let matches = |has_value| host.witness(revision, has_value).is_ok_and(|own| own == head.witness);

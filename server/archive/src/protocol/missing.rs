@@ -1,8 +1,8 @@
 //! Finds the objects that a history has lost, from its listing alone.
 //!
-//! Names refer to other objects: a marker to its segment, a segment to its predecessor and to a base, and a part to the
-//! other parts. A dangling reference is a loss, unless retention, the start of a chain or an interrupted upload
-//! explains it.
+//! Names refer to other objects: a marker to its segment, a segment to its predecessor and to a base, and a
+//! part to the other parts. A dangling reference is a loss, unless retention, the start of a chain or an
+//! interrupted upload explains it.
 
 use super::catalog::Catalog;
 use crate::{
@@ -52,12 +52,14 @@ impl Present {
         self.segment_ends.contains(&mark.position())
     }
 
-    /// Whether the segment that a marker names is lost. The empty head that starts a chain never had an object.
+    /// Whether the segment that a marker names is lost. The empty head that starts a chain never had an
+    /// object.
     fn lacks_segment(&self, head: &Segment) -> bool {
         !head.is_empty() && !self.has_segment_ending_at(head.last) && head.last.index >= self.horizon
     }
 
-    /// Whether the segment before `segment` is lost. Only an older object of the chain shows that there should be one.
+    /// Whether the segment before `segment` is lost. Only an older object of the chain shows that there
+    /// should be one.
     fn lacks_predecessor(&self, segment: &Segment) -> bool {
         let has_older_object =
             self.chain_starts.get(&segment.chain).is_some_and(|start| *start < segment.after.index);
@@ -66,8 +68,9 @@ impl Present {
 
     /// Whether the base that `segment` names is lost.
     ///
-    /// Retention keeps the segments around the oldest base, and they still name the deleted base before it. So a base
-    /// before the horizon counts as lost only if the segment is listed, and would have been deleted with that base.
+    /// Retention keeps the segments around the oldest base, and they still name the deleted base before it.
+    /// So a base before the horizon counts as lost only if the segment is listed, and would have been deleted
+    /// with that base.
     fn lacks_base(&self, segment: &Segment) -> bool {
         let names_base = segment.base != 0;
         let has_outlived_base = segment.last.index < self.horizon && self.has_segment_ending_at(segment.last);
@@ -77,8 +80,8 @@ impl Present {
 }
 
 impl Catalog {
-    /// The objects that are missing although others refer to them, by index. Each comes with the mark at which it ends
-    /// or, for a base known only by its index, the start of the first segment that names it.
+    /// The objects that are missing although others refer to them, by index. Each comes with the mark at
+    /// which it ends or, for a base known only by its index, the start of the first segment that names it.
     pub(crate) fn missing(&self) -> Vec<(Mark, Damage)> {
         let present = Present::new(self);
         // Several references may reveal one loss. An exact name or mark replaces an inferred one.
@@ -112,8 +115,8 @@ impl Catalog {
         missing.into_values().map(|(mark, name)| (mark, Damage::Missing(name))).collect()
     }
 
-    /// Whether the newest state cannot be restored, and the losses up to the index `last_loss` do not explain that. The
-    /// state was then logged before its chain had a base, and no base has followed.
+    /// Whether the newest state cannot be restored, and the losses up to the index `last_loss` do not explain
+    /// that. The state was then logged before its chain had a base, and no base has followed.
     fn lacks_first_base(&self, present: &Present, last_loss: Option<u64>) -> bool {
         let Some((_, reached)) = self.spans().pop() else { return last_loss.is_none() };
         let newest = self.newest();
@@ -123,7 +126,8 @@ impl Catalog {
         reached.index < newest.index && has_more_data && !is_explained
     }
 
-    /// The name pattern to report for the base at `index`: a part that its fullest upload lacks, or else the whole base.
+    /// The name pattern to report for the base at `index`: a part that its fullest upload lacks, or else the
+    /// whole base.
     fn missing_base_name(&self, index: u64) -> String {
         let uploads = self.bases.iter().filter(|base| base.mark().index == index);
         let fullest = uploads.max_by_key(|base| base.0.len());

@@ -1,17 +1,17 @@
-//! The archive's decisions, as a core that does no I/O and reads no clock. `docs/design/archive.md` defines the terms
-//! (base, segment, chain, history, head, tail, route, age) and has the safety argument.
+//! The archive's decisions, as a core that does no I/O and reads no clock. `docs/design/archive.md` defines
+//! the terms (base, segment, chain, history, head, tail, route, age) and has the safety argument.
 //!
-//! An object's name holds all its metadata, so nearly every decision is made from a listing. [`Catalog`] turns a
-//! listing into the states that can be restored, for writers and readers alike.
+//! An object's name holds all its metadata, so nearly every decision is made from a listing. [`Catalog`]
+//! turns a listing into the states that can be restored, for writers and readers alike.
 //!
-//! * **Writing.** The apply loop appends to the [`tail`], and the [`uploader`] drains it. The [`markers`] tell the
-//!   uploader where the archive ends. In the background, [`check`] confirms that this end can be restored, and
-//!   [`retention`] deletes expired objects.
-//! * **Reading.** [`survey()`] lists the archive, [`plan`] picks the objects for a target, and [`cursor`] stops the
-//!   replay at the right entry. [`missing`] names the objects that a listing lacks.
+//! * **Writing.** The apply loop appends to the [`tail`], and the [`uploader`] drains it. The [`markers`]
+//!   tell the uploader where the archive ends. In the background, [`check`] confirms that this end can be
+//!   restored, and [`retention`] deletes expired objects.
+//! * **Reading.** [`survey()`] lists the archive, [`plan`] picks the objects for a target, and [`cursor`]
+//!   stops the replay at the right entry. [`missing`] names the objects that a listing lacks.
 //!
-//! The code reaches the store and the member only through [`Objects`] and [`Host`]. Their calls are `async` so that the
-//! simulation can interleave them; the real ones block, and [`complete`] runs them.
+//! The code reaches the store and the member only through [`Objects`] and [`Host`]. Their calls are `async`
+//! so that the simulation can interleave them; the real ones block, and [`complete`] runs them.
 
 mod catalog;
 mod check;
@@ -45,8 +45,8 @@ const TOLERANCE_US: i64 = SECOND;
 /// Stores round the times of their objects down by up to this.
 const ROUNDING_US: i64 = SECOND;
 
-/// Rules that the simulation switches off, one at a time, to show that it detects the resulting failure. Outside that
-/// test every rule holds, so read `Rule::X.holds()` as `true`.
+/// Rules that the simulation switches off, one at a time, to show that it detects the resulting failure.
+/// Outside that test every rule holds, so read `Rule::X.holds()` as `true`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rule {
     /// Retention keeps an expired base if its chain's later log needs it.

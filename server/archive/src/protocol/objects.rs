@@ -80,8 +80,8 @@ pub(crate) trait Objects {
     fn is_permanent_refusal(error: &Error) -> bool;
 }
 
-/// Runs a future of the core to its end. Panics if the future yields, which it never does with the real, blocking store
-/// and host.
+/// Runs a future of the core to its end. Panics if the future yields, which it never does with the real,
+/// blocking store and host.
 pub(crate) fn complete<T>(work: impl Future<Output = T>) -> T {
     work.now_or_never().expect("blocking calls never yield")
 }

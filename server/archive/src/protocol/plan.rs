@@ -4,9 +4,9 @@
 //! except a time after an intact end, is an error that names the nearest restorable revisions:
 //! a restore never silently stops somewhere else.
 //!
-//! Revisions grow with the log, so a revision is simple to find. Timestamps need not, because clocks jump and uploaders
-//! change. For a time, a [`Timeline`] compares each object's timestamp with the time at which the store received the
-//! object. The [`Cursor`](super::Cursor) then refines the result record by record.
+//! Revisions grow with the log, so a revision is simple to find. Timestamps need not, because clocks jump and
+//! uploaders change. For a time, a [`Timeline`] compares each object's timestamp with the time at which the
+//! store received the object. The [`Cursor`](super::Cursor) then refines the result record by record.
 
 use super::{
     ROUNDING_US, Rule, TOLERANCE_US,
@@ -59,15 +59,16 @@ pub(crate) struct Plan {
     pub(crate) segments: Vec<Stored<Segment>>,
     /// Whether the target is a time after the last object, and no segment continues from there.
     pub(crate) ends_early: bool,
-    /// For a time: the index up to which all entries count as before the target, whatever their timestamps say.
+    /// For a time: the index up to which all entries count as before the target, whatever their timestamps
+    /// say.
     pub(super) passed_index: u64,
     /// For a time: the bounds that the listing alone gives.
     pub(super) bounds: Bounds,
 }
 
 impl Plan {
-    /// Plans a restore to `target`. Fails with [`Error::Unreachable`] if a missing object is in the way, and with
-    /// [`Error::NotArchived`] if the target is outside all spans for another reason.
+    /// Plans a restore to `target`. Fails with [`Error::Unreachable`] if a missing object is in the way, and
+    /// with [`Error::NotArchived`] if the target is outside all spans for another reason.
     pub(crate) fn new(catalog: &Catalog, target: Target) -> Result<Plan, Error> {
         if let Target::Revision(revision) = target {
             return Plan::to_revision(catalog, revision).ok_or_else(|| {
@@ -77,21 +78,23 @@ impl Plan {
         let Some(plan) = Plan::to_time(catalog, target) else {
             return Err(Gap::before_first_span(catalog).into_error());
         };
-        // If the plan runs to the end of its span, changes before the target may be hidden in the gap that follows.
+        // If the plan runs to the end of its span, changes before the target may be hidden in the gap that
+        // follows.
         let gap = Gap::after_last_span(catalog, |first| first.index <= plan.passed_index);
         let is_in_span = gap.span_end.is_some_and(|end| plan.passed_index < end.index || is_at(target, end));
         if is_in_span || gap.is_intact_end_of_history() { Ok(plan) } else { Err(gap.into_error()) }
     }
 
-    /// The segments after the plan's. Their records may have been committed before a target time despite later timestamps.
+    /// The segments after the plan's. Their records may have been committed before a target time despite
+    /// later timestamps.
     pub(crate) fn following<'a>(&self, catalog: &'a Catalog) -> &'a [Stored<Segment>] {
         let end = self.segments.last().map_or(self.base, |segment| segment.object.last);
         let first = catalog.segments.partition_point(|segment| segment.object.last.index <= end.index);
         &catalog.segments[first..]
     }
 
-    /// Plans a replay up to the entry that made `revision`. A base at that revision is only the fallback, because it may
-    /// hold later changes of leases and users.
+    /// Plans a replay up to the entry that made `revision`. A base at that revision is only the fallback,
+    /// because it may hold later changes of leases and users.
     fn to_revision(catalog: &Catalog, revision: i64) -> Option<Plan> {
         let target = Target::Revision(revision);
         let makes_revision =
@@ -143,7 +146,8 @@ impl Plan {
         }
     }
 
-    /// Plans the route to a `wanted` segment from the newest `usable` base, which makes for the shortest replay.
+    /// Plans the route to a `wanted` segment from the newest `usable` base, which makes for the shortest
+    /// replay.
     fn through_log(
         catalog: &Catalog,
         target: Target,
@@ -171,7 +175,8 @@ struct Gap {
 }
 
 impl Gap {
-    /// The gap after the last span whose first mark satisfies `has_begun`; if none does, the gap before all spans.
+    /// The gap after the last span whose first mark satisfies `has_begun`; if none does, the gap before all
+    /// spans.
     fn after_last_span(catalog: &Catalog, has_begun: impl Fn(Mark) -> bool) -> Gap {
         let spans = catalog.spans();
         let begun = spans.iter().rposition(|(first, _)| has_begun(*first)).map_or(0, |at| at + 1);
@@ -243,8 +248,9 @@ impl Timeline {
 
     /// The last end that a restore to the target passes: the one before the first timestamp after the target.
     ///
-    /// A timestamp is disregarded if both the store's clock and a later entry's timestamp refute it. Otherwise a clock
-    /// that was ahead for a moment would cut short the restores to all times up to that wrong timestamp.
+    /// A timestamp is disregarded if both the store's clock and a later entry's timestamp refute it.
+    /// Otherwise a clock that was ahead for a moment would cut short the restores to all times up to that
+    /// wrong timestamp.
     fn last_passed(&self) -> Option<Mark> {
         let last_stamped_before = self.ends.iter().rposition(|end| end.mark.time_us <= self.target_us)?;
         let is_after_target = |(at, end): &(usize, &ObjectEnd)| {
@@ -258,8 +264,8 @@ impl Timeline {
         self.ends.iter().map(|end| end.mark).rfind(|mark| mark.index < limit)
     }
 
-    /// Bounds the revision at the target: from the last passed end that both clocks put before the target, to the last
-    /// end that either clock puts clearly before it.
+    /// Bounds the revision at the target: from the last passed end that both clocks put before the target, to
+    /// the last end that either clock puts clearly before it.
     fn bounds(&self, passed: Mark) -> Bounds {
         let lowest = self.last_revision(|end| {
             let latest_us = end.mark.time_us.max(end.modified_us.saturating_sub(TOLERANCE_US));
@@ -272,20 +278,23 @@ impl Timeline {
         Bounds { lowest, highest }
     }
 
-    /// The revision of the last end that `matches`; if none does, 1, which is the revision of an empty cluster.
+    /// The revision of the last end that `matches`; if none does, 1, which is the revision of an empty
+    /// cluster.
     fn last_revision(&self, matches: impl Fn(&ObjectEnd) -> bool) -> i64 {
         self.ends.iter().rfind(|end| matches(end)).map_or(1, |end| end.mark.revision)
     }
 }
 
-/// Chooses the history that holds `target`, and fails if several do. `histories` are ordered by their last change.
+/// Chooses the history that holds `target`, and fails if several do. `histories` are ordered by their last
+/// change.
 pub(crate) fn choose_history(histories: &[Catalog], target: Target) -> Result<&Catalog, Error> {
     let holds_target = |catalog: &&Catalog| {
         let end = catalog.newest();
         has_begun_by(catalog, target) && (is_before(target, end) || is_at(target, end))
     };
     let mut holding: Vec<&Catalog> = histories.iter().filter(holds_target).collect();
-    // A restored cluster starts at a revision that an earlier history made. The history that made it is preferred.
+    // A restored cluster starts at a revision that an earlier history made. The history that made it is
+    // preferred.
     let inherits_target =
         |catalog: &&Catalog| catalog.oldest().is_some_and(|start| target == Target::Revision(start.revision));
     if !holding.iter().all(inherits_target) {
@@ -298,13 +307,15 @@ pub(crate) fn choose_history(histories: &[Catalog], target: Target) -> Result<&C
     }
 }
 
-/// Chooses a history for a target that none holds: the last that ended before the target, or else the most recent.
+/// Chooses a history for a target that none holds: the last that ended before the target, or else the most
+/// recent.
 fn nearest_history(histories: &[Catalog], target: Target) -> Result<&Catalog, Error> {
     let ended = match histories.iter().rfind(|catalog| has_begun_by(catalog, target)) {
         Some(ended) if target != Target::Newest => ended,
         _ => return histories.last().ok_or(Error::NotArchived { before: None, after: None }),
     };
-    // Retention may have deleted the time from a later history. The last state of `ended` would then be the wrong one.
+    // Retention may have deleted the time from a later history. The last state of `ended` would then be the
+    // wrong one.
     if matches!(target, Target::Time(_))
         && let Some(later) = histories.iter().find(|catalog| is_before(target, catalog.newest()))
     {

@@ -5,13 +5,14 @@
 //! entries. A *chain* is a series of segments without a gap, together with their bases. Its *head* is its
 //! newest segment.
 //!
-//! An object's age is not enough: a state within the retention window needs the base before it, however old. So the job
-//! finds the *horizon*, the newest complete base that is older than the window, and deletes what precedes it. Two
-//! precautions apply:
+//! An object's age is not enough: a state within the retention window needs the base before it, however old.
+//! So the job finds the *horizon*, the newest complete base that is older than the window, and deletes what
+//! precedes it. Two precautions apply:
 //!
-//! * The base must be old by both the member's clock and the store's, so that one wrong clock deletes nothing early.
-//! * A segment is restored only from a base of its own chain. A chain whose log passes the horizon therefore keeps its
-//!   last base before the horizon, its *floor*, and the log from there on.
+//! * The base must be old by both the member's clock and the store's, so that one wrong clock deletes nothing
+//!   early.
+//! * A segment is restored only from a base of its own chain. A chain whose log passes the horizon therefore
+//!   keeps its last base before the horizon, its *floor*, and the log from there on.
 
 use super::{
     Rule,
@@ -62,7 +63,8 @@ impl Retention {
         let mut expired = Vec::new();
         for base in &catalog.bases {
             if kept.is_expired(base.chain(), base.mark().index) {
-                // The last part goes first, so that a half-deleted base looks like an interrupted upload, not a loss.
+                // The last part goes first, so that a half-deleted base looks like an interrupted upload, not
+                // a loss.
                 expired.extend(base.0.iter().rev().map(|part| Object::Part(part.object)));
             }
         }
@@ -79,7 +81,8 @@ impl Retention {
         }
     }
 
-    /// Adds expired segments to `batch`. Returns whether the listing stopped early, because the batch is full.
+    /// Adds expired segments to `batch`. Returns whether the listing stopped early, because the batch is
+    /// full.
     async fn collect_segments(
         &self,
         store: &impl Objects,
@@ -100,7 +103,8 @@ impl Retention {
         Ok(is_full)
     }
 
-    /// The index of the newest complete base that is older than the window, if the store's clock shows `store_us`.
+    /// The index of the newest complete base that is older than the window, if the store's clock shows
+    /// `store_us`.
     fn horizon(&self, catalog: &Catalog, store_us: i64) -> Option<u64> {
         let cutoff_us = self.wall_us.min(store_us).saturating_sub(self.retention_us);
         let is_old = |base: &Base| base.mark().time_us <= cutoff_us && base.modified_us() <= cutoff_us;
@@ -108,8 +112,8 @@ impl Retention {
         Some(base.mark().index)
     }
 
-    /// Returns a time that the store's clock has passed. If a later time could move the horizon, this reads the store's
-    /// clock by writing the head's marker again and listing it.
+    /// Returns a time that the store's clock has passed. If a later time could move the horizon, this reads
+    /// the store's clock by writing the head's marker again and listing it.
     async fn store_time(&self, store: &impl Objects, catalog: &Catalog) -> Result<i64, Error> {
         let mut store_us = if Rule::AskStoreClock.holds() { self.store_us } else { i64::MAX };
         let Some(head) = self.head else { return Ok(store_us) };
@@ -132,7 +136,8 @@ impl Retention {
         Ok(store_us)
     }
 
-    /// Finds the floor of each live chain: the head's chain, and any chain with a segment at or after `horizon`.
+    /// Finds the floor of each live chain: the head's chain, and any chain with a segment at or after
+    /// `horizon`.
     async fn floors(
         &self,
         store: &impl Objects,

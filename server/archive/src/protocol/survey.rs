@@ -1,11 +1,11 @@
 //! Lists an archive for a reader, while members upload and delete.
 //!
-//! A listing is not atomic: it may miss an object that is written meanwhile, and yet show a later one. Such a hole must
-//! not be reported as a loss. So the markers are listed first, what was uploaded after them is left out, and a history
-//! that still seems to lack objects is listed again.
+//! A listing is not atomic: it may miss an object that is written meanwhile, and yet show a later one. Such a
+//! hole must not be reported as a loss. So the markers are listed first, what was uploaded after them is left
+//! out, and a history that still seems to lack objects is listed again.
 //!
-//! A long log has very many segments, so a restore lists only a [`Scope`] around its target, and widens that on
-//! failure.
+//! A long log has very many segments, so a restore lists only a [`Scope`] around its target, and widens that
+//! on failure.
 
 use super::{
     Rule,
@@ -34,7 +34,8 @@ pub(crate) struct Scope {
     pub(crate) margin: usize,
 }
 
-/// The histories whose names start with `prefix`, ordered by their last change, and the highest revision of any history.
+/// The histories whose names start with `prefix`, ordered by their last change, and the highest revision of
+/// any history.
 pub(crate) async fn survey(
     store: &impl Objects,
     prefix: &str,
@@ -77,16 +78,16 @@ async fn list_until_stable(
     Ok(catalog)
 }
 
-/// Lists a history once. A segment is written before its marker, so listing the markers first ensures that the segments
-/// they name are seen.
+/// Lists a history once. A segment is written before its marker, so listing the markers first ensures that
+/// the segments they name are seen.
 async fn list_history(store: &impl Objects, id: HistoryId, scope: Option<Scope>) -> Result<Catalog, Error> {
     let mut catalog = Catalog::new(id);
     catalog.heads = Markers::list(store).await?.of(id).collect();
     catalog.list(store, Directory::Bases(id, 0), |_| Select::Keep).await?;
     list_log(store, &mut catalog, scope).await?;
 
-    // If the head has moved meanwhile, the objects after the old head may have holes. Otherwise they are kept: their
-    // uploader may have crashed before it wrote the marker.
+    // If the head has moved meanwhile, the objects after the old head may have holes. Otherwise they are
+    // kept: their uploader may have crashed before it wrote the marker.
     if let Some(head) = catalog.heads.last().copied()
         && Rule::ListAsOfHead.holds()
         && catalog.newest().index > head.last.index
@@ -98,7 +99,8 @@ async fn list_history(store: &impl Objects, id: HistoryId, scope: Option<Scope>)
     Ok(catalog)
 }
 
-/// Adds the segments in `scope` to `catalog`. Drops the bases and heads outside it, whose log would seem to be missing.
+/// Adds the segments in `scope` to `catalog`. Drops the bases and heads outside it, whose log would seem to
+/// be missing.
 async fn list_log(store: &impl Objects, catalog: &mut Catalog, scope: Option<Scope>) -> Result<(), Error> {
     let id = catalog.id;
     let (mut start, end) = scope.map_or((0, None), |scope| scope.indexes(catalog));
@@ -146,7 +148,8 @@ impl Scope {
         may_help.then_some(Scope { margin, ..self })
     }
 
-    /// The log indexes at which the scope starts and ends. The end is `None` if the scope includes the end of the log.
+    /// The log indexes at which the scope starts and ends. The end is `None` if the scope includes the end of
+    /// the log.
     fn indexes(self, catalog: &Catalog) -> (u64, Option<u64>) {
         let bases: Vec<&Base> = catalog.complete_bases().map(|(_, base)| base).collect();
         let (certain, possible) = self.count_before_target(&bases);
@@ -155,8 +158,8 @@ impl Scope {
         (first.map_or(0, |base| base.mark().index), last.map(|base| base.mark().index))
     }
 
-    /// Counts the `bases` that are certainly before the target, and those that are possibly before it. The counts
-    /// differ only for a time, on which the member's clock and the store's may disagree.
+    /// Counts the `bases` that are certainly before the target, and those that are possibly before it. The
+    /// counts differ only for a time, on which the member's clock and the store's may disagree.
     fn count_before_target(self, bases: &[&Base]) -> (usize, usize) {
         let count_through_last = |is_before: &dyn Fn(&Base) -> bool| {
             bases.iter().rposition(|base| is_before(base)).map_or(0, |at| at + 1)
@@ -172,8 +175,9 @@ impl Scope {
                     count_through_last(&|base| base.mark().time_us.max(base.modified_us()) <= time_us);
                 let by_either_clock =
                     count_through_last(&|base| base.mark().time_us.min(base.modified_us()) <= time_us);
-                // In a copy of an archive, the store's times are those of the copying. So the members' timestamps count
-                // alone too, less one base, whose log would reveal a timestamp that is too early.
+                // In a copy of an archive, the store's times are those of the copying. So the members'
+                // timestamps count alone too, less one base, whose log would reveal a timestamp that is too
+                // early.
                 let by_timestamp = bases.iter().take_while(|base| base.mark().time_us <= time_us).count();
                 (by_both_clocks.max(by_timestamp.saturating_sub(1)), by_either_clock)
             }

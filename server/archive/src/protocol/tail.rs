@@ -1,12 +1,13 @@
 //! The applied entries that a member has not yet seen in the archive.
 //!
-//! The apply loop appends entries, and the uploader releases them once a listed marker covers them. Followers keep a
-//! tail too, so that a new leader continues where its predecessor's uploads ended. The apply loop never waits for the
-//! store: beyond [`LIMIT_BYTES`] the oldest entries are dropped. If no member has them, the archive starts again from a
-//! base.
+//! The apply loop appends entries, and the uploader releases them once a listed marker covers them. Followers
+//! keep a tail too, so that a new leader continues where its predecessor's uploads ended. The apply loop
+//! never waits for the store: beyond [`LIMIT_BYTES`] the oldest entries are dropped. If no member has them,
+//! the archive starts again from a base.
 //!
-//! The entries are consecutive, and each has an *anchor*, a hash that identifies the log up to there (see [`Mark`]). An
-//! anchor derives from the last request id, so after a break the tail starts again only at an entry that has one.
+//! The entries are consecutive, and each has an *anchor*, a hash that identifies the log up to there (see
+//! [`Mark`]). An anchor derives from the last request id, so after a break the tail starts again only at an
+//! entry that has one.
 //!
 //! The *age* is the time since the oldest change that is not known to be restorable. Invariant: a change that
 //! is dropped rather than [released](Tail::release) still counts for the age, or the member would report a
@@ -38,7 +39,8 @@ pub(super) struct StoreClock {
 }
 
 impl StoreClock {
-    /// Derives the offset from the modification time of an object that was written between `before` and `after`.
+    /// Derives the offset from the modification time of an object that was written between `before` and
+    /// `after`.
     pub(super) fn new(modified_us: i64, before: Now, after: Now) -> StoreClock {
         StoreClock {
             min_offset_us: modified_us - after.monotonic_us,
@@ -52,8 +54,8 @@ struct Entry {
     anchor: u64,
     /// When the entry was applied, by the monotonic clock.
     applied_us: i64,
-    /// Whether the entry changed the state. Other entries do not count for the age, and are uploaded with the next
-    /// change.
+    /// Whether the entry changed the state. Other entries do not count for the age, and are uploaded with the
+    /// next change.
     is_change: bool,
 }
 
@@ -67,9 +69,9 @@ impl Entry {
         size_of::<Entry>() + self.record.data.len()
     }
 
-    /// The record to archive. If the store's clock contradicts the timestamp, either clock may be the wrong one, so the
-    /// bounds of the commit time are widened to cover both. Without the store's clock, the bounds are
-    /// unknown.
+    /// The record to archive. If the store's clock contradicts the timestamp, either clock may be the wrong
+    /// one, so the bounds of the commit time are widened to cover both. Without the store's clock, the bounds
+    /// are unknown.
     fn record(&self, clock: Option<StoreClock>) -> Record {
         let mut record = self.record.clone();
         let Some(clock) = clock else {
@@ -90,12 +92,12 @@ impl Entry {
     }
 }
 
-/// What the uploader knows of the archive. It is under the tail's lock because the age depends on both, and a reader
-/// must not see released entries without the doubt about them.
+/// What the uploader knows of the archive. It is under the tail's lock because the age depends on both, and a
+/// reader must not see released entries without the doubt about them.
 #[derive(Clone, Copy)]
 pub(crate) struct Health {
-    /// Since when the released entries are not known to be restorable; `None` after a passed check. A process starts
-    /// unverified.
+    /// Since when the released entries are not known to be restorable; `None` after a passed check. A process
+    /// starts unverified.
     pub(super) unverified_since: Option<i64>,
     /// The newest revision known to be restorable; 0 until one is known.
     pub(crate) revision: i64,
@@ -121,8 +123,8 @@ pub(crate) struct Tail {
     bytes: usize,
     /// When the oldest unarchived change was applied, even if its entry has been dropped.
     pending_since: Option<i64>,
-    /// When the member last had applied all committed entries. Entries that arrive later were committed after this
-    /// time.
+    /// When the member last had applied all committed entries. Entries that arrive later were committed after
+    /// this time.
     caught_up_at: Option<Now>,
     pub(super) store_clock: Option<StoreClock>,
     pub(crate) health: Health,
@@ -156,8 +158,8 @@ impl Tail {
         self.caught_up_at = Some(asked);
     }
 
-    /// Notes that a snapshot from the leader has replaced the state. The entries that it skips may not be archived, so
-    /// it counts as a change.
+    /// Notes that a snapshot from the leader has replaced the state. The entries that it skips may not be
+    /// archived, so it counts as a change.
     pub(crate) fn skip(&mut self, now: Now) {
         if Rule::ArchiveSnapshots.holds() {
             self.restart(None);
@@ -174,7 +176,8 @@ impl Tail {
     /// Exports the tail at a clean stop, for [`Tail::load`] at the next start. The caller fills in the term.
     pub(crate) fn save(&self, now: Now) -> Option<SavedTail> {
         let Mark { index, anchor, revision, time_us } = self.start?;
-        // The monotonic clock ends with the process, so this is the last chance to compare the stamps with the store's clock.
+        // The monotonic clock ends with the process, so this is the last chance to compare the stamps with
+        // the store's clock.
         let record = |entry: &Entry| entry.record(self.store_clock);
         Some(SavedTail {
             start: Record { index, id: anchor, revision, time_us, ..Record::default() },
@@ -262,8 +265,8 @@ impl Tail {
         }
     }
 
-    /// Drops the entries up to `index`, which are archived. Does nothing if `index` is outside the tail: changes after
-    /// it may have been dropped, and must still count for the age.
+    /// Drops the entries up to `index`, which are archived. Does nothing if `index` is outside the tail:
+    /// changes after it may have been dropped, and must still count for the age.
     pub(super) fn release(&mut self, index: u64) {
         if self.mark(index).is_none() {
             return;
@@ -281,8 +284,8 @@ impl Tail {
         self.mark(mark.index).is_some_and(|own| own.anchor == mark.anchor)
     }
 
-    /// The records after `mark` up to the index `end`, stopping once they reach `limit_bytes`. Empty unless the tail
-    /// holds `mark`.
+    /// The records after `mark` up to the index `end`, stopping once they reach `limit_bytes`. Empty unless
+    /// the tail holds `mark`.
     pub(super) fn records_after(&self, mark: Mark, end: u64, limit_bytes: usize) -> Vec<Record> {
         let mut records = Vec::new();
         if let Some(start) = self.start

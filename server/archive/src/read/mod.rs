@@ -77,8 +77,8 @@ pub struct Restored {
     pub reached: Moment,
     /// Damaged objects for which there was another route.
     pub bypassed: Vec<Damage>,
-    /// Whether the log ends, or is interrupted by a restart, before the time asked for. The archive cannot tell whether the
-    /// cluster was idle until then, or made changes that it did not upload.
+    /// Whether the log ends, or is interrupted by a restart, before the time asked for. The archive cannot
+    /// tell whether the cluster was idle until then, or made changes that it did not upload.
     pub log_ends_early: bool,
     /// Set if the archive cannot tell that the revision reached was the current one at the requested time.
     /// Holds the lowest and the highest possible revision; the highest is `None` if there is no upper bound.
@@ -204,8 +204,8 @@ impl Archive {
         self.histories.iter().map(&mut verify).collect()
     }
 
-    /// Replays the archive up to `target`, and atomically writes a snapshot file. The work files are beside `output`.
-    /// `progress` receives the bytes downloaded and their total.
+    /// Replays the archive up to `target`, and atomically writes a snapshot file. The work files are beside
+    /// `output`. `progress` receives the bytes downloaded and their total.
     ///
     /// # Errors
     /// When the target cannot be reached exactly, or the store or a file fails. `output` is then untouched.
@@ -297,7 +297,8 @@ impl Archive {
     }
 }
 
-/// Removes a damaged object from `catalog`. Fails if that would silently move the end of the history before `target`.
+/// Removes a damaged object from `catalog`. Fails if that would silently move the end of the history before
+/// `target`.
 fn avoid(catalog: &mut Catalog, damage: &Damage, target: Target) -> Result<(), Error> {
     // Like a head marker, this records that the history got that far.
     let lost = catalog.segments.iter().find(|segment| segment.object.name() == damage.name());

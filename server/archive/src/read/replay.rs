@@ -1,6 +1,7 @@
 //! Replays log segments on a base snapshot, through the state machine that members run.
 //!
-//! The base becomes a database on disk, so memory holds only the key index, a few objects and two write batches.
+//! The base becomes a database on disk, so memory holds only the key index, a few objects and two write
+//! batches.
 
 use super::fetch::{self, Object};
 use crate::{

@@ -41,8 +41,8 @@ use url::Url;
 
 /// How long a server may be silent.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The timeout for one object, or one step of a listing, in a directory. It guards against a hung network file
-/// system.
+/// The timeout for one object, or one step of a listing, in a directory. It guards against a hung network
+/// file system.
 const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(300);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The most threads that wait for a file system.
@@ -51,7 +51,8 @@ const IO_THREADS: usize = 8;
 const SLOWEST_LINK: u64 = 1 << 10;
 const FASTEST_LINK: u64 = 256 << 10;
 
-/// The directory or object store that holds an archive. Clones share their connections and their cancellation.
+/// The directory or object store that holds an archive. Clones share their connections and their
+/// cancellation.
 #[derive(Clone)]
 pub struct Store {
     url: String,
@@ -78,8 +79,8 @@ struct Clients {
     reader: Arc<dyn ObjectStore>,
     /// Has no timeout, because a server is silent during an upload.
     writer: Arc<dyn ObjectStore>,
-    /// For S3: a writer that sends a checksum header if `writer` does not, and the reverse. A bucket with Object Lock requires
-    /// the header, and some other stores reject it.
+    /// For S3: a writer that sends a checksum header if `writer` does not, and the reverse. A bucket with
+    /// Object Lock requires the header, and some other stores reject it.
     other_writer: Option<Arc<dyn ObjectStore>>,
     /// Whether listings are in the order of names.
     is_sorted: bool,
@@ -134,7 +135,8 @@ impl Drop for OwnRuntime {
 }
 
 impl Store {
-    /// Parses a URL or a directory's path. The provider's settings come from the environment. Sends no request.
+    /// Parses a URL or a directory's path. The provider's settings come from the environment. Sends no
+    /// request.
     ///
     /// # Errors
     /// When the URL is invalid.
@@ -277,7 +279,8 @@ impl Store {
     pub(crate) fn put(&self, name: &str, content: Bytes) -> Result<(), Error> {
         self.prepare()?;
         let Clients { writer, other_writer, .. } = self.clients()?;
-        // Any failure counts: stores word their refusals differently, and may close the connection during a large upload.
+        // Any failure counts: stores word their refusals differently, and may close the connection during a
+        // large upload.
         let (first_error, other_writer) = match (self.put_with(&*writer, name, content.clone()), other_writer)
         {
             (Err(error @ Error::Store { .. }), Some(other_writer)) => (error, other_writer),
@@ -311,8 +314,8 @@ impl Store {
     }
 
     /// Downloads objects concurrently. An object is damaged if it is missing. It is also damaged if the store
-    /// can be listed, but refuses the object permanently or answers with status 500 until the retries run out.
-    /// Any other failure is the store's.
+    /// can be listed, but refuses the object permanently or answers with status 500 until the retries run
+    /// out. Any other failure is the store's.
     pub(crate) fn get(&self, names: &[&str]) -> Result<Vec<Result<Bytes, Damage>>, Error> {
         let mut objects = vec![None; names.len()];
         // The objects that the last attempt has left, if all of them failed with status 500.

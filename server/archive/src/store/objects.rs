@@ -1,4 +1,5 @@
-//! The core's view of a [`Store`]: names become typed objects, and other objects are neither read nor deleted.
+//! The core's view of a [`Store`]: names become typed objects, and other objects are neither read nor
+//! deleted.
 
 use super::{Store, retry::Cause};
 use crate::{

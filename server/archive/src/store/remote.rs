@@ -138,7 +138,8 @@ fn shared(client: impl ObjectStore) -> Arc<dyn ObjectStore> {
     Arc::new(client)
 }
 
-/// Adds what the AWS tools do and object_store does not: `http://` endpoints, and the shared credentials file.
+/// Adds what the AWS tools do and object_store does not: `http://` endpoints, and the shared credentials
+/// file.
 fn s3(
     settings: Vec<(AmazonS3ConfigKey, String)>,
     keys: Option<&SharedKeys>,

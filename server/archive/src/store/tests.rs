@@ -137,7 +137,8 @@ fn an_unreadable_object_is_damage_and_spares_the_others() {
     );
 }
 
-/// A store on an HTTP server that answers a listing with `listing_status`, and an object with the status in its name.
+/// A store on an HTTP server that answers a listing with `listing_status`, and an object with the status in
+/// its name.
 #[cfg(feature = "object-stores")]
 fn failing_store(listing_status: &'static str) -> Store {
     use object_store::{RetryConfig, aws::AmazonS3Builder};

@@ -1,6 +1,7 @@
 //! Uploads a base snapshot: the file of `etcdctl snapshot save`, streamed in parts.
 //!
-//! The parts are ordinary objects. Multipart uploads would leave invisible debris after a crash, and not all stores have them.
+//! The parts are ordinary objects. Multipart uploads would leave invisible debris after a crash, and not all
+//! stores have them.
 
 use super::View;
 use crate::{

@@ -19,7 +19,8 @@ use std::{
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the apply loop may take to hand over the entries that a view holds.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a member asks whether it has applied all committed entries. It is well below the tolerance of times.
+/// How often a member asks whether it has applied all committed entries. It is well below the tolerance of
+/// times.
 const CONFIRM_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
@@ -56,8 +57,8 @@ impl Member {
         }
     }
 
-    /// Whether an object store lists `segment` with its full size. A file in a directory does not count, because
-    /// its sync may have failed.
+    /// Whether an object store lists `segment` with its full size. A file in a directory does not count,
+    /// because its sync may have failed.
     async fn is_stored(&self, segment: Segment, bytes: u64) -> bool {
         if self.store().is_folder() {
             return false;

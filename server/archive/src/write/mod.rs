@@ -1,4 +1,5 @@
-//! Archiving in a member. The apply loop appends to a bounded tail and never waits; the uploader's thread drains it.
+//! Archiving in a member. The apply loop appends to a bounded tail and never waits; the uploader's thread
+//! drains it.
 
 mod base;
 mod batch;
@@ -48,7 +49,8 @@ pub trait Source: Send + Sync {
     /// Whether it believes that it leads. Safety does not depend on that.
     fn is_leader(&self) -> bool;
 
-    /// Resolves once it has applied all entries committed before the call, with its applied index; `None` without a quorum.
+    /// Resolves once it has applied all entries committed before the call, with its applied index; `None`
+    /// without a quorum.
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>>;
 
     /// Publishes the member's name and URLs again, which appends a log entry but changes no state.
@@ -84,7 +86,8 @@ pub struct Options {
     pub retention: Duration,
     /// The keys to encrypt to.
     pub recipients: Recipients,
-    /// Whether this member was forced into a new cluster. The old one may still run, so its history is not continued.
+    /// Whether this member was forced into a new cluster. The old one may still run, so its history is not
+    /// continued.
     pub is_forced: bool,
     /// Whether the recipients could not be read. Nothing is uploaded then.
     #[doc(hidden)]
@@ -201,7 +204,8 @@ impl Archiver {
         self.context.tail.lock().skip(self.context.now());
     }
 
-    /// Writes the entries that are not archived to `path`, after [`Archiver::finish`]. A failure is only logged.
+    /// Writes the entries that are not archived to `path`, after [`Archiver::finish`]. A failure is only
+    /// logged.
     #[doc(hidden)]
     pub fn save(&self, path: &Path, machine: &Machine) {
         self.context.loaded.lock().take();
@@ -212,7 +216,8 @@ impl Archiver {
         }
     }
 
-    /// Continues from the file of [`Archiver::save`], if it ends where `machine` is. Call it before the first batch.
+    /// Continues from the file of [`Archiver::save`], if it ends where `machine` is. Call it before the first
+    /// batch.
     #[doc(hidden)]
     pub fn load(&self, path: &Path, machine: &Machine) {
         let fits = |saved: &SavedTail| {
@@ -233,8 +238,9 @@ impl Archiver {
         let _ = fs::remove_file(path);
     }
 
-    /// Starts uploading. Call it once the member has joined its cluster, and before it serves: it takes the view for
-    /// its first base now, so that every later revision can be restored. Does not wait for the store.
+    /// Starts uploading. Call it once the member has joined its cluster, and before it serves: it takes the
+    /// view for its first base now, so that every later revision can be restored. Does not wait for the
+    /// store.
     ///
     /// # Errors
     /// When the thread cannot be started.

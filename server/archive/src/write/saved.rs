@@ -1,4 +1,5 @@
-//! The file in which a member keeps its tail from a clean stop to the next start, so that the log continues without a gap.
+//! The file in which a member keeps its tail from a clean stop to the next start, so that the log continues
+//! without a gap.
 //!
 //! It is a [`SavedTail`] and a checksum. Losing it costs a base snapshot, so it is not synced.
 

@@ -7,8 +7,8 @@ use prost::Message;
 use sha2::{Digest, Sha256};
 use std::ops::ControlFlow;
 
-/// A hash of the first key written at `revision`; 0 if there is none. An encrypted archive leaves out the value, which
-/// may be a weak secret.
+/// A hash of the first key written at `revision`; 0 if there is none. An encrypted archive leaves out the
+/// value, which may be a weak secret.
 pub(super) fn witness(machine: &Machine, revision: i64, has_value: bool) -> oxetcd_storage::Result<u32> {
     let from = Revision::new(revision, 0).to_bytes();
     let to = Revision::new(revision + 1, 0).to_bytes();

@@ -32,8 +32,8 @@ struct Founders<'a> {
 }
 
 impl Applicant {
-    /// Records the id that this founder offers. An earlier offer stands, because a bootstrap may already count on it.
-    /// An offer under another name does not: the disk is then a clone of another founder's.
+    /// Records the id that this founder offers. An earlier offer stands, because a bootstrap may already
+    /// count on it. An offer under another name does not: the disk is then a clone of another founder's.
     pub(super) fn offer_id(&mut self) {
         if self.record.offered_by == self.identity.name {
             self.id = self.record.id;
@@ -121,8 +121,8 @@ impl Applicant {
     }
 }
 
-/// Forbids a bootstrap if any process that may be of this cluster holds or has held data. The cluster may only be down,
-/// and a new, empty one would take its place.
+/// Forbids a bootstrap if any process that may be of this cluster holds or has held data. The cluster may
+/// only be down, and a new, empty one would take its place.
 fn check_no_data_exists(own: &Report, findings: &Findings) -> Result<(), Wait> {
     if let Some(report) = all_reports(own, &findings.answers).find(|report| !report.is_empty_applicant()) {
         return Err(Wait::NotEmpty(report.name.clone()));

@@ -28,7 +28,8 @@ impl<'a> RunningPeer<'a> {
         Some(RunningPeer { url, report, state: report.running.as_ref()? })
     }
 
-    /// Whether this peer knows that `id` was removed or has served. No process may start afresh under such an id.
+    /// Whether this peer knows that `id` was removed or has served. No process may start afresh under such an
+    /// id.
     pub(super) fn knows_as_used(&self, id: u64) -> bool {
         self.state.removed.contains(&id) || self.state.member(id).is_some_and(|member| member.has_served)
     }
@@ -80,8 +81,8 @@ impl Applicant {
         }
     }
 
-    /// Whether this process may leave its recorded cluster for another. It must have no data to lose, and only a token
-    /// shows that the other cluster has succeeded the recorded one, as after a restore.
+    /// Whether this process may leave its recorded cluster for another. It must have no data to lose, and
+    /// only a token shows that the other cluster has succeeded the recorded one, as after a restore.
     fn may_switch_cluster(&self) -> bool {
         !self.files.has_data && self.identity.has_own_token()
     }
@@ -104,7 +105,8 @@ impl Applicant {
 
     /// Finds this process's seat in the member list of `state`, which is from one of the `peers`.
     fn seat_in(&self, state: &Running, peers: &[RunningPeer<'_>]) -> Option<Seat> {
-        // The old data stays while its id is a member. Lists are applied state, so a removal seen there is committed.
+        // The old data stays while its id is a member. Lists are applied state, so a removal seen there is
+        // committed.
         if let Some(former_id) = self.former_id()
             && state.member(former_id).is_some()
         {
@@ -124,8 +126,9 @@ impl Applicant {
         Some(Seat { id: entry.id, cluster_id: state.cluster_id, members: state.members.clone(), is_founder })
     }
 
-    /// Whether `entry` was made for this process without autopilot: by an operator's `member add`, or by founders that
-    /// do not run autopilot. The process then takes the entry's id and starts with an empty log, as in etcd.
+    /// Whether `entry` was made for this process without autopilot: by an operator's `member add`, or by
+    /// founders that do not run autopilot. The process then takes the entry's id and starts with an empty
+    /// log, as in etcd.
     fn is_reserved_for_self(&self, entry: &Listed, peers: &[RunningPeer<'_>]) -> bool {
         let is_mixed_cluster = peers.iter().any(|peer| !peer.report.has_autopilot());
         let is_added_by_operator = entry.name.is_empty();
@@ -171,8 +174,8 @@ impl Applicant {
         Step::Apply { url: leader.url.to_owned(), wait }
     }
 
-    /// Whether `former_id` was removed without this member's application. That counts as an operator's decision, which
-    /// autopilot does not undo.
+    /// Whether `former_id` was removed without this member's application. That counts as an operator's
+    /// decision, which autopilot does not undo.
     fn was_removed_by_operator(&self, former_id: u64, leader: &Running) -> bool {
         leader.removed.contains(&former_id) && !self.record.has_applied
     }
@@ -185,7 +188,8 @@ impl Applicant {
         })
     }
 
-    /// The reason to wait when no peer reports that it leads. A peer without autopilot may lead without saying so.
+    /// The reason to wait when no peer reports that it leads. A peer without autopilot may lead without
+    /// saying so.
     fn explain_missing_leader(&self, peers: &[RunningPeer<'_>]) -> Wait {
         match peers.iter().find(|peer| !peer.report.has_autopilot()) {
             Some(peer) => self.ask_operator("no leader with --autopilot answers", peer.state),

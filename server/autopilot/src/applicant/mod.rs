@@ -20,8 +20,8 @@ use crate::{Findings, Identity, Record, Refusal, Report, Seat, Wait, Waiting};
 use joining::RunningPeer;
 use std::time::Duration;
 
-/// How long a member with damaged data looks for a leader before it tries that data again. The cluster may need that
-/// data for its quorum.
+/// How long a member with damaged data looks for a leader before it tries that data again. The cluster may
+/// need that data for its quorum.
 const RETRY_DAMAGED_AFTER: Duration = Duration::from_secs(30);
 /// The disk space of a new WAL, which preallocates two segments.
 pub const WAL_BYTES: u64 = 128 << 20;
@@ -64,7 +64,8 @@ pub struct Applicant {
     files: Files,
     /// The member id that this process offers as a founder, or requests when joining.
     id: u64,
-    /// The id of the first founder, if the last round allows this process to consent to a bootstrap by that id.
+    /// The id of the first founder, if the last round allows this process to consent to a bootstrap by that
+    /// id.
     first_founder: Option<u64>,
     /// When a leader last answered; at first, the applicant's start.
     leader_seen_at: Duration,
@@ -75,9 +76,11 @@ pub struct Applicant {
 }
 
 impl Applicant {
-    /// Creates an applicant from what the data directory holds. `fresh_id` is a random member id other than 0.
+    /// Creates an applicant from what the data directory holds. `fresh_id` is a random member id other
+    /// than 0.
     pub fn new(identity: Identity, mut record: Record, files: Files, fresh_id: u64) -> Applicant {
-        // Damaged data may get repaired, so the next start tries it again. Rolled-back data must never vote again.
+        // Damaged data may get repaired, so the next start tries it again. Rolled-back data must never vote
+        // again.
         let is_repairable = record.fault.is_some() && !record.is_lost;
         if is_repairable {
             record.fault = None;
@@ -110,8 +113,8 @@ impl Applicant {
         Report { id: self.id, name, peer_urls, token, waiting: Some(waiting), running: None }
     }
 
-    /// Decides on one round's findings. `now` counts from [`Applicant::new`]; `has_peers` is whether any other URL is
-    /// known. The random `fresh_id` replaces the applicant's id if that turns out to be used up.
+    /// Decides on one round's findings. `now` counts from [`Applicant::new`]; `has_peers` is whether any
+    /// other URL is known. The random `fresh_id` replaces the applicant's id if that turns out to be used up.
     pub fn decide(&mut self, now: Duration, findings: &Findings, has_peers: bool, fresh_id: u64) -> Step {
         let peers: Vec<RunningPeer<'_>> =
             findings.answers.iter().filter_map(RunningPeer::from_answer).collect();

@@ -1,8 +1,8 @@
 //! Tracks how long each member has been healthy, absent or silent.
 //!
-//! The three conditions are not opposites. A member that lags is in none of them, and a member that has moved is
-//! absent but not silent. A promotion needs health and a removal needs silence, so a doubtful member gets neither.
-//! The timers start anew with each leader.
+//! The three conditions are not opposites. A member that lags is in none of them, and a member that has moved
+//! is absent but not silent. A promotion needs health and a removal needs silence, so a doubtful member gets
+//! neither. The timers start anew with each leader.
 
 use super::{Progress, Round};
 use crate::{Listed, Report};
@@ -80,8 +80,8 @@ impl Health {
         timers
     }
 
-    /// Whether a follower has stored and applied what the leader had applied one round ago. The leader's current
-    /// index would be too strict: under load a follower is always a little behind.
+    /// Whether a follower has stored and applied what the leader had applied one round ago. The leader's
+    /// current index would be too strict: under load a follower is always a little behind.
     fn keeps_up(&self, report: &Report, progress: Progress) -> bool {
         let Some(index) = self.previous_applied else { return false };
         let has_applied = match &report.running {

@@ -41,21 +41,23 @@ impl Application<'_> {
         self.former_id == Some(member.id)
     }
 
-    /// Whether `member` has the applicant's former id, address or name, and so must leave before the applicant joins.
+    /// Whether `member` has the applicant's former id, address or name, and so must leave before the
+    /// applicant joins.
     fn conflicts_with(&self, member: &Listed) -> bool {
         self.is_former_member(member)
             || member.is_at(&self.report.peer_urls)
             || member.name == self.report.name
     }
 
-    /// Whether the applicant is evidently `member` after a loss of data: it answers at that member's address, and has
-    /// its name or its id too.
+    /// Whether the applicant is evidently `member` after a loss of data: it answers at that member's address,
+    /// and has its name or its id too.
     fn is_restart_of(&self, member: &Listed) -> bool {
         member.is_at(&self.report.peer_urls)
             && (member.name == self.report.name || self.is_former_member(member))
     }
 
-    /// Whether an operator has added `member` for this applicant, which will then start under that member's id.
+    /// Whether an operator has added `member` for this applicant, which will then start under that member's
+    /// id.
     fn has_reservation(&self, member: &Listed) -> bool {
         member.name.is_empty() && member.peer_urls == self.report.peer_urls
     }
@@ -80,8 +82,8 @@ pub(super) struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    /// Each change that is due, or why it is held, in order of precedence. All are judged against the current member
-    /// list, so only one of them may be carried out.
+    /// Each change that is due, or why it is held, in order of precedence. All are judged against the current
+    /// member list, so only one of them may be carried out.
     pub(super) fn due_changes(&self) -> Vec<Result<Action, Hold>> {
         let mut results = Vec::new();
         results.extend(self.round.own.members.iter().map(|member| self.relocate(member)));
@@ -115,8 +117,9 @@ impl<'a> Planner<'a> {
         if !is_ready {
             return Ok(None);
         }
-        // With an odd number of voters, one more would tolerate no further failure, so the learner can wait for a
-        // silent voter's removal. After the removal the number is even, so one learner replaces only one voter.
+        // With an odd number of voters, one more would tolerate no further failure, so the learner can wait
+        // for a silent voter's removal. After the removal the number is even, so one learner replaces only
+        // one voter.
         if let Some(remove_after) = self.limits.remove_after
             && let Some((silence, silent_id)) = self.longest_silent_voter()
             && self.round.voters().count() % 2 == 1
@@ -131,8 +134,8 @@ impl<'a> Planner<'a> {
         Ok(Some(Action::Promote(learner.id)))
     }
 
-    /// Removes a silent voter whose successor votes already. This rule never shrinks the cluster below its wanted size, so voters
-    /// that are only cut off remain members.
+    /// Removes a silent voter whose successor votes already. This rule never shrinks the cluster below its
+    /// wanted size, so voters that are only cut off remain members.
     fn retire(&self) -> Option<Action> {
         let remove_after = self.limits.remove_after?;
         let wanted_voters = self.wanted_voters()?;
@@ -156,8 +159,8 @@ impl<'a> Planner<'a> {
         Ok(Some(Action::Add(application.to_learner())))
     }
 
-    /// Reads `answer` as an application. It must be for this cluster, under an id that the cluster has never had, and
-    /// from a process that the leader reaches at its advertised URL.
+    /// Reads `answer` as an application. It must be for this cluster, under an id that the cluster has never
+    /// had, and from a process that the leader reaches at its advertised URL.
     fn application(&self, answer: &'a Answer) -> Option<Application<'a>> {
         let leader = self.round.own;
         let report = &answer.report;
@@ -171,8 +174,8 @@ impl<'a> Planner<'a> {
 
     /// Removes one of the members that conflict with an applicant, the applicant's former id first.
     ///
-    /// A removal cannot be undone, so none is made unless the applicant can be added afterwards: all conflicting
-    /// members must be gone, and a learner's place must be free.
+    /// A removal cannot be undone, so none is made unless the applicant can be added afterwards: all
+    /// conflicting members must be gone, and a learner's place must be free.
     fn replace(&self, application: &Application<'_>, conflicts: &[&Listed]) -> RuleResult {
         let former = conflicts.iter().copied().find(|member| application.is_former_member(member));
         if former.is_none() && conflicts.iter().any(|member| application.has_reservation(member)) {
@@ -190,7 +193,8 @@ impl<'a> Planner<'a> {
                 return Err(Hold::Taken(member.id));
             }
         }
-        // A learner on its way to promotion does not count: its promotion may be waiting for this very removal.
+        // A learner on its way to promotion does not count: its promotion may be waiting for this very
+        // removal.
         let keeps_its_place =
             |learner: &&Listed| !application.conflicts_with(learner) && !self.expects_promotion(learner);
         self.check_learner_place(self.round.learners().filter(keeps_its_place))?;
@@ -257,9 +261,9 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Whether `member` may be listed at the URLs that it advertises in `answer`. It must have answered there, and is never
-/// moved from a real address to loopback: etcd ignores `--initial-advertise-peer-urls` after the first start, so an
-/// older member may run with that flag's default.
+/// Whether `member` may be listed at the URLs that it advertises in `answer`. It must have answered there,
+/// and is never moved from a real address to loopback: etcd ignores `--initial-advertise-peer-urls` after the
+/// first start, so an older member may run with that flag's default.
 fn advertises_usable_urls(member: &Listed, answer: &Answer) -> bool {
     let moves_to_loopback = is_loopback(&answer.report.peer_urls) && !is_loopback(&member.peer_urls);
     answer.is_direct() && !moves_to_loopback

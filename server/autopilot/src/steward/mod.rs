@@ -1,11 +1,12 @@
 //! The leader's decisions: at most one membership change or leadership transfer a round.
 //!
-//! A round has three stages. [`health`] updates each member's timers from the answers. [`membership`] then lists the
-//! changes that are due, and the steward takes the first that is allowed. Only if there is none does it consider a
-//! [`handover`].
+//! A round has three stages. [`health`] updates each member's timers from the answers. [`membership`] then
+//! lists the changes that are due, and the steward takes the first that is allowed. Only if there is none
+//! does it consider a [`handover`].
 //!
-//! The steward remembers nothing but timers. A replacement takes three changes (remove, add, promote), but each follows
-//! from the member list and the round's answers, so a new leader continues where the last one stopped.
+//! The steward remembers nothing but timers. A replacement takes three changes (remove, add, promote), but
+//! each follows from the member list and the round's answers, so a new leader continues where the last one
+//! stopped.
 
 mod health;
 mod membership;
@@ -49,7 +50,8 @@ pub struct Round<'a> {
     pub now: Duration,
     /// The leader's id.
     pub id: u64,
-    /// The leader's state, taken before the answers were requested, so that no answer is older than the member list.
+    /// The leader's state, taken before the answers were requested, so that no answer is older than the
+    /// member list.
     pub own: &'a Running,
     /// The replication progress, by member id.
     pub progress: &'a BTreeMap<u64, Progress>,
@@ -57,7 +59,8 @@ pub struct Round<'a> {
     pub answers: &'a [Answer],
 }
 
-/// What the leader does. The host first confirms that it still leads in the same term, with the same member list.
+/// What the leader does. The host first confirms that it still leads in the same term, with the same member
+/// list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Adds an applicant as a learner.
@@ -75,8 +78,8 @@ pub enum Action {
 }
 
 impl Action {
-    /// The `etcdctl` command for this action. Admissions have none here, because the applicant logs their commands
-    /// itself.
+    /// The `etcdctl` command for this action. Admissions have none here, because the applicant logs their
+    /// commands itself.
     fn command(&self) -> Option<String> {
         match self {
             Action::Promote(id) => Some(format!("etcdctl member promote {id:x}")),
@@ -129,7 +132,8 @@ impl Steward {
         }
     }
 
-    /// Warns if a member that lost its data now would find no place as a learner. Call it after [`Steward::decide`].
+    /// Warns if a member that lost its data now would find no place as a learner. Call it after
+    /// [`Steward::decide`].
     pub fn warning(&self, round: &Round<'_>) -> Option<NoPlace> {
         let planner = self.planner(round);
         let standing = round.learners().filter(|learner| planner.is_standing_learner(learner)).count();
@@ -152,8 +156,8 @@ impl Steward {
         Some(Action::Transfer(successor, cause))
     }
 
-    /// Returns `voter` as a possible successor if it is a healthy follower with autopilot. It must also be connected
-    /// to all members that the leader is, so that no member loses its leader by the transfer.
+    /// Returns `voter` as a possible successor if it is a healthy follower with autopilot. It must also be
+    /// connected to all members that the leader is, so that no member loses its leader by the transfer.
     fn candidate<'a>(&self, round: &Round<'a>, voter: &Listed) -> Option<Candidate<'a>> {
         if voter.id == round.id {
             return None;
@@ -195,7 +199,8 @@ impl<'a> Round<'a> {
         self.report_at_listed_url(member).is_some_and(|report| !report.has_autopilot())
     }
 
-    /// `member`'s report from one of its listed URLs. A report without autopilot has no id, so the URL must identify it.
+    /// `member`'s report from one of its listed URLs. A report without autopilot has no id, so the URL must
+    /// identify it.
     fn report_at_listed_url(&self, member: &Listed) -> Option<&'a Report> {
         let listed = self.cluster_answers().filter(|answer| member.peer_urls.contains(&answer.url));
         listed.map(|answer| &answer.report).find(|report| report.id == member.id || !report.has_autopilot())

@@ -100,7 +100,8 @@ impl World {
         self.founders > 1 && self.hosts[1..].iter().all(|host| host.disk.record.cluster_id == 0)
     }
 
-    /// Members that have both moved find each other only by a redirect, which is the host's job. So one moves at a time.
+    /// Members that have both moved find each other only by a redirect, which is the host's job. So one moves
+    /// at a time.
     fn may_move(&self, at: usize) -> bool {
         let is_known = |listed: &Listed| self.hosts.iter().any(|host| listed.peer_urls.contains(&host.url));
         self.member(at).is_some() && self.lists().flatten().all(is_known)

@@ -1,12 +1,14 @@
-//! Autopilot on real raft replicas, in one thread and from one seed. Processes crash, stall, start late, move, and lose or damage
-//! their data; links are cut and disks slow down. The reports of one round are taken at different times. Another cluster
-//! shares addresses with this one. After the faults, an operator does a routine job.
+//! Autopilot on real raft replicas, in one thread and from one seed. Processes crash, stall, start late,
+//! move, and lose or damage their data; links are cut and disks slow down. The reports of one round are taken
+//! at different times. Another cluster shares addresses with this one. After the faults, an operator does a
+//! routine job.
 //!
 //! * No member applies to the other cluster, or advises the operator to change it.
 //! * No acknowledged write is lost, and data is set aside only after its id's removal has committed.
 //! * While one founder keeps its data, there is no second cluster.
 //! * No change leaves a majority of voters that is down, or fewer members than the cluster needs.
-//! * If a majority has kept its data, the cluster is whole again after the faults, and its leader is the right one for good.
+//! * If a majority has kept its data, the cluster is whole again after the faults, and its leader is the
+//!   right one for good.
 //!
 //! `SIM_SEEDS` and `SIM_FIRST` select the seeds, and `SIM_TRACE` prints the events.
 

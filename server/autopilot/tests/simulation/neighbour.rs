@@ -1,4 +1,5 @@
-//! A second cluster on the same network. It takes over former addresses of the first, and still dials some of its present ones.
+//! A second cluster on the same network. It takes over former addresses of the first, and still dials some of
+//! its present ones.
 //!
 //! Only its reports are modelled: an application to it is a violation already.
 
@@ -65,7 +66,8 @@ impl Neighbour {
 }
 
 impl World {
-    /// Host `at` turns out to have the name and address of a dead neighbour, or `--initial-cluster` has a wrong address for it.
+    /// Host `at` turns out to have the name and address of a dead neighbour, or `--initial-cluster` has a
+    /// wrong address for it.
     pub(crate) fn reuse_address(&mut self, at: usize) {
         let name = self.hosts[at].name.clone();
         let url = self.hosts[at].url.clone();
@@ -89,8 +91,8 @@ impl World {
         }
     }
 
-    /// Stops the neighbour's dials if they would forbid founding, as if it had found its dead members elsewhere.
-    /// Harmless dials continue.
+    /// Stops the neighbour's dials if they would forbid founding, as if it had found its dead members
+    /// elsewhere. Harmless dials continue.
     pub(crate) fn end_doubtful_dials(&mut self) {
         if self.neighbour.is_doubtful(self.token) {
             for member in &mut self.neighbour.dead {

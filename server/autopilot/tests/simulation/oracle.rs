@@ -88,7 +88,8 @@ impl World {
         Ok(())
     }
 
-    /// Every host is a voter at its URL and has all entries, unless it was removed for its silence. The right one leads.
+    /// Every host is a voter at its URL and has all entries, unless it was removed for its silence. The right
+    /// one leads.
     pub(crate) fn check_whole(&self) -> Check {
         let mut states = Vec::new();
         for (at, host) in self.hosts.iter().enumerate() {

@@ -7,7 +7,8 @@ use oxetcd_autopilot::{
 };
 use std::time::Duration;
 
-/// The answer of the first of `members`, which leads them and is connected to all. Each has a name and a host.
+/// The answer of the first of `members`, which leads them and is connected to all. Each has a name and a
+/// host.
 fn leader(cluster_id: u64, token: &str, members: &[(&str, &str)]) -> Answer {
     let listed = |(id, (name, host)): (u64, &(&str, &str))| Listed {
         id,

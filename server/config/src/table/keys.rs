@@ -1,7 +1,8 @@
 //! Keys of the configuration file that have no flag.
 //!
-//! etcd decodes the file into its configuration struct, so every exported field is a key: under its JSON tag, or else under
-//! its Go name. Fields that etcd overwrites afterwards, such as `ClientTLSInfo.CertFile`, are unknown keys here.
+//! etcd decodes the file into its configuration struct, so every exported field is a key: under its JSON tag,
+//! or else under its Go name. Fields that etcd overwrites afterwards, such as `ClientTLSInfo.CertFile`, are
+//! unknown keys here.
 
 use crate::flag::{Flag, Kind::*, flag};
 use Role::*;

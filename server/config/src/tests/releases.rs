@@ -1,7 +1,7 @@
 //! Every flag, variable and file key of etcd 3.5, 3.6 and 3.7 has its effect, or prevents startup.
 //!
-//! `releases.tsv` lists the flags that these releases define and every field that their JSON decoder can fill. Its last
-//! column is what a value other than the default does here:
+//! `releases.tsv` lists the flags that these releases define and every field that their JSON decoder can
+//! fill. Its last column is what a value other than the default does here:
 //!
 //! | effect | |
 //! |---|---|

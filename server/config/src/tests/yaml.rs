@@ -1,4 +1,5 @@
-//! The YAML rules of etcd's parser. `xtask/compat/starts.cases` checks the same rules against the official program.
+//! The YAML rules of etcd's parser. `xtask/compat/starts.cases` checks the same rules against the official
+//! program.
 
 use super::{load_file, notices, reason};
 use crate::{Config, UNKNOWN_KEY};

@@ -1,7 +1,7 @@
 //! YAML as etcd reads it (go-yaml v2, then JSON), as a tree with line numbers.
 //!
-//! The syntax is libyaml's, of which go-yaml is a port. Anchors and merge keys are resolved here. Merging follows
-//! go-yaml v2, not the YAML specification: `<<` overrides the keys that precede it.
+//! The syntax is libyaml's, of which go-yaml is a port. Anchors and merge keys are resolved here. Merging
+//! follows go-yaml v2, not the YAML specification: `<<` overrides the keys that precede it.
 
 mod scalar;
 mod syntax;

@@ -48,8 +48,8 @@ impl<'a> Events<'a> {
     }
 }
 
-/// The scanner panics at `[!tag, ...]`. Only it can tell a tag from a `!` in a string or a comment, so it is first run on
-/// a copy that has a space before each comma that could end a tag.
+/// The scanner panics at `[!tag, ...]`. Only it can tell a tag from a `!` in a string or a comment, so it is
+/// first run on a copy that has a space before each comma that could end a tag.
 fn refuse_tag_before_comma(text: &str) -> Result<(), Located<YamlError>> {
     let mut copy = String::with_capacity(text.len() + 1);
     let mut spaces = Vec::new();

@@ -41,7 +41,8 @@ pub enum ReplaceError {
         /// The cause.
         source: io::Error,
     },
-    /// The rename has failed, and may have removed the old file. An SMB share does that if the old file is open.
+    /// The rename has failed, and may have removed the old file. An SMB share does that if the old file is
+    /// open.
     #[error(
         "could not replace {0} ({2}), and the file system may have removed it, as SMB shares do; rename the complete new file {1} to {0}",
         .to.display(), .kept.display(), reason(.source)

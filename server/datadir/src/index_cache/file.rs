@@ -6,7 +6,8 @@
 //!   kind 2   the end of a segment: token u128 | revision, compacted revision, bump marker or 0, versions: i64 each
 //! ```
 //!
-//! Segments are appended. A reader stops at the one whose token the database holds, so a torn end does no harm.
+//! Segments are appended. A reader stops at the one whose token the database holds, so a torn end does no
+//! harm.
 
 use bytes::Buf;
 use crc32c::{crc32c, crc32c_append};
@@ -133,7 +134,8 @@ impl SegmentWriter {
         Ok(SegmentWriter { file, position: end.position, pace: SyncPace::default() })
     }
 
-    /// Writes a block, unless that would eat into the engine's reserve, below which the engine stops the member.
+    /// Writes a block, unless that would eat into the engine's reserve, below which the engine stops the
+    /// member.
     pub(super) fn block(&mut self, block: &[u8], engine_reserve_bytes: u64) -> io::Result<()> {
         let spare_bytes = SPARE_BYTES + engine_reserve_bytes;
         if oxetcd_space::free_bytes_of(&self.file).is_some_and(|free| free < spare_bytes) {

@@ -72,8 +72,8 @@ impl IndexCache {
         self.path.is_file()
     }
 
-    /// Whether a start on bolt may use the cache: the file exists, and the disk has room for `database` to grow until
-    /// the background check has found its free pages.
+    /// Whether a start on bolt may use the cache: the file exists, and the disk has room for `database` to
+    /// grow until the background check has found its free pages.
     pub(crate) fn allows_resuming(&self, database: &Path) -> bool {
         let has_room = |file: File| {
             let needed_bytes = SPARE_BYTES + file.metadata()?.len() / 16;
@@ -82,14 +82,16 @@ impl IndexCache {
         self.exists() && (self.is_evidence() || File::open(database).and_then(has_room).unwrap_or(false))
     }
 
-    /// Whether the records were found to differ from this cache. It is then the only means to check them again.
+    /// Whether the records were found to differ from this cache. It is then the only means to check them
+    /// again.
     pub fn is_evidence(&self) -> bool {
         Finding::CacheMismatch.exists(&self.snap_dir)
     }
 
     /// As [`Store::open`], from the cache if possible. Call [`IndexCache::take_check`] afterwards.
     ///
-    /// If the cache [is evidence](IndexCache::is_evidence), the check runs at once, and success clears the finding.
+    /// If the cache [is evidence](IndexCache::is_evidence), the check runs at once, and success clears the
+    /// finding.
     ///
     /// # Errors
     /// As [`Store::open`]. A bad cache is no error, unless it is evidence.
@@ -174,7 +176,8 @@ impl IndexCache {
         self.end.filter(|end| end.token == token).map(|end| end.coverage)
     }
 
-    /// Brings the cache to the store's revision, by appending if possible. Returns `false` if a compaction must finish first.
+    /// Brings the cache to the store's revision, by appending if possible. Returns `false` if a compaction
+    /// must finish first.
     ///
     /// # Errors
     /// See [`IndexCacheError`].
@@ -228,7 +231,8 @@ impl IndexCache {
         Ok(store.commit_cache_token(coverage, end.token)?)
     }
 
-    /// Deletes the file, so that the next start reads and checks all records. [Evidence](IndexCache::is_evidence) is kept.
+    /// Deletes the file, so that the next start reads and checks all records.
+    /// [Evidence](IndexCache::is_evidence) is kept.
     pub fn remove(&mut self) {
         if self.is_evidence() {
             return;
@@ -244,8 +248,8 @@ impl IndexCache {
     }
 }
 
-/// Reads the whole database once: checks its pages, finds the free ones, and compares its records with the index. Returns `false` if
-/// `is_cancelled` has ended it early.
+/// Reads the whole database once: checks its pages, finds the free ones, and compares its records with the
+/// index. Returns `false` if `is_cancelled` has ended it early.
 ///
 /// # Errors
 /// When the database is damaged, or its records are not those of the index.

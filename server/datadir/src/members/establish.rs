@@ -35,16 +35,19 @@ pub enum Occasion {
     /// A startup with `--force-new-cluster`. The other members are gone, so the member list settles a
     /// mismatch.
     ForcedStart(u64),
-    /// A leader's snapshot. Raft has already adopted its configuration, so a mismatch is kept, for the caller to report.
+    /// A leader's snapshot. Raft has already adopted its configuration, so a mismatch is kept, for the caller
+    /// to report.
     Snapshot,
 }
 
 /// The result of [`establish`].
 #[derive(Debug)]
 pub struct Established {
-    /// The membership as of the applied index. It has a mismatch only if that can be neither refused nor repaired.
+    /// The membership as of the applied index. It has a mismatch only if that can be neither refused nor
+    /// repaired.
     pub membership: Membership,
-    /// Whether etcd could not start from the newest snapshot, because it is unreadable or may name the wrong members.
+    /// Whether etcd could not start from the newest snapshot, because it is unreadable or may name the wrong
+    /// members.
     pub is_snapshot_outdated: bool,
     /// Warnings for the operator.
     pub warnings: Vec<String>,
@@ -58,9 +61,9 @@ enum Release {
     V37,
 }
 
-/// Establishes the members, learners, removed ids, URLs and raft's configuration as of the applied index, and writes them to
-/// `buffer` without committing it. If the database is marked with [`meta::V2_STALE`], it also rebuilds the other records that etcd
-/// lets go stale. No key changes, so `HashKV` stays the same.
+/// Establishes the members, learners, removed ids, URLs and raft's configuration as of the applied index, and
+/// writes them to `buffer` without committing it. If the database is marked with [`meta::V2_STALE`], it also
+/// rebuilds the other records that etcd lets go stale. No key changes, so `HashKV` stays the same.
 ///
 /// The applied index must lie between the log's snapshot and its end.
 ///
@@ -208,7 +211,8 @@ fn take_over(
     Ok(())
 }
 
-/// The applied index with its term from the log: etcd 3.4 stores no term, and its restore leaves the old cluster's.
+/// The applied index with its term from the log: etcd 3.4 stores no term, and its restore leaves the old
+/// cluster's.
 fn applied_in_log(buffer: &Buffer, files: &RaftFiles<'_>) -> Result<Applied, EstablishError> {
     let Applied { index, term } = meta::applied(buffer)?;
     let log = files.log;
@@ -219,8 +223,8 @@ fn applied_in_log(buffer: &Buffer, files: &RaftFiles<'_>) -> Result<Applied, Est
     Ok(Applied { index, term: logged.unwrap_or(term) })
 }
 
-/// The oldest release that can have written the database last. etcd 3.5 leaves the storage version of a newer backup in place, but
-/// it sets the cluster version.
+/// The oldest release that can have written the database last. etcd 3.5 leaves the storage version of a newer
+/// backup in place, but it sets the cluster version.
 fn release(buffer: &Buffer) -> Result<Release, EstablishError> {
     let versions = [meta::storage_version(buffer)?, Members::open(buffer)?.cluster_version()];
     Ok(match versions.iter().flatten().filter_map(|version| meta::version_parts(version)).min() {
@@ -263,7 +267,8 @@ fn from_v2_store(
     Ok(membership)
 }
 
-/// Lists raft's voters as voters. etcd 3.5 did not store promotions in the database, and 3.6 makes up for that at each start.
+/// Lists raft's voters as voters. etcd 3.5 did not store promotions in the database, and 3.6 makes up for
+/// that at each start.
 fn with_promotions(mut membership: Membership) -> Membership {
     for member in membership.members.values_mut() {
         member.is_learner &= !membership.raft.voters.contains(&member.id);
@@ -297,8 +302,9 @@ fn store_tree(
     Ok(V2Records::replace(buffer, tree)?)
 }
 
-/// A warning if the database has v2 data, and etcd's files know of no v2 write. The official `etcdutl` restores a backup of
-/// oxetcd like that. The data cannot be kept: official members restored from the same backup have an empty tree.
+/// A warning if the database has v2 data, and etcd's files know of no v2 write. The official `etcdutl`
+/// restores a backup of oxetcd like that. The data cannot be kept: official members restored from the same
+/// backup have an empty tree.
 fn lost_tree(stored: &Tree, replayed: &Tree) -> Option<String> {
     (stored.holds_anything() && !replayed.is_in_use()).then(|| {
         let keys = stored.files("/1").iter().filter(|file| file.value.is_some()).count();

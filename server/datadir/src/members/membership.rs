@@ -120,8 +120,8 @@ impl Membership {
         self.members.contains_key(&id) || self.removed.contains(&id)
     }
 
-    /// Applies a committed change to the list and to raft's configuration, unless etcd's rules refuse it. Returns whether it was
-    /// applied.
+    /// Applies a committed change to the list and to raft's configuration, unless etcd's rules refuse it.
+    /// Returns whether it was applied.
     pub fn apply(&mut self, change: &MemberChange, max_learners: usize) -> bool {
         let id = change.id();
         if Roster::new(self.members.values(), self.removed.iter().copied())
@@ -154,8 +154,8 @@ impl Membership {
     }
 }
 
-/// A member list and a raft configuration that disagree. Quorums are counted by the configuration; peers, clients and operators
-/// go by the list.
+/// A member list and a raft configuration that disagree. Quorums are counted by the configuration; peers,
+/// clients and operators go by the list.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the member list has {listed}, but raft's configuration has {raft}")]
 pub struct Mismatch {

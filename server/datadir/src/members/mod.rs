@@ -1,6 +1,7 @@
 //! Determines the membership from a data directory that any release of etcd may have written.
 //!
-//! etcd keeps the membership in four places, and each release reads only some of them. The others go stale unnoticed:
+//! etcd keeps the membership in four places, and each release reads only some of them. The others go stale
+//! unnoticed:
 //!
 //! | Last writer | Member list and removed ids | Raft's voters and learners |
 //! |---|---|---|

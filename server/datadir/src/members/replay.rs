@@ -1,4 +1,5 @@
-//! Rebuilds what etcd keeps only in memory, the v2 store and raft's configuration, from a `.snap` file and the log after it.
+//! Rebuilds what etcd keeps only in memory, the v2 store and raft's configuration, from a `.snap` file and
+//! the log after it.
 
 use super::{Membership, Roles, decode_change};
 use crate::{DatadirError, v2_membership};
@@ -38,7 +39,8 @@ pub(crate) struct Replayed {
     pub(super) snapshot_index: u64,
     /// Whether a leader has changed the membership since that snapshot.
     pub(super) has_changed: bool,
-    /// The members whose last start since that snapshot published their name in a v3 request. etcd 3.5 and older use a v2 request.
+    /// The members whose last start since that snapshot published their name in a v3 request. etcd 3.5 and
+    /// older use a v2 request.
     pub(super) newer_than_3_5: BTreeSet<u64>,
     /// The members that got new peer URLs while they were learners.
     pub(super) updated_learners: BTreeSet<u64>,

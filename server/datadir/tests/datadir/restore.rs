@@ -374,7 +374,8 @@ fn failed_concurrent_restore_deletes_no_data() {
     }
 }
 
-/// Copies a directory in this process. A child process would briefly inherit the file locks of concurrent tests.
+/// Copies a directory in this process. A child process would briefly inherit the file locks of concurrent
+/// tests.
 fn copy_all(from: &Path, to: &Path) -> std::io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {

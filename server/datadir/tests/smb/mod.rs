@@ -20,8 +20,9 @@ type Outcome = Result<(), Box<dyn Error>>;
 /// Gives the inner run of a test its directory.
 const SHARE_VARIABLE: &str = "SMB_TEST_SHARE";
 
-/// Runs the calling test again with the `rename` of `rename.c`, where `work` gets the path of a database that does not exist yet.
-/// It runs once with a target that vanishes at once, and once with one that stays visible.
+/// Runs the calling test again with the `rename` of `rename.c`, where `work` gets the path of a database that
+/// does not exist yet. It runs once with a target that vanishes at once, and once with one that stays
+/// visible.
 fn on_share(work: impl FnOnce(&Path) -> Outcome) -> Outcome {
     if let Some(share) = env::var_os(SHARE_VARIABLE) {
         return work(&Path::new(&share).join("db"));

@@ -1,4 +1,5 @@
-//! Entries as older releases of etcd log them: with strings that are not UTF-8, and with passwords in plain text.
+//! Entries as older releases of etcd log them: with strings that are not UTF-8, and with passwords in plain
+//! text.
 
 use oxetcd_api::{
     authpb::{Permission, User},

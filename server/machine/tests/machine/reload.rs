@@ -1,4 +1,5 @@
-//! Whatever an entry changes in memory is equal after a reload. The auth crate tests that for users and roles.
+//! Whatever an entry changes in memory is equal after a reload. The auth crate tests that for users and
+//! roles.
 
 use crate::{members, replay};
 use oxetcd_api::{

@@ -1,5 +1,5 @@
-//! The machine's promise: whatever is lost between two commits, replaying the log from the applied index leads
-//! to the same state.
+//! The machine's promise: whatever is lost between two commits, replaying the log from the applied index
+//! leads to the same state.
 
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{

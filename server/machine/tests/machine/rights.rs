@@ -20,8 +20,8 @@ use oxetcd_storage::{Buffer, Memory};
 use prost::Message;
 use std::sync::Arc;
 
-/// A machine with auth on, and the users `root` (role `root`), `admin` (the same) and `alice` (role `alice`, who may read and write
-/// below `a`).
+/// A machine with auth on, and the users `root` (role `root`), `admin` (the same) and `alice` (role `alice`,
+/// who may read and write below `a`).
 struct World {
     machine: Machine,
     index: u64,

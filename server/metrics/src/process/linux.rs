@@ -89,8 +89,8 @@ fn soft(limit: Limit) -> u64 {
     }
 }
 
-/// Bytes received and sent, from `net/netstat`, which the procfs crate does not parse: an `IpExt:` line of names, and one of
-/// values.
+/// Bytes received and sent, from `net/netstat`, which the procfs crate does not parse: an `IpExt:` line of
+/// names, and one of values.
 fn network_bytes(text: &str) -> Option<(f64, f64)> {
     let mut lines = text.lines().filter_map(|line| line.strip_prefix("IpExt:"));
     let names = lines.next()?;

@@ -124,7 +124,8 @@ impl Logins {
 
     /// Publishes the revision of the auth store, after it was changed or replaced.
     pub(crate) fn replaced(&self, revision: u64) {
-        // A snapshot does not say whose tokens the changes within it have revoked, so all users must log in again.
+        // A snapshot does not say whose tokens the changes within it have revoked, so all users must log in
+        // again.
         if revision != self.revision.load(Ordering::Acquire) {
             match &self.tokens {
                 Tokens::Simple(tokens) => tokens.clear(),

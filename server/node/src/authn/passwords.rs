@@ -3,8 +3,8 @@
 //! bcrypt runs on dedicated threads, a few at a time, so a waiting login blocks no other request. Users take
 //! turns. When the queue is full, a login is rejected if its user already has another login in the queue.
 //!
-//! A verified password is cached as a digest under a per-process key, with the hash it matched. So the next login costs
-//! microseconds, also if it is already queued, and a password change invalidates the entry.
+//! A verified password is cached as a digest under a per-process key, with the hash it matched. So the next
+//! login costs microseconds, also if it is already queued, and a password change invalidates the entry.
 
 use crate::{Error, overload::background::with_low_priority};
 use oxetcd_admission::{ClientId, Permit, Pool};
@@ -133,8 +133,8 @@ impl Passwords {
             let _ = sender.send(work());
             drop(permit);
         };
-        // A flood of logins must not slow other requests. But low priority also yields to other programs, and on a busy
-        // machine a single login would take ten times as long.
+        // A flood of logins must not slow other requests. But low priority also yields to other programs, and
+        // on a busy machine a single login would take ten times as long.
         let spawned = if self.waiting.load(Ordering::Relaxed) > 0 {
             with_low_priority("password", job)
         } else {

@@ -1,8 +1,8 @@
 //! Issues and verifies this member's auth tokens: simple tokens or JWTs.
 //!
-//! Signing keys are reloaded when their files change, which invalidates tokens signed with the old keys. Unusable files
-//! (empty or half written, for example) leave the old keys in force, and are logged and counted once per file
-//! state.
+//! Signing keys are reloaded when their files change, which invalidates tokens signed with the old keys.
+//! Unusable files (empty or half written, for example) leave the old keys in force, and are logged and
+//! counted once per file state.
 
 use super::TokenOptions;
 use crate::{FatalError, KeyFileError, SettingError};

@@ -13,8 +13,8 @@ use std::{sync::Arc, time::Duration};
 
 /// The caller of a request, and its trace. The default is an anonymous local caller.
 ///
-/// Credentials are resolved whenever they are checked, so a context that lives as long as a stream notices expired
-/// tokens and deleted users.
+/// Credentials are resolved whenever they are checked, so a context that lives as long as a stream notices
+/// expired tokens and deleted users.
 #[derive(Clone)]
 pub struct Context {
     /// `None` for a trusted caller.
@@ -73,15 +73,16 @@ impl Context {
         Context { account, ..self }
     }
 
-    /// Sets whether a request that this member cannot serve fails with [`Error::Withdrawn`]. The client then repeats its whole call,
-    /// which must therefore have had no other effect.
+    /// Sets whether a request that this member cannot serve fails with [`Error::Withdrawn`]. The client then
+    /// repeats its whole call, which must therefore have had no other effect.
     #[doc(hidden)]
     #[must_use]
     pub fn with_retries(self, retries: bool) -> Self {
         Context { retries: if retries { Retries::Promptly } else { Retries::Never }, ..self }
     }
 
-    /// As [`Context::with_retries`], for a client that makes a limited number of attempts within `timeout`, if it has one.
+    /// As [`Context::with_retries`], for a client that makes a limited number of attempts within `timeout`,
+    /// if it has one.
     #[doc(hidden)]
     #[must_use]
     pub fn with_limited_retries(self, timeout: Option<Duration>) -> Self {
@@ -112,7 +113,8 @@ impl Context {
         Ok(caller)
     }
 
-    /// Waits for a [read barrier](crate::log_client::LogClient::read_barrier), unless the caller is redirected.
+    /// Waits for a [read barrier](crate::log_client::LogClient::read_barrier), unless the caller is
+    /// redirected.
     pub(crate) fn read_barrier<'a>(
         &self,
         authorizer: &'a Authorizer,
@@ -130,8 +132,8 @@ impl Context {
 
     /// Rejects callers without the root role, and revoked tokens, while auth is enabled.
     ///
-    /// It trusts this member's state, so that a member without a quorum can still be backed up. A member that has
-    /// not applied a password change accepts the old token, but holds no data from after that change.
+    /// It trusts this member's state, so that a member without a quorum can still be backed up. A member that
+    /// has not applied a password change accepts the old token, but holds no data from after that change.
     pub(crate) async fn require_admin(&self, authorizer: &Authorizer) -> Result<(), Error> {
         if self.credentials.is_none() {
             return Ok(());
@@ -161,8 +163,8 @@ impl Context {
         Ok(self.reject_revoked_token(authorizer, caller.as_ref())?)
     }
 
-    /// Rejects a JWT that may be older than its user's password. The error is the one after which etcd's clients log
-    /// in again. A revoked simple token identifies no caller in the first place.
+    /// Rejects a JWT that may be older than its user's password. The error is the one after which etcd's
+    /// clients log in again. A revoked simple token identifies no caller in the first place.
     pub(crate) fn reject_revoked_token(
         &self,
         authorizer: &Authorizer,

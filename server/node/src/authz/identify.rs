@@ -15,8 +15,8 @@ use oxetcd_auth::{AuthError, Caller, SimpleTokens};
 use oxetcd_machine::{Machine, Permissions};
 use std::sync::Arc;
 
-/// Identifies the callers of requests. It holds what a [`Context`](super::Context) needs to check a caller: the
-/// replicated users, this member's tokens, and the log, to wait for a recent login or password change.
+/// Identifies the callers of requests. It holds what a [`Context`](super::Context) needs to check a caller:
+/// the replicated users, this member's tokens, and the log, to wait for a recent login or password change.
 pub(crate) struct Authorizer {
     logins: Arc<Logins>,
     clock: Clock,

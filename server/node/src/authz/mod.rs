@@ -1,7 +1,7 @@
 //! Identifies the caller of a request and checks its role.
 //!
-//! With auth disabled this costs one atomic load. Key permissions are checked where keys are read, and for writes where
-//! they are applied ([`oxetcd_machine::Permissions`]).
+//! With auth disabled this costs one atomic load. Key permissions are checked where keys are read, and for
+//! writes where they are applied ([`oxetcd_machine::Permissions`]).
 
 mod context;
 mod credentials;

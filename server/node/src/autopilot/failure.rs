@@ -11,8 +11,8 @@ use oxetcd_datadir::DatadirError;
 use oxetcd_machine::Failure;
 use std::io::ErrorKind;
 
-/// If autopilot can replace a member that has stopped with `error`, notes that in its data directory, and returns true: the
-/// member should be launched again.
+/// If autopilot can replace a member that has stopped with `error`, notes that in its data directory, and
+/// returns true: the member should be launched again.
 pub fn note_failure(config: &Config, error: &FatalError) -> bool {
     if let FatalError::Failed(cause) = error {
         return note_failure(config, cause);

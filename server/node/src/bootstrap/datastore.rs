@@ -156,7 +156,8 @@ async fn newest_members(log: &dyn LogStore, machine: &Machine) -> Result<Members
     Ok(membership)
 }
 
-/// Halts the cluster if the log ends before the entry that the records have `applied`. Fails if the cluster is halted.
+/// Halts the cluster if the log ends before the entry that the records have `applied`. Fails if the cluster
+/// is halted.
 async fn halt_if_rolled_back(log: &dyn LogStore, applied: Applied) -> Result<(), FatalError> {
     let mut evidence = Evidence::default();
     evidence.index = applied.index;
@@ -167,7 +168,8 @@ async fn halt_if_rolled_back(log: &dyn LogStore, applied: Applied) -> Result<(),
     }
 }
 
-/// Applies the membership changes of `batch` that follow the index `after`. A flush may have ended within the batch.
+/// Applies the membership changes of `batch` that follow the index `after`. A flush may have ended within the
+/// batch.
 fn apply_changes_after(after: u64, batch: &Batch, membership: &mut Membership) -> Result<(), FatalError> {
     let entries = batch.entries().map_err(|_| DatastoreError::from(Stop::Damaged(batch.last.index)))?;
     for (index, entry) in (batch.previous.index + 1..).zip(entries) {

@@ -34,7 +34,8 @@ pub(crate) enum DryRunOutcome {
     Passed { id: u64, members: Vec<Member>, buffer: Arc<Buffer> },
     /// There are no data yet.
     Empty,
-    /// Nothing is known, because a start must write first: it opens another engine than bolt, or installs a leader's snapshot.
+    /// Nothing is known, because a start must write first: it opens another engine than bolt, or installs a
+    /// leader's snapshot.
     NeedsWrites,
 }
 
@@ -57,8 +58,8 @@ impl DryRun {
     /// Runs the dry run ahead of a real start, if that is a takeover. Returns the members if it passed.
     ///
     /// # Errors
-    /// Only [`DataError::NotTakenOver`]. The real start meets any other failure again, and reports it with advice, or in the form by
-    /// which autopilot decides on a replacement.
+    /// Only [`DataError::NotTakenOver`]. The real start meets any other failure again, and reports it with
+    /// advice, or in the form by which autopilot decides on a replacement.
     pub(crate) fn refuse_early(&self) -> Result<Option<Vec<Member>>, FatalError> {
         match self.is_takeover().then(|| self.run()) {
             Some(Ok(DryRunOutcome::Passed { members, .. })) => Ok(Some(members)),

@@ -1,8 +1,9 @@
 //! Detects that the export at shutdown cannot finish within its timeout, so that shutdown does not wait for
 //! it in vain.
 //!
-//! An export passes over the records twice: to plan the file, and to write it. It ends, or does not begin, when even a fast machine would
-//! be too slow for what remains. Its own pace is no guide: the second pass may find the records cached, and a stall may be over.
+//! An export passes over the records twice: to plan the file, and to write it. It ends, or does not begin,
+//! when even a fast machine would be too slow for what remains. Its own pace is no guide: the second pass may
+//! find the records cached, and a stall may be over.
 
 use std::time::Duration;
 
@@ -23,7 +24,8 @@ impl ExportPace {
         pace.advance(0, Duration::ZERO).then_some(pace)
     }
 
-    /// Counts `bytes` as read, and returns whether the export should continue. `now` counts from its beginning.
+    /// Counts `bytes` as read, and returns whether the export should continue. `now` counts from its
+    /// beginning.
     pub(super) fn advance(&mut self, bytes: u64, now: Duration) -> bool {
         self.left_bytes = self.left_bytes.saturating_sub(bytes);
         now.as_secs_f64() + self.left_bytes as f64 / MAX_BYTES_PER_SECOND <= self.timeout.as_secs_f64()
@@ -34,8 +36,8 @@ impl ExportPace {
 mod tests {
     use super::*;
 
-    /// Exports `megabytes` with a timeout of a minute, at the MB/s of each pass. The first record takes `stall_seconds` more. Returns the
-    /// seconds until the export has finished, or until it was abandoned.
+    /// Exports `megabytes` with a timeout of a minute, at the MB/s of each pass. The first record takes
+    /// `stall_seconds` more. Returns the seconds until the export has finished, or until it was abandoned.
     fn export(megabytes: u64, rates: [u32; 2], stall_seconds: u64) -> Result<u64, u64> {
         let mut pace = ExportPace::new(megabytes * 1_000_000, Duration::from_secs(60)).ok_or(0_u64)?;
         let mut now = Duration::ZERO;

@@ -1,7 +1,8 @@
 //! `--force-new-cluster`: one member's log is rewritten so that it forms a single-member cluster.
 //!
-//! For recovery from permanent quorum loss. Uncommitted entries are dropped; then entries that remove all other members
-//! are appended and marked committed. That is safe only when the others are gone. A sole voter drops nothing.
+//! For recovery from permanent quorum loss. Uncommitted entries are dropped; then entries that remove all
+//! other members are appended and marked committed. That is safe only when the others are gone. A sole voter
+//! drops nothing.
 //!
 //! Operators forget to remove the flag, and copy data directories. Forcing again beside a working cluster
 //! would split it, so [`boot::decide`] says whether the flag is obeyed, ignored or refused. It also says
@@ -72,8 +73,8 @@ impl Address {
     }
 }
 
-/// Acts on the flag, or on its absence. Returns whether a new cluster was forced. `membership` is as of `applied`, the last applied
-/// index, and `None` for a new log.
+/// Acts on the flag, or on its absence. Returns whether a new cluster was forced. `membership` is as of
+/// `applied`, the last applied index, and `None` for a new log.
 ///
 /// # Errors
 /// When a stored refusal stands, or the log cannot be read or written.
@@ -188,7 +189,8 @@ fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), Fata
     Ok(())
 }
 
-/// The changes that make member `me` the only member. It becomes a voter first, because a cluster must always have one.
+/// The changes that make member `me` the only member. It becomes a voter first, because a cluster must always
+/// have one.
 fn changes_to_leave_only(me: u64, membership: &Membership) -> Vec<MemberChange> {
     let mut changes = Vec::new();
     match membership.members.get(&me) {

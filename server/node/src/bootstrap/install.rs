@@ -1,8 +1,8 @@
 //! Replaces a member's whole state by that of a database file in etcd's format.
 //!
-//! There are three cases. A leader sends a file to a member that lags too far behind (`<index>.snap.db`). Startup finds
-//! that file if the process was killed before installing it. And `db`, the official etcd's database, is ahead of the
-//! engine if that server ran on this data dir last.
+//! There are three cases. A leader sends a file to a member that lags too far behind (`<index>.snap.db`).
+//! Startup finds that file if the process was killed before installing it. And `db`, the official etcd's
+//! database, is ahead of the engine if that server ran on this data dir last.
 //!
 //! The bolt engine works *in place*, on `db` itself, and installs a file by renaming it. Other engines copy
 //! its records into a new directory, called a *generation*, and keep the old one until the caller removes it.
@@ -46,8 +46,8 @@ impl State {
         meta::applied(&self.buffer).map_err(FatalError::from)
     }
 
-    /// Closes this engine in favour of `installed`, which inherits the owners and modes of its files. The old files stay until
-    /// the start has succeeded.
+    /// Closes this engine in favour of `installed`, which inherits the owners and modes of its files. The old
+    /// files stay until the start has succeeded.
     fn replace_with(self, installed: Opened) -> State {
         drop(self.buffer);
         keep_ownership(self.dir.as_deref(), &installed);
@@ -74,8 +74,8 @@ pub(crate) fn etcd_db_path(snap_dir: &Path) -> PathBuf {
     snap_dir.join("db")
 }
 
-/// Makes the database that came with the snapshot at `index` the engine's data. The old engine is left alone. The bolt
-/// engine adds all records to `keys` meanwhile, and other engines none.
+/// Makes the database that came with the snapshot at `index` the engine's data. The old engine is left alone.
+/// The bolt engine adds all records to `keys` meanwhile, and other engines none.
 ///
 /// # Errors
 /// When the file is missing, damaged, or not the snapshot's.
@@ -99,7 +99,8 @@ pub(crate) fn install_snapshot(
     install(home, database, &notes, &path, LastWriter::Other, keys)
 }
 
-/// Opens the engine. If etcd's database file is ahead of the engine, its contents are imported. The file is kept.
+/// Opens the engine. If etcd's database file is ahead of the engine, its contents are imported. The file is
+/// kept.
 ///
 /// # Errors
 /// When the engine cannot be opened, the file is in use, or it is damaged and the engine has no data.
@@ -138,7 +139,8 @@ fn open_first_generation(home: &EngineHome, path: &Path) -> Result<State, FatalE
     }
 }
 
-/// Opens the newest generation. The database at `path` replaces it only if that database is ahead, and `log` continues it.
+/// Opens the newest generation. The database at `path` replaces it only if that database is ahead, and `log`
+/// continues it.
 fn open_existing_generation(
     home: &EngineHome,
     path: &Path,
@@ -161,8 +163,8 @@ fn open_existing_generation(
     }
 }
 
-/// The index that the data must have applied for `log` to continue it. While the database of the log's snapshot is still
-/// there, any index will do, because [`catch_up`] installs that database.
+/// The index that the data must have applied for `log` to continue it. While the database of the log's
+/// snapshot is still there, any index will do, because [`catch_up`] installs that database.
 fn needed_index(home: &EngineHome, log: &RestoredLog) -> u64 {
     if snapshot_path(home.snap_dir(), log.snapshot_index).exists() { 0 } else { log.snapshot_index }
 }
@@ -235,7 +237,8 @@ fn install(
     Ok(opened)
 }
 
-/// Installs the log's snapshot, if the process was killed before it did so. `path` is where the start found the data.
+/// Installs the log's snapshot, if the process was killed before it did so. `path` is where the start found
+/// the data.
 ///
 /// # Errors
 /// As [`install_snapshot`].

@@ -1,13 +1,13 @@
 //! Removes the temporary files of an interrupted snapshot transfer or defragmentation.
 //!
-//! Each can be as large as the database. But operators also keep files in `member/snap`, so a name that a person could have
-//! chosen is not reason enough to remove a file.
+//! Each can be as large as the database. But operators also keep files in `member/snap`, so a name that a
+//! person could have chosen is not reason enough to remove a file.
 
 use crate::{DataError, FatalError};
 use std::{fs, path::Path};
 
-/// Removes the leftovers in `snap_dir`. Call it only once the engine is open: until the engine is locked, etcdutl may be
-/// writing there.
+/// Removes the leftovers in `snap_dir`. Call it only once the engine is open: until the engine is locked,
+/// etcdutl may be writing there.
 pub(super) fn remove(snap_dir: &Path) -> Result<(), FatalError> {
     let failed = |source| DataError::CleanUp { dir: snap_dir.to_owned(), source };
     for entry in fs::read_dir(snap_dir).map_err(failed)? {
@@ -29,7 +29,8 @@ pub(super) fn remove(snap_dir: &Path) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Whether a file is safe to remove: oxetcd uses its name, or both its name and its content are a temporary database's.
+/// Whether a file is safe to remove: oxetcd uses its name, or both its name and its content are a temporary
+/// database's.
 fn is_leftover(name: &str, path: &Path) -> bool {
     if name == "tmp-db" || name.starts_with("db.tmp.received-") {
         return true;
@@ -39,7 +40,8 @@ fn is_leftover(name: &str, path: &Path) -> bool {
     (is_etcd_defragmentation || is_snapshot_of_earlier_release) && !oxetcd_datadir::is_foreign(path)
 }
 
-/// Whether `name` fits an interrupted transfer or defragmentation, but an operator's copy of the database just as well.
+/// Whether `name` fits an interrupted transfer or defragmentation, but an operator's copy of the database
+/// just as well.
 fn may_be_leftover(name: &str) -> bool {
     is_numbered(name, "tmp", 1) || is_numbered(name, "tmp-db.", 1)
 }

@@ -19,7 +19,8 @@ pub(super) struct Log {
     pub(super) member_id: u64,
     pub(super) cluster_id: u64,
     pub(super) wal: Wal,
-    /// The hard state and the snapshot. The entries may not fit into memory, and are read through `entries` instead.
+    /// The hard state and the snapshot. The entries may not fit into memory, and are read through `entries`
+    /// instead.
     pub(super) restored: RestoredLog,
     pub(super) entries: WalEntries,
 }
@@ -134,8 +135,8 @@ pub(super) fn open_error(error: WalError, dir: &Path, data_dir: &Path) -> DataEr
 
 /// The initial members that the settings name, if they are those of the cluster `logged_cluster_id`.
 ///
-/// The WAL of a joining member has no hard state either, until the leader reaches it, and must get no first entries.
-/// A cluster's id is a hash of its initial members' ids, which tells the two cases apart.
+/// The WAL of a joining member has no hard state either, until the leader reaches it, and must get no first
+/// entries. A cluster's id is a hash of its initial members' ids, which tells the two cases apart.
 fn initial_members_of(
     logged_cluster_id: u64,
     options: &BootOptions,

@@ -25,7 +25,8 @@ use std::path::{Path, PathBuf};
 pub(crate) struct MemberStart {
     pub(super) snap_dir: PathBuf,
     pub(super) wal_dir: PathBuf,
-    /// Whether the member list may lack this member. A joining member is listed only once it has applied the entry that added it.
+    /// Whether the member list may lack this member. A joining member is listed only once it has applied the
+    /// entry that added it.
     may_be_joining: bool,
     /// `--force-new-cluster`.
     is_forced: bool,

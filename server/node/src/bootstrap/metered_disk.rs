@@ -1,7 +1,7 @@
 //! A disk wrapper that measures write and sync latency.
 //!
-//! The core that keeps the WAL and the snapshot files reads no clock, and reaches the disk through a trait. This
-//! wrapper sits between the two to measure disk latency.
+//! The core that keeps the WAL and the snapshot files reads no clock, and reaches the disk through a trait.
+//! This wrapper sits between the two to measure disk latency.
 
 use oxetcd_consensus::disk::{Disk, DiskFile, Open};
 use prometheus::Histogram;

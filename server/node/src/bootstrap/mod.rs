@@ -1,4 +1,5 @@
-//! Opens or creates a member's data directory, and exports its database at shutdown; or loads its state from a [`datastore`].
+//! Opens or creates a member's data directory, and exports its database at shutdown; or loads its state from
+//! a [`datastore`].
 //!
 //! ```text
 //! member/wal/                  the WAL, whose lock stands for the whole data directory
@@ -6,8 +7,8 @@
 //! member/snap/<index>.snap.db  a database that a leader has sent
 //! ```
 //!
-//! Other engines keep their files in a directory under `member/snap`, called a *generation*. Installing a database creates a
-//! new generation. A *volatile* engine has no files, and is rebuilt at every start.
+//! Other engines keep their files in a directory under `member/snap`, called a *generation*. Installing a
+//! database creates a new generation. A *volatile* engine has no files, and is rebuilt at every start.
 //!
 //! Begin with `open`, which has the order of a start and calls most other modules.
 

@@ -15,7 +15,8 @@
 //! 3. It creates a missing WAL, but only if the engine has applied nothing.
 //! 4. It makes sure that the WAL continues the engine: `snapshot index <= applied index <= last index`.
 //! 5. It establishes the membership, and builds the state machine and the raft node.
-//! 6. It removes the files that the start has replaced. A failure before this step removes the new generations instead.
+//! 6. It removes the files that the start has replaced. A failure before this step removes the new
+//!    generations instead.
 
 use super::{
     DiskTimes, HeldDir, MeteredDisk, StopExport,
@@ -160,8 +161,8 @@ pub(crate) fn boot(
     let has_wal = exists(&*disk, &wal_dir, &options.data_dir)?;
     let mut index_cache = IndexCache::of(&options.data_dir);
     let home = engine_home(options, &snap_dir, cache_limit_bytes)?.with_index_cache(&index_cache);
-    // Variables are dropped in reverse order. After a failure the engine must close before the rollback runs, and the WAL
-    // must stay locked until then. So `log` is declared here, ahead of its value.
+    // Variables are dropped in reverse order. After a failure the engine must close before the rollback runs,
+    // and the WAL must stay locked until then. So `log` is declared here, ahead of its value.
     let reopened = if has_wal { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
     let mut log;
     let mut rollback = Rollback::new(&home);
@@ -302,7 +303,8 @@ fn forget_missing(snap_dir: &Path, has_records: bool, has_wal: bool) -> Result<(
     markers::update(snap_dir, |stored| oxetcd_gate::boot::forget_missing(stored, has_records, has_wal))
 }
 
-/// Adds recovery instructions to `failure`, if the store did not open because of a mismatch with the index cache.
+/// Adds recovery instructions to `failure`, if the store did not open because of a mismatch with the index
+/// cache.
 fn with_cache_advice(failure: Failure, snap_dir: &Path, id: u64) -> FatalError {
     match failure {
         Failure::Store(error @ oxetcd_mvcc::Error::Corrupt(_)) if Finding::CacheMismatch.exists(snap_dir) => {
@@ -369,7 +371,8 @@ fn defragment_if_worth_it(buffer: &Buffer, threshold_mb: u64) -> Result<(), Fata
     buffer.defragment().map_err(FatalError::from)
 }
 
-/// Refuses an engine that has applied entries but has no WAL. A new WAL would forget the member's votes and later entries.
+/// Refuses an engine that has applied entries but has no WAL. A new WAL would forget the member's votes and
+/// later entries.
 pub(super) fn check_wal_is_not_lost(
     buffer: &Buffer,
     has_wal: bool,
@@ -391,8 +394,8 @@ pub(super) fn check_storage_version(buffer: &Buffer) -> Result<(), FatalError> {
     }
 }
 
-/// Refuses a WAL that ends before the applied index. It may be a stale copy or another member's, while the right WAL holds
-/// later writes. Starting from it would lose those writes silently.
+/// Refuses a WAL that ends before the applied index. It may be a stale copy or another member's, while the
+/// right WAL holds later writes. Starting from it would lose those writes silently.
 pub(super) fn check_wal_reaches_applied(last: u64, applied: u64, wal_dir: &Path) -> Result<(), FatalError> {
     if last < applied {
         return Err(DataError::WalBehindEngine { dir: wal_dir.to_owned(), applied, last }.into());

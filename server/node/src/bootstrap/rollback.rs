@@ -10,10 +10,12 @@ use std::path::{Path, PathBuf};
 
 /// A guard that removes the start's new generations when it is dropped, unless it was committed.
 ///
-/// Drop it after the engine, which has those files open, and before the WAL, whose lock keeps other processes out.
+/// Drop it after the engine, which has those files open, and before the WAL, whose lock keeps other processes
+/// out.
 pub(super) struct Rollback {
     home: EngineHome,
-    /// The generations that the start found; `None` while another process may own the directory, and after the commit.
+    /// The generations that the start found; `None` while another process may own the directory, and after
+    /// the commit.
     found: Option<Vec<PathBuf>>,
 }
 

@@ -1,13 +1,15 @@
 //! Export at shutdown for engines other than bolt, so that the official etcd can still start on the data dir.
 //!
-//! That server opens `member/snap/db` and replays the log from the newest snapshot record, skipping applied entries. So
-//! every clean stop rewrites the file with this member's state; the log needs no record for it, and keeps the entries that
-//! peers may still need. The engine's files stay: at the next start, whichever has the higher index is used.
+//! That server opens `member/snap/db` and replays the log from the newest snapshot record, skipping applied
+//! entries. So every clean stop rewrites the file with this member's state; the log needs no record for it,
+//! and keeps the entries that peers may still need. The engine's files stay: at the next start, whichever has
+//! the higher index is used.
 //!
-//! The export copies all data, so it takes time and disk space. It is limited by a timeout, because a supervisor kills a
-//! server whose shutdown is slow. It is skipped, or abandoned early, if it would [take longer](super::export_pace) or fill
-//! the disk. No data is lost then. But the start has removed the previous export, so once the log has a snapshot record,
-//! the official etcd refuses the data dir until a later shutdown completes an export.
+//! The export copies all data, so it takes time and disk space. It is limited by a timeout, because a
+//! supervisor kills a server whose shutdown is slow. It is skipped, or abandoned early, if it would [take
+//! longer](super::export_pace) or fill the disk. No data is lost then. But the start has removed the previous
+//! export, so once the log has a snapshot record, the official etcd refuses the data dir until a later
+//! shutdown completes an export.
 
 use super::{HeldDir, export_pace::ExportPace, install};
 use crate::{DataError, FatalError};
@@ -27,7 +29,8 @@ use std::{
 
 /// The file is synced after this many bytes. A single sync at the end could overrun the timeout.
 const FLUSH_BYTES: usize = 16 << 20;
-/// Disk space that the export leaves free beside the engine's reserve, without which the next start would fail.
+/// Disk space that the export leaves free beside the engine's reserve, without which the next start would
+/// fail.
 const SPARE_BYTES: u64 = 64 << 20;
 
 /// Exports the database at shutdown.
@@ -46,8 +49,9 @@ pub struct StopExport {
 }
 
 impl StopExport {
-    /// Exports the state for the official etcd. A failure is logged, and leaves the engine's data intact. Everything in
-    /// `buffer` must have been applied from a durable log. `record_bytes` returns a lower bound of its key table's size.
+    /// Exports the state for the official etcd. A failure is logged, and leaves the engine's data intact.
+    /// Everything in `buffer` must have been applied from a durable log. `record_bytes` returns a lower bound
+    /// of its key table's size.
     pub(crate) fn write_if_feasible(&self, buffer: &Buffer, record_bytes: impl FnOnce() -> u64) {
         let path = install::etcd_db_path(self.snap_dir.path());
         let is_disabled = self.timeout.is_zero();

@@ -29,7 +29,8 @@ use std::{
 /// Timeout for probing a member that may be down.
 const ASK_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How long a sole voter listens before its first campaign: three heartbeats, and three of the peers' attempts to connect.
+/// How long a sole voter listens before its first campaign: three heartbeats, and three of the peers'
+/// attempts to connect.
 const LISTEN_TICKS: u64 = 3;
 const MIN_LISTEN_MS: u64 = 300;
 

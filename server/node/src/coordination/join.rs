@@ -50,7 +50,8 @@ pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Opti
     }
 }
 
-/// Whether the member has a WAL. A directory that cannot be listed may hold one; opening it reports the error.
+/// Whether the member has a WAL. A directory that cannot be listed may hold one; opening it reports the
+/// error.
 pub fn has_log(config: &Config) -> bool {
     let wal_dir = &config.member.wal_dir;
     let wal_dir = wal_dir.clone().unwrap_or_else(|| config.member.data_dir.join("member").join("wal"));
@@ -136,7 +137,8 @@ async fn found(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
     let snap_dir = member_dir.join("snap");
     let memory = match lists.is_empty() && !others.is_empty() {
         true => Memory::Silence,
-        // As in etcd, any cluster id counts: a wiped member derives a new one if `--initial-cluster` was edited.
+        // As in etcd, any cluster id counts: a wiped member derives a new one if `--initial-cluster` was
+        // edited.
         false if has_served(id, &lists) => Memory::HasServed,
         false => Memory::NeverServed,
     };

@@ -1,7 +1,8 @@
 //! Warns of peers whose release of etcd checks fewer permissions than this member.
 //!
-//! Each member checks a transaction's permissions when it applies the entry. An old release applies some that oxetcd and
-//! later releases refuse, and the data then diverge. `docs/design/takeover.md` lists the calls and releases.
+//! Each member checks a transaction's permissions when it applies the entry. An old release applies some that
+//! oxetcd and later releases refuse, and the data then diverge. `docs/design/takeover.md` lists the calls and
+//! releases.
 
 use super::versions::Versions;
 use crate::{cluster_view::ClusterView, database::Database};

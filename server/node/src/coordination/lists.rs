@@ -1,7 +1,7 @@
 //! The peers' member lists, and what they say about a given member.
 //!
-//! All peers are queried at once. A list may be stale: a lagging peer still names a removed member, or lacks a new one.
-//! So a member takes an id only when no list says that a member has already served under it.
+//! All peers are queried at once. A list may be stale: a lagging peer still names a removed member, or lacks
+//! a new one. So a member takes an id only when no list says that a member has already served under it.
 
 use crate::{
     DataLoss, MembershipError,

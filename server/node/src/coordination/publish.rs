@@ -1,7 +1,7 @@
 //! A starting member publishes its name and client URLs through the log.
 //!
-//! Others count it as started from then on, and it serves clients only after that: a client that finds its address in
-//! the member list can reach it there.
+//! Others count it as started from then on, and it serves clients only after that: a client that finds its
+//! address in the member list can reach it there.
 
 use super::{
     version_monitor::{PROVISIONAL, Version},
@@ -103,8 +103,9 @@ async fn once(
     log.submit(request)?.await.map(drop)
 }
 
-/// Whether to publish the attributes by a v2 request. Below cluster version 3.5, a member that is down may read no
-/// other form. [`PROVISIONAL`] does not count: it says nothing about the members, and etcd 3.7 crashes on a v2 request.
+/// Whether to publish the attributes by a v2 request. Below cluster version 3.5, a member that is down may
+/// read no other form. [`PROVISIONAL`] does not count: it says nothing about the members, and etcd 3.7
+/// crashes on a v2 request.
 fn needs_v2(cluster_version: Option<Version>, has_member_without_v2: bool) -> bool {
     cluster_version.is_some_and(|version| version != PROVISIONAL && version < OLDEST_MEMBER)
         && !has_member_without_v2

@@ -24,7 +24,8 @@ async fn read(client: &PeerClient, urls: &[String]) -> Result<PeerResponse, AskE
     client.ask_any(urls, &PeerRequest::get("/downgrade/enabled")).await
 }
 
-/// Whether the peer at `urls` completes a linearizable read, and so has applied every entry that was committed before this call.
+/// Whether the peer at `urls` completes a linearizable read, and so has applied every entry that was
+/// committed before this call.
 pub(crate) async fn catches_up(client: &PeerClient, urls: &[String]) -> bool {
     read(client, urls).await.is_ok_and(|reply| reply.status == StatusCode::OK)
 }
@@ -45,7 +46,8 @@ pub(crate) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id
     }
 }
 
-/// Whether the `voters` need no recovery: the others have a leader, or enough of them run to elect one with this member.
+/// Whether the `voters` need no recovery: the others have a leader, or enough of them run to elect one with
+/// this member.
 async fn has_quorum(client: &PeerClient, ids: Ids, voters: &[Member], limit: Duration) -> bool {
     let others = voters.iter().filter(|voter| voter.id != ids.member);
     let asked: FuturesUnordered<_> =

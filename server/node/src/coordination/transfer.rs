@@ -1,4 +1,5 @@
-//! Leadership transfer, on an operator's request or before shutdown. Without it, clients would wait for an election.
+//! Leadership transfer, on an operator's request or before shutdown. Without it, clients would wait for an
+//! election.
 
 use crate::{
     Error,

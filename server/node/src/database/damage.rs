@@ -1,9 +1,10 @@
 //! Stops a member that finds its database damaged while it reads.
 //!
-//! If it ran on, it could stay leader and report itself healthy while it fails ranges, watchers and the snapshots that other
-//! members need.
+//! If it ran on, it could stay leader and report itself healthy while it fails ranges, watchers and the
+//! snapshots that other members need.
 //!
-//! The next start finds a damaged page again. Records that are well-formed but wrong it would serve, so proof of those is stored as a [`Finding`].
+//! The next start finds a damaged page again. Records that are well-formed but wrong it would serve, so proof
+//! of those is stored as a [`Finding`].
 //!
 //! The refusals of the integrity gate are stored here too, and [`markers`] reads them at the next start.
 //!
@@ -44,8 +45,8 @@ impl Database {
         }
     }
 
-    /// Whether `error` says that a record is not as the index lists it, and that index is cached. A read may find this
-    /// before the cache's own check does.
+    /// Whether `error` says that a record is not as the index lists it, and that index is cached. A read may
+    /// find this before the cache's own check does.
     fn contradicts_index_cache(&self, error: &StoreError) -> bool {
         matches!(error, StoreError::Corrupt(_))
             && self.machine().buffer().engine().resumable().is_some_and(|engine| engine.token().is_some())
@@ -61,7 +62,8 @@ impl Database {
         }
     }
 
-    /// Stores a finding if a write or a compaction has stopped the member with `failure` at a record that differs from the index cache.
+    /// Stores a finding if a write or a compaction has stopped the member with `failure` at a record that
+    /// differs from the index cache.
     pub(crate) fn store_finding_of(&self, failure: &FatalError) {
         if let FatalError::Store(error) | FatalError::Machine(Failure::Store(error)) = failure
             && self.contradicts_index_cache(error)

@@ -6,8 +6,8 @@ use oxetcd_storage::Error;
 use std::{sync::atomic::Ordering, time::Instant};
 
 impl Database {
-    /// Defragments the engine, and blocks until that is done. It logs and updates the metrics itself, because the client may
-    /// be gone by then.
+    /// Defragments the engine, and blocks until that is done. It logs and updates the metrics itself, because
+    /// the client may be gone by then.
     ///
     /// # Errors
     /// When the engine fails; it holds its old files then. If they are damaged, the member stops.

@@ -30,7 +30,8 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// A store up to this size is read in about a second even from a slow disk, so no check is put off or left out for its cost.
+/// A store up to this size is read in about a second even from a slow disk, so no check is put off or left
+/// out for its cost.
 const SMALL_STORE_BYTES: u64 = 128 << 20;
 
 /// The state machine and the files that store it.
@@ -167,8 +168,8 @@ impl Database {
         }
     }
 
-    /// Measures the size of `machine`'s engine if a commit has changed it. A remote engine is always measured,
-    /// because it shrinks later, when the leader deletes the records.
+    /// Measures the size of `machine`'s engine if a commit has changed it. A remote engine is always
+    /// measured, because it shrinks later, when the leader deletes the records.
     pub(crate) fn measure_if_stale(&self, machine: &Machine) -> oxetcd_storage::Result<()> {
         let buffer = machine.buffer();
         if self.is_size_stale.swap(false, Ordering::AcqRel) || buffer.engine().remote().is_some() {

@@ -1,7 +1,7 @@
 //! A consistent view of the engine, counted while it is open.
 //!
-//! Engines retain the data of an open view, so a long-lived one costs disk space. Metrics therefore report how many are
-//! open, and for how long.
+//! Engines retain the data of an open view, so a long-lived one costs disk space. Metrics therefore report
+//! how many are open, and for how long.
 
 use super::{Database, damage};
 use crate::tasks::Shutdown;

@@ -15,7 +15,8 @@ use oxetcd_api::etcdserverpb::ResponseHeader;
 use oxetcd_machine::Member;
 use oxetcd_peer::Peers;
 
-/// Lists and changes the members. With auth enabled, changes need the root role. They return the members after the change.
+/// Lists and changes the members. With auth enabled, changes need the root role. They return the members
+/// after the change.
 #[derive(Clone, Copy)]
 pub struct Cluster<'a> {
     pub(crate) authorizer: &'a Authorizer,
@@ -70,7 +71,8 @@ impl<'a> Cluster<'a> {
         membership::promote(self.database, self.log, self.cluster, id, context.token()).await
     }
 
-    /// Checks that a learner could be promoted now. Only the leader can tell; others fail with [`Error::NotLeader`].
+    /// Checks that a learner could be promoted now. Only the leader can tell; others fail with
+    /// [`Error::NotLeader`].
     pub async fn check_promotable(self, id: u64) -> Result<(), Error> {
         membership::may_promote(self.log, self.cluster, id).await?.then_some(()).ok_or(Error::NotLeader)
     }
@@ -107,7 +109,8 @@ impl<'a> Cluster<'a> {
         self.log.header()
     }
 
-    /// The replication progress of each member, known only to the leader; `None` after the member has stopped.
+    /// The replication progress of each member, known only to the leader; `None` after the member has
+    /// stopped.
     pub async fn replication(self) -> Option<Replication> {
         self.log.replication().await
     }

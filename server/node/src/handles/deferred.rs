@@ -1,5 +1,5 @@
-//! The reads of a write, which are [deferred](oxetcd_mvcc::DeferredRanges) until it has been applied, so that the apply loop only
-//! counts their keys. They are sent as they are read, like any large range.
+//! The reads of a write, which are [deferred](oxetcd_mvcc::DeferredRanges) until it has been applied, so that
+//! the apply loop only counts their keys. They are sent as they are read, like any large range.
 
 use super::{
     ReadPath,

@@ -1,5 +1,5 @@
-//! Encodes the events of a watch reply with their previous values, part by part. It holds nothing per event, because many watchers
-//! may be sending the same large revision.
+//! Encodes the events of a watch reply with their previous values, part by part. It holds nothing per event,
+//! because many watchers may be sending the same large revision.
 //!
 //! While memory is short, a part may end within an event, whose previous value is then read again for the
 //! next one. Otherwise many slow watchers could each hold a large record, and starve the other watchers of

@@ -1,6 +1,8 @@
-//! A response that is too large to hold in memory: its beginning is kept, the rest is read part by part at a pinned revision.
+//! A response that is too large to hold in memory: its beginning is kept, the rest is read part by part at a
+//! pinned revision.
 //!
-//! gRPC needs a message's length first, which the index knows. [`sender`](super::sender) reads the rest as the client takes it.
+//! gRPC needs a message's length first, which the index knows. [`sender`](super::sender) reads the rest as
+//! the client takes it.
 
 use super::{ReadPath, event_reader, read, segments::Segment, spool::Spool};
 use crate::{Error, overload::Client};

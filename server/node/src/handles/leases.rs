@@ -1,4 +1,5 @@
-//! The handle for leases. Grants and revocations are replicated; renewals are served by the leader (see [`lessor`]).
+//! The handle for leases. Grants and revocations are replicated; renewals are served by the leader (see
+//! [`lessor`]).
 
 use super::{
     ReadPath, WritePath, read,
@@ -90,8 +91,8 @@ impl Leases<'_> {
     /// Renews a lease. Needs write permission on its keys. The TTL of an unknown lease is 0.
     pub async fn keep_alive(self, context: &Context, id: LeaseId) -> Result<LeaseKeepAliveResponse, Error> {
         let _span = spans::lease_renew(context.span.as_ref(), id);
-        // An administrator's revoked JWT still renews: the stream keeps the token with which it was opened, and
-        // a new password must not cost its client a lease.
+        // An administrator's revoked JWT still renews: the stream keeps the token with which it was opened,
+        // and a new password must not cost its client a lease.
         if let Some(caller) = context.require_user(self.authorizer).await? {
             self.check_keys(caller, id, Access::Write).await?;
         }
@@ -107,7 +108,8 @@ impl Leases<'_> {
         Ok(LeaseKeepAliveResponse { header, id, ttl })
     }
 
-    /// Returns a lease's remaining TTL, which is -1 for an unknown lease. Listing its keys needs read permission on them.
+    /// Returns a lease's remaining TTL, which is -1 for an unknown lease. Listing its keys needs read
+    /// permission on them.
     pub async fn time_to_live(
         self,
         context: &Context,

@@ -34,8 +34,8 @@ static HEALTH_READS: Semaphore = Semaphore::const_new(4);
 /// The same for checks of the files. They have their own limit, so that they never delay a liveness check.
 static FILE_CHECKS: Semaphore = Semaphore::const_new(4);
 
-/// Operations on this member. With auth enabled, methods that take a [`Context`] need the root role unless they say
-/// otherwise; those that take none are for probes and other members, and check nothing.
+/// Operations on this member. With auth enabled, methods that take a [`Context`] need the root role unless
+/// they say otherwise; those that take none are for probes and other members, and check nothing.
 #[derive(Clone, Copy)]
 pub struct Maintenance<'a> {
     pub(crate) authorizer: &'a Authorizer,
@@ -201,8 +201,8 @@ impl Maintenance<'_> {
         self.integrity.hash_in_background(revision).await
     }
 
-    /// Checks that the store can be read, and with `linearizable` that the log and a quorum respond. The future can
-    /// be dropped while the disk hangs.
+    /// Checks that the store can be read, and with `linearizable` that the log and a quorum respond. The
+    /// future can be dropped while the disk hangs.
     pub async fn check_health(self, linearizable: bool) -> Result<(), Error> {
         if linearizable {
             if self.log.is_detached() {
@@ -222,7 +222,8 @@ impl Maintenance<'_> {
         read.await.map_err(|_| Error::Stopped)?
     }
 
-    /// Checks that a restart would find the database that this member writes. The future can be dropped while the disk hangs.
+    /// Checks that a restart would find the database that this member writes. The future can be dropped while
+    /// the disk hangs.
     #[doc(hidden)]
     pub async fn check_files(self) -> io::Result<()> {
         let permit = FILE_CHECKS.acquire().await.map_err(io::Error::other)?;
@@ -235,7 +236,8 @@ impl Maintenance<'_> {
         check.await?
     }
 
-    /// Runs `work` on a background thread. It continues if the caller is cancelled, so it must record its own metrics.
+    /// Runs `work` on a background thread. It continues if the caller is cancelled, so it must record its own
+    /// metrics.
     async fn blocking<T: Send + 'static>(
         self,
         work: impl FnOnce(&Database) -> Result<T, Error> + Send + 'static,

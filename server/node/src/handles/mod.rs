@@ -1,8 +1,9 @@
 //! The member's API: one handle per kind of request.
 //!
 //! Invariants:
-//! * A method that takes a [`Context`](crate::Context) authorizes its request when it runs, so a client cannot keep a
-//!   permission by opening a call early and completing it late. The others, for probes, peers and v2, check nothing.
+//! * A method that takes a [`Context`](crate::Context) authorizes its request when it runs, so a client
+//!   cannot keep a permission by opening a call early and completing it late. The others, for probes, peers
+//!   and v2, check nothing.
 //! * Every client's read of keys passes [`read::read`], and every v3 write [`write::write`].
 
 mod cluster;

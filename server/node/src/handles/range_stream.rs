@@ -1,10 +1,10 @@
 //! A range in pages, all of one revision, so that neither side holds all of it.
 //!
-//! The first page is small, for a quick first response; later ones grow towards the request limit, at which any page
-//! ends. The header, `more` and `count` come with the last page.
+//! The first page is small, for a quick first response; later ones grow towards the request limit, at which
+//! any page ends. The header, `more` and `count` come with the last page.
 //!
-//! A stream lasts as long as its reader takes, so permissions are checked again for each page: after any change to users
-//! or roles, the stream fails and must be requested again.
+//! A stream lasts as long as its reader takes, so permissions are checked again for each page: after any
+//! change to users or roles, the stream fails and must be requested again.
 
 use super::{
     ReadPath,

@@ -53,7 +53,8 @@ pub(super) fn small_budget() -> Budget {
     short_budget().fetching_at_most(SMALL_RECORDS)
 }
 
-/// What a read of keys needs. A read that continues on another thread, or as a stream, holds a reference to it.
+/// What a read of keys needs. A read that continues on another thread, or as a stream, holds a reference to
+/// it.
 pub(crate) struct ReadPath {
     database: Arc<Database>,
     log: Arc<LogClient>,
@@ -154,7 +155,8 @@ pub(super) async fn in_turn<T: Send + 'static>(
     done.await.ok_or(Error::Stopped)?
 }
 
-/// Runs `work`, which fetches at most [`SMALL_RECORDS`], on a background thread. It queues only behind other small reads.
+/// Runs `work`, which fetches at most [`SMALL_RECORDS`], on a background thread. It queues only behind other
+/// small reads.
 pub(super) async fn as_small_read<T: Send + 'static>(
     reads: &Arc<ReadPath>,
     client: &Client,
@@ -170,7 +172,8 @@ pub(super) async fn as_small_read<T: Send + 'static>(
     done.await?
 }
 
-/// Tries `read` within `budget`: on this worker, or as a small read if it needs the disk. `None` if it is long.
+/// Tries `read` within `budget`: on this worker, or as a small read if it needs the disk. `None` if it is
+/// long.
 pub(super) async fn unless_long<R: Clone + Send + 'static, T: Send + 'static>(
     reads: &Arc<ReadPath>,
     client: impl FnOnce() -> Client,

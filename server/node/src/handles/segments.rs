@@ -98,7 +98,8 @@ pub(super) fn of_range(reader: RangeReader) -> Vec<Segment> {
     operation(RESPONSE_RANGE, &head, [of_records(reader)].into_iter().chain(tail).collect())
 }
 
-/// The field `TxnResponse.responses`. `readers` are those of [`DeferredRanges::open`](oxetcd_mvcc::DeferredRanges::open).
+/// The field `TxnResponse.responses`. `readers` are those of
+/// [`DeferredRanges::open`](oxetcd_mvcc::DeferredRanges::open).
 pub(super) fn of_operations(
     operations: Vec<ResponseOp>,
     readers: &mut impl Iterator<Item = Option<RangeReader>>,

@@ -1,6 +1,7 @@
 //! Sends the [remainder](RangeRemainder) of a large response as fast as its client reads.
 //!
-//! Each part waits for its memory. A client that would hold back a compaction gets the rest from a spool file instead.
+//! Each part waits for its memory. A client that would hold back a compaction gets the rest from a spool file
+//! instead.
 
 use super::large_range::RangeRemainder;
 use crate::{Error, tasks};
@@ -106,7 +107,8 @@ impl<E> Sending<E> {
         Ok(remainder)
     }
 
-    /// Reads a small part, or a larger one into spare memory: scattered records then take fewer passes over the engine.
+    /// Reads a small part, or a larger one into spare memory: scattered records then take fewer passes over
+    /// the engine.
     async fn read_part(&mut self, remainder: RangeRemainder) -> Result<RangeRemainder, Error> {
         let part_bytes = remainder.0.part_bytes;
         let mut max_bytes = remainder.0.large_part_bytes.min(remainder.encoded_len());

@@ -1,7 +1,7 @@
 //! A snapshot for clients: the whole state as a bbolt file, streamed.
 //!
-//! The file is never on disk here. It is planned on a consistent view of the engine, which gives its size, and then sent in
-//! order. At the end comes the SHA-256 of all its bytes. Writers are not delayed.
+//! The file is never on disk here. It is planned on a consistent view of the engine, which gives its size,
+//! and then sent in order. At the end comes the SHA-256 of all its bytes. Writers are not delayed.
 
 use super::sender::UNREAD_TIMEOUT;
 use crate::{Error, database::OpenView, overload::background};
@@ -35,7 +35,8 @@ type Chunk = Result<SnapshotResponse, Error>;
 pub struct SnapshotStream {
     blocks: mpsc::Receiver<Vec<SnapshotResponse>>,
     block: std::vec::IntoIter<SnapshotResponse>,
-    /// The error that ends the stream. Kept out of the channel, so that a stalled client cannot block its sender.
+    /// The error that ends the stream. Kept out of the channel, so that a stalled client cannot block its
+    /// sender.
     failure: Arc<Mutex<Option<Error>>>,
     burst: Burst,
 }
@@ -54,7 +55,8 @@ impl Stream for SnapshotStream {
     }
 }
 
-/// Streams a database from a thread of its own. Until the end, the engine cannot reuse its pages, so concurrent writes grow the file.
+/// Streams a database from a thread of its own. Until the end, the engine cannot reuse its pages, so
+/// concurrent writes grow the file.
 pub(super) fn stream(export: OpenView) -> Result<SnapshotStream, Error> {
     stream_with_timeout(export, UNREAD_TIMEOUT)
 }
@@ -117,7 +119,8 @@ fn send(export: &OpenView, client: &Client) -> Result<(), ExportFailure> {
     Ok(())
 }
 
-/// Cuts the file into messages. `left` does not count the checksum, which therefore gets a message of its own, as in etcd.
+/// Cuts the file into messages. `left` does not count the checksum, which therefore gets a message of its
+/// own, as in etcd.
 struct Sending<'a> {
     client: &'a Client,
     version: &'a str,

@@ -19,7 +19,8 @@ pub(super) struct Spool {
 }
 
 impl Spool {
-    /// A spool for `len` bytes in `dir`. `all_bytes` counts all spools, which take at most half of the free space.
+    /// A spool for `len` bytes in `dir`. `all_bytes` counts all spools, which take at most half of the free
+    /// space.
     ///
     /// # Errors
     /// When there is no room for it, or it cannot be created.

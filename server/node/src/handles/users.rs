@@ -1,7 +1,7 @@
 //! The handle for users and roles.
 //!
-//! Every request goes through the log, reads too, and is authorized when it is applied. Passwords are hashed or verified
-//! here first, so that only hashes are proposed. Revoked tokens are rejected here too.
+//! Every request goes through the log, reads too, and is authorized when it is applied. Passwords are hashed
+//! or verified here first, so that only hashes are proposed. Revoked tokens are rejected here too.
 
 use super::{
     WritePath, regrant,
@@ -21,16 +21,16 @@ use oxetcd_api::{
 use oxetcd_auth::{AuthError, Caller};
 use oxetcd_machine::Response;
 
-/// Authenticates users, and manages users and roles. With auth enabled, management needs the root role; a user may also
-/// read its own record and its own roles.
+/// Authenticates users, and manages users and roles. With auth enabled, management needs the root role; a
+/// user may also read its own record and its own roles.
 #[derive(Clone, Copy)]
 pub struct Users<'a> {
     pub(crate) authorizer: &'a Authorizer,
     pub(crate) writes: &'a WritePath,
 }
 
-/// Methods that propose their request unchanged. Each row names the field of the log entry and, if the response has more
-/// than a header, the state machine's response and the field that it fills.
+/// Methods that propose their request unchanged. Each row names the field of the log entry and, if the
+/// response has more than a header, the state machine's response and the field that it fills.
 macro_rules! proposed {
     ($(#[$doc:meta] $method:ident($request:ident) -> $response:ident, $field:ident $(, $kind:ident => $name:ident)?;)*) => {
         $(#[$doc]
@@ -93,7 +93,8 @@ impl Users<'_> {
         Ok(pb::AuthRoleAddResponse { header: self.writes.complete_header(None) })
     }
 
-    /// Grants a permission to a role. Fails if the role would keep a right on the same range that the grant omits.
+    /// Grants a permission to a role. Fails if the role would keep a right on the same range that the grant
+    /// omits.
     pub async fn role_grant_permission(
         self,
         context: &Context,

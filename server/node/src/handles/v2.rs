@@ -16,8 +16,8 @@ const INLINE_BYTES: usize = 32 << 10;
 /// How long a read on an async worker waits for the v2 tree's lock.
 const MAX_LOCK_WAIT: Duration = Duration::from_micros(500);
 
-/// The v2 store, by its full paths. It authorizes nothing: v2 keeps its users in this very store, so the protocol
-/// checks them.
+/// The v2 store, by its full paths. It authorizes nothing: v2 keeps its users in this very store, so the
+/// protocol checks them.
 #[derive(Clone, Copy)]
 pub struct V2<'a> {
     pub(crate) cluster: &'a ClusterView,
@@ -33,7 +33,8 @@ impl V2<'_> {
         self.database.machine().v2().lock().get(path, recursive, unix_nanos())
     }
 
-    /// As [`V2::get`], and converts the result with `encode`. For a large response both run on a background thread.
+    /// As [`V2::get`], and converts the result with `encode`. For a large response both run on a background
+    /// thread.
     pub async fn get_encoded<T: Send + 'static>(
         self,
         path: &str,
@@ -60,7 +61,8 @@ impl V2<'_> {
         read.ok_or(Error::Stopped)?.map_err(Error::V2)
     }
 
-    /// Waits until this member has applied all acknowledged writes, which makes a following read linearizable.
+    /// Waits until this member has applied all acknowledged writes, which makes a following read
+    /// linearizable.
     pub async fn sync(self) -> Result<(), Error> {
         self.with_timeout(self.log.read_barrier()).await
     }
@@ -95,8 +97,8 @@ impl V2<'_> {
     /// Returns whether `request` would be the first v2 write in the raft log. If that first write would fail
     /// when applied, returns its error now, so that it never enters the log.
     ///
-    /// etcd 3.6 and later crash on any v2 entry, also one that changed nothing. A failed write is only a read, so a read
-    /// barrier makes its answer linearizable.
+    /// etcd 3.6 and later crash on any v2 entry, also one that changed nothing. A failed write is only a
+    /// read, so a read barrier makes its answer linearizable.
     async fn check_first_write(self, request: &Request) -> Result<bool, Error> {
         if !self.log.backend().admits_etcd() || self.database.machine().v2().lock().is_in_use() {
             return Ok(false);
@@ -121,7 +123,8 @@ impl V2<'_> {
         self.with_watchers(|tree| tree.unwatch(id));
     }
 
-    /// Runs `change` on the tree that has the watchers. A snapshot may replace a tree while its lock is awaited.
+    /// Runs `change` on the tree that has the watchers. A snapshot may replace a tree while its lock is
+    /// awaited.
     fn with_watchers<T>(self, change: impl FnOnce(&mut Tree) -> T) -> T {
         loop {
             let machine = self.database.machine();

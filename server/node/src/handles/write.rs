@@ -42,8 +42,8 @@ impl WritePath {
     }
 }
 
-/// Proposes `entry` on behalf of the caller, and resolves when this member has applied it. Permissions are checked
-/// then, so that all members agree. `quota_bytes` is what it adds to the store, by etcd's estimate.
+/// Proposes `entry` on behalf of the caller, and resolves when this member has applied it. Permissions are
+/// checked then, so that all members agree. `quota_bytes` is what it adds to the store, by etcd's estimate.
 ///
 /// The entry is built late because it is large, and would otherwise be part of the future.
 pub(super) async fn write(

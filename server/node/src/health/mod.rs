@@ -1,8 +1,8 @@
 //! This member's health: whether it is fit to lead, and whether it can serve its clients.
 //!
-//! Monitors measure the disk and the progress of the raft loop, and record the results here. Peers read them in
-//! a [report](MemberReport) when they choose a leader, and requests check the [`Redirection`]. Nothing here
-//! waits for the disk or for the log, so it keeps working while those hang. A restart forgets all of it.
+//! Monitors measure the disk and the progress of the raft loop, and record the results here. Peers read them
+//! in a [report](MemberReport) when they choose a leader, and requests check the [`Redirection`]. Nothing
+//! here waits for the disk or for the log, so it keeps working while those hang. A restart forgets all of it.
 
 mod redirection;
 mod report;

@@ -1,4 +1,5 @@
-//! Sends the clients of a member that cannot serve them to their next endpoint: see `docs/design/sick-members.md`.
+//! Sends the clients of a member that cannot serve them to their next endpoint: see
+//! `docs/design/sick-members.md`.
 //!
 //! A call is *redirected* by failing it with [`Error::Withdrawn`], which its client repeats. So the call must
 //! have had no effect, and must never have one later. Before it is redirected, a call waits briefly for this
@@ -13,7 +14,8 @@ use std::{
 };
 use tokio::{sync::Notify, time::Instant};
 
-/// A call is held for this fraction of its remaining time. Its attempts then outlast a deadline of two minutes.
+/// A call is held for this fraction of its remaining time. Its attempts then outlast a deadline of two
+/// minutes.
 const HOLDS_PER_DEADLINE: u32 = 20;
 
 /// How many times in a row a connection is redirected when it creates a watcher that needs no stored history.
@@ -78,8 +80,9 @@ impl Redirection {
         share.clamp(self.shortest_hold(), 2 * self.election)
     }
 
-    /// Counts a request for a watcher without stored history. Returns whether `client` keeps coming back with such requests, and
-    /// so seems to have nowhere else to go. This member cannot tell by itself whether the others have a quorum.
+    /// Counts a request for a watcher without stored history. Returns whether `client` keeps coming back with
+    /// such requests, and so seems to have nowhere else to go. This member cannot tell by itself whether the
+    /// others have a quorum.
     pub(crate) fn insists_on_watch(&self, client: Remote) -> bool {
         // Long enough for an attempt at each member of a large cluster.
         let is_recent = |(at, _): &(Instant, u32)| at.elapsed() <= 2 * self.election;
@@ -93,7 +96,8 @@ impl Redirection {
         earlier >= WATCH_REFUSALS
     }
 
-    /// Lets a new call in, unless it is to be redirected. Calls that are turned away here queue nothing behind a hung disk.
+    /// Lets a new call in, unless it is to be redirected. Calls that are turned away here queue nothing
+    /// behind a hung disk.
     pub(crate) async fn admit(&self, retries: Retries) -> Result<(), Error> {
         let is_refused = retries != Retries::Never && self.is_on() && self.outlasts_hold(retries).await;
         if is_refused { Err(Error::Withdrawn) } else { Ok(()) }

@@ -3,8 +3,8 @@
 //! A *bump marker* is the record with which `etcdutl snapshot restore --bump-revision` raises the revision.
 //! It is part of the store's hash.
 //!
-//! A compaction during a rolling upgrade leaves some members with the marker and some without. Our own checks allow for
-//! that, but `etcdctl endpoint hashkv` and official members would see different hashes permanently.
+//! A compaction during a rolling upgrade leaves some members with the marker and some without. Our own checks
+//! allow for that, but `etcdctl endpoint hashkv` and official members would see different hashes permanently.
 
 use crate::{
     cluster_view::ClusterView,

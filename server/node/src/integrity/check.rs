@@ -20,8 +20,8 @@ use oxetcd_mvcc::{HashPair, KeyValueHash};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Runs the periodic checks, and never returns. `interval` is that of the full check, and `compacted_interval`
-/// that of the check of compaction hashes. `None` disables a check.
+/// Runs the periodic checks, and never returns. `interval` is that of the full check, and
+/// `compacted_interval` that of the check of compaction hashes. `None` disables a check.
 pub(crate) async fn check_periodically(
     integrity: &Integrity,
     interval: Option<Duration>,

@@ -13,7 +13,8 @@ use tokio::time::sleep;
 /// Kubernetes compacts every five minutes, up to the revision of five minutes before.
 const TIMEOUT: Duration = Duration::from_secs(900);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The time for etcd to finish a compaction that this member has finished. Until then, a request for its hash causes a scan.
+/// The time for etcd to finish a compaction that this member has finished. Until then, a request for its hash
+/// causes a scan.
 const COMPACTION_LAG: Duration = Duration::from_secs(60);
 
 /// Whether a majority has confirmed the data. Any difference is left to a full comparison.

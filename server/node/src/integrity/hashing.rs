@@ -1,8 +1,8 @@
 //! Decides which hashes of the store are computed, and lets callers share them. Each hash reads the whole
 //! store.
 //!
-//! Callers that ask for the same records share one *running* scan, which ends when the last of them has gone. No result is
-//! remembered, because a later check must read the disk again to find new damage.
+//! Callers that ask for the same records share one *running* scan, which ends when the last of them has gone.
+//! No result is remembered, because a later check must read the disk again to find new damage.
 
 use super::Integrity;
 use crate::{Error, overload::background};
@@ -38,7 +38,8 @@ type Hashed<E = Arc<Error>> = Result<(HashPair, i64), E>;
 struct Scope {
     revision: i64,
     compacted: i64,
-    /// Whether "the current revision" was asked for. That scan may cover a later one, so it cannot answer for a fixed revision.
+    /// Whether "the current revision" was asked for. That scan may cover a later one, so it cannot answer for
+    /// a fixed revision.
     is_current: bool,
 }
 
@@ -100,7 +101,8 @@ impl Integrity {
             || revision == self.hashing.client_revision.load(Ordering::Relaxed)
     }
 
-    /// Notes that a client got the hash at `revision`. A compaction there keeps that hash, so the client finds it unchanged afterwards.
+    /// Notes that a client got the hash at `revision`. A compaction there keeps that hash, so the client
+    /// finds it unchanged afterwards.
     pub(crate) fn note_client_hash(&self, revision: i64) {
         self.hashing.client_revision.store(revision, Ordering::Relaxed);
     }
@@ -132,19 +134,21 @@ impl Integrity {
 
     fn note_finished_scan(&self) {
         self.hashing.finished_scans.fetch_add(1, Ordering::Relaxed);
-        // A follower runs no periodic check: its scan is its whole part in the leader's. If that check is given up, the
-        // leader reports it.
+        // A follower runs no periodic check: its scan is its whole part in the leader's. If that check is
+        // given up, the leader reports it.
         if self.log.leadership().seen().leader != self.log.member_id() {
             self.metrics.server.corruption_check_abandoned.set(0);
         }
     }
 
-    /// [`oxetcd_mvcc::Store::hash_pair`] on a background thread. Dropping the future ends the scan, unless others wait for it.
+    /// [`oxetcd_mvcc::Store::hash_pair`] on a background thread. Dropping the future ends the scan, unless
+    /// others wait for it.
     pub(crate) async fn hash_in_background(&self, revision: i64) -> Hashed<Error> {
         let machine = self.database.owned_machine();
         let current = machine.store().revision();
         let compacted = machine.store().compacted();
-        // This error must not be shared: a later caller would take it for proof that this member has lost the revision.
+        // This error must not be shared: a later caller would take it for proof that this member has lost the
+        // revision.
         if revision > current {
             return Err(oxetcd_mvcc::Error::FutureRevision.into());
         }

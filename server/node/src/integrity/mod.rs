@@ -5,8 +5,8 @@
 //!
 //! * **by the [integrity gate](oxetcd_gate)**, at startup and after a peer was silent. A member that differs
 //!   stops;
-//! * **after each compaction**: members hash the records while compacting them, if the store is small or the check
-//!   was requested. The leader runs it once a minute;
+//! * **after each compaction**: members hash the records while compacting them, if the store is small or the
+//!   check was requested. The leader runs it once a minute;
 //! * **periodically**, by the leader, over all data: each member scans its whole store.
 //!
 //! If a majority of the voters agrees, the CORRUPT alarm is raised for the rest. Without a majority it is

@@ -126,7 +126,8 @@ pub(super) async fn rank(client: &PeerClient, peer: &Peer) -> Rank {
         Ok(false) => return Rank::Ours,
         Err(_) => return Rank::Silent,
     }
-    // A starting member knows no leader yet. This renews lease 0, which never exists, but only the leader says so.
+    // A starting member knows no leader yet. This renews lease 0, which never exists, but only the leader
+    // says so.
     let renewal = PeerRequest::post(LEASE_RENEW, PROTOBUF, "").within(PROBE_TIMEOUT);
     match client.ask_any(&peer.urls, &renewal).await {
         Ok(reply) if reply.status == StatusCode::BAD_REQUEST => Rank::OfficialFollower,

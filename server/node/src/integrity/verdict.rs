@@ -15,8 +15,8 @@ pub(crate) struct Suspect {
     pub(crate) why: &'static str,
 }
 
-/// The members that disagree with the majority of `members` members; [`CLUSTER`] when they disagree and there is
-/// no majority; empty when all hashes are the same.
+/// The members that disagree with the majority of `members` members; [`CLUSTER`] when they disagree and there
+/// is no majority; empty when all hashes are the same.
 pub(crate) fn dissenters(hashes: &[(u64, u32)], members: usize) -> Vec<u64> {
     let Some(&(_, first)) = hashes.first() else { return Vec::new() };
     if hashes.iter().all(|(_, hash)| *hash == first) {

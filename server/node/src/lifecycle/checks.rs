@@ -1,4 +1,5 @@
-//! Startup checks for `etcd check-config`. Only [`probe_archive`] writes, and only it and [`check_datastore`] open a socket.
+//! Startup checks for `etcd check-config`. Only [`probe_archive`] writes, and only it and [`check_datastore`]
+//! open a socket.
 
 use crate::{
     DatastoreError, FatalError, SettingError,
@@ -67,8 +68,8 @@ fn on_own_thread<T: Send + 'static>(probe: impl FnOnce() -> T + Send + 'static) 
     outcome.ok_or_else(|| FatalError::Panic("probe".into()))
 }
 
-/// Parses `--datastore-endpoint`, if it is set. If `is_online`, also checks the connection, the privileges and the schema.
-/// Returns warnings about the database's settings.
+/// Parses `--datastore-endpoint`, if it is set. If `is_online`, also checks the connection, the privileges
+/// and the schema. Returns warnings about the database's settings.
 ///
 /// # Errors
 /// When the URL is invalid, or the database is unreachable or would refuse a member.
@@ -117,8 +118,9 @@ pub enum DataCheck {
     InUse,
 }
 
-/// Tries a start on the member's files, and only reads them. Unless `is_thorough`, it reads only what etcd wrote last, and no keys.
-/// If it reads the member list, it calls `on_members` with this member's id and that list.
+/// Tries a start on the member's files, and only reads them. Unless `is_thorough`, it reads only what etcd
+/// wrote last, and no keys. If it reads the member list, it calls `on_members` with this member's id and that
+/// list.
 ///
 /// # Errors
 /// When a start would fail on them.

@@ -38,8 +38,9 @@ impl Closer {
         self.member.log.backend().stop();
     }
 
-    /// Joins the threads, calls `end_tasks`, which must drop the member's tasks and every [`Node`](crate::Node), and waits
-    /// up to `timeout` for the engine's last user. Returns whether the engine is closed.
+    /// Joins the threads, calls `end_tasks`, which must drop the member's tasks and every
+    /// [`Node`](crate::Node), and waits up to `timeout` for the engine's last user. Returns whether the
+    /// engine is closed.
     pub fn close(self, end_tasks: impl FnOnce(), timeout: Duration) -> bool {
         self.request_stop();
         let Closer { member, threads } = self;

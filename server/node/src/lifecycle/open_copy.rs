@@ -1,4 +1,5 @@
-//! Opens a copy of a member's data for `etcd check-move`. It starts no raft loop and opens no socket, so the copy cannot reach its cluster.
+//! Opens a copy of a member's data for `etcd check-move`. It starts no raft loop and opens no socket, so the
+//! copy cannot reach its cluster.
 
 use crate::{
     FatalError,
@@ -38,7 +39,8 @@ pub struct Served {
     pub peak_memory_bytes: Option<u64>,
 }
 
-/// Opens the data directory `copy` as a start with `config` would open the original. The WAL must be in the copy's `member/wal`.
+/// Opens the data directory `copy` as a start with `config` would open the original. The WAL must be in the
+/// copy's `member/wal`.
 ///
 /// # Errors
 /// As that start.

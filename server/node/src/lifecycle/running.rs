@@ -87,15 +87,16 @@ impl RunningNode {
         Closer { member: self.member.clone(), threads: self.threads.clone() }
     }
 
-    /// Waits until the entries that were committed before startup are applied, which needs no quorum. After a crash, the last
-    /// writes and membership changes are only in the log.
+    /// Waits until the entries that were committed before startup are applied, which needs no quorum. After a
+    /// crash, the last writes and membership changes are only in the log.
     #[doc(hidden)]
     pub async fn replay_log(&self) {
         let Components { log, tasks, .. } = &*self.member;
         tasks.shutdown().token().run_until_cancelled(log.when_applied(self.committed)).await;
     }
 
-    /// Compares this member's data with its peers' and publishes its client URLs. Waits for a quorum indefinitely.
+    /// Compares this member's data with its peers' and publishes its client URLs. Waits for a quorum
+    /// indefinitely.
     ///
     /// # Errors
     /// When its data differ from the majority's, or the member fails.
@@ -156,8 +157,8 @@ impl RunningNode {
         self.member.tasks.shutdown().is_removed()
     }
 
-    /// Resolves when the member must stop: after a fatal error, or shortly after its removal from the cluster. A removed
-    /// member cancels `clients` first, and fails its pending proposals.
+    /// Resolves when the member must stop: after a fatal error, or shortly after its removal from the
+    /// cluster. A removed member cancels `clients` first, and fails its pending proposals.
     pub async fn failed(&self, clients: &CancellationToken) {
         let Components { log, tasks, .. } = &*self.member;
         let shutdown = tasks.shutdown();

@@ -33,10 +33,12 @@ pub struct PreparedNode {
 }
 
 impl PreparedNode {
-    /// Runs discovery, loads the certificates, and asks the peers whether this member may bootstrap or join their cluster.
+    /// Runs discovery, loads the certificates, and asks the peers whether this member may bootstrap or join
+    /// their cluster.
     ///
     /// # Errors
-    /// When a restore is incomplete, a certificate is unusable, or the peers cannot be found or reject this member.
+    /// When a restore is incomplete, a certificate is unusable, or the peers cannot be found or reject this
+    /// member.
     pub async fn new(config: Config) -> Result<Self, FatalError> {
         oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
         let has_datastore = config.datastore().endpoint.is_some();
@@ -65,8 +67,8 @@ impl PreparedNode {
         self.waiting_room.clone()
     }
 
-    /// Waits until autopilot has bootstrapped or joined a cluster, if it must. If the data directory changes meanwhile, there may be
-    /// another [`PreparedNode::waiting_room`] afterwards.
+    /// Waits until autopilot has bootstrapped or joined a cluster, if it must. If the data directory changes
+    /// meanwhile, there may be another [`PreparedNode::waiting_room`] afterwards.
     ///
     /// # Errors
     /// When the member's data is unusable, and it cannot be replaced.
@@ -110,8 +112,8 @@ impl PreparedNode {
         self.tls.for_metrics(&self.config)
     }
 
-    /// Opens or creates the data directory, with the engine of `factory` if there is one. With an external database,
-    /// loads the state from there instead, and waits while it is unreachable.
+    /// Opens or creates the data directory, with the engine of `factory` if there is one. With an external
+    /// database, loads the state from there instead, and waits while it is unreachable.
     ///
     /// # Errors
     /// When the directory is in use or damaged, or the peers show that its data are stale or a copy.
@@ -160,8 +162,8 @@ enum Data {
 }
 
 impl OpenedNode {
-    /// Starts the member's threads, and its tasks on the current tokio runtime. They carry heartbeats and votes, so clients are
-    /// best served on another one.
+    /// Starts the member's threads, and its tasks on the current tokio runtime. They carry heartbeats and
+    /// votes, so clients are best served on another one.
     ///
     /// # Errors
     /// When the token settings are unusable, or a thread cannot be started.

@@ -1,5 +1,5 @@
-//! The replicated log: the [`Log`] trait, the [`Sink`] that receives its output, and its implementations by [`raft`]
-//! and by an external [`datastore`].
+//! The replicated log: the [`Log`] trait, the [`Sink`] that receives its output, and its implementations by
+//! [`raft`] and by an external [`datastore`].
 
 pub(crate) mod datastore;
 pub(crate) mod raft;
@@ -53,54 +53,56 @@ pub(crate) struct Stopped;
 
 /// Puts the proposals of all members into one order, and delivers it to each member's [`Sink`].
 ///
-/// * **Order.** All members receive the same entries under the same indexes, which rise without gaps, except across a
-///   [`Snapshot`]. After a restart, applied entries may be delivered again; the member skips them.
-/// * **Durability.** An entry is delivered only once it survives the loss of any minority of the members (of all
-///   of them, on a database). The log keeps it
-///   until [`Log::checkpoint`] has found it durable in the engine.
-/// * **Loss.** A proposal is committed at most once. It may be lost without notice, for example when the leader changes; the
-///   proposer then times out. Proposals need not commit in the order of the calls.
-/// * **Leadership.** A term has at most one leader, and terms only rise. A new leader commits an entry in its term, an empty
-///   one if need be: the member takes over the leases when it has applied that.
+/// * **Order.** All members receive the same entries under the same indexes, which rise without gaps, except
+///   across a [`Snapshot`]. After a restart, applied entries may be delivered again; the member skips them.
+/// * **Durability.** An entry is delivered only once it survives the loss of any minority of the members (of
+///   all of them, on a database). The log keeps it until [`Log::checkpoint`] has found it durable in the
+///   engine.
+/// * **Loss.** A proposal is committed at most once. It may be lost without notice, for example when the
+///   leader changes; the proposer then times out. Proposals need not commit in the order of the calls.
+/// * **Leadership.** A term has at most one leader, and terms only rise. A new leader commits an entry in its
+///   term, an empty one if need be: the member takes over the leases when it has applied that.
 ///
 /// Only [`Log::checkpoint`] may block. (`Any` lets the deprecated API reach raft's own status.)
 pub(crate) trait Log: Any + Send + Sync {
-    /// Whether a majority of the listed voters commits entries and elects leaders. Otherwise a leader needs no other member, each
-    /// member adds itself to the list, and the list may name members that are gone.
+    /// Whether a majority of the listed voters commits entries and elects leaders. Otherwise a leader needs
+    /// no other member, each member adds itself to the list, and the list may name members that are gone.
     fn has_quorum_rule(&self) -> bool;
 
-    /// Whether official members of etcd may share this log, or run on its files later. It must then get no entry that they
-    /// cannot apply.
+    /// Whether official members of etcd may share this log, or run on its files later. It must then get no
+    /// entry that they cannot apply.
     fn admits_etcd(&self) -> bool;
 
-    /// Whether each member writes its own copy of the log, so that one member's disk can be slow or hang. Such a log reports
-    /// [`Event::Progress`].
+    /// Whether each member writes its own copy of the log, so that one member's disk can be slow or hang.
+    /// Such a log reports [`Event::Progress`].
     fn has_own_disk(&self) -> bool;
 
-    /// Proposes `data`. `id` names it to [`Sink::is_awaited`] and [`Sink::proposal_failed`]. With a `term`, it must not be
-    /// appended unless this member leads in that term.
+    /// Proposes `data`. `id` names it to [`Sink::is_awaited`] and [`Sink::proposal_failed`]. With a `term`,
+    /// it must not be appended unless this member leads in that term.
     fn propose(&self, id: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped>;
 
-    /// Whether the data of [`Log::propose`] can commit only after [`Sink::mark_sent`]. The member may withdraw it until then.
+    /// Whether the data of [`Log::propose`] can commit only after [`Sink::mark_sent`]. The member may
+    /// withdraw it until then.
     fn marks_sent(&self) -> bool {
         false
     }
 
-    /// Proposes a membership change. Once it is committed and all earlier entries are applied, the log validates it against
-    /// the member list, and delivers it as a [`DecidedChange`] with the same `id`.
+    /// Proposes a membership change. Once it is committed and all earlier entries are applied, the log
+    /// validates it against the member list, and delivers it as a [`DecidedChange`] with the same `id`.
     fn propose_change(&self, id: u64, change: MemberChange) -> Result<(), Stopped>;
 
-    /// Passes `waiter` to [`Sink::release_reads`], with an index no lower than that of any entry committed before this
-    /// call. Drops it if no such index can be confirmed within the request timeout.
+    /// Passes `waiter` to [`Sink::release_reads`], with an index no lower than that of any entry committed
+    /// before this call. Drops it if no such index can be confirmed within the request timeout.
     fn read_barrier(&self, waiter: ReadWaiter);
 
-    /// As [`Log::read_barrier`], but may release `waiter` as soon as the leader is confirmed, before any entry is applied.
+    /// As [`Log::read_barrier`], but may release `waiter` as soon as the leader is confirmed, before any
+    /// entry is applied.
     fn confirm_leader(&self, waiter: ReadWaiter) {
         self.read_barrier(waiter);
     }
 
-    /// Drops the unconfirmed reads that began before `deadline`, and returns whether there were any. The member calls this
-    /// regularly, for a log whose own timers stop while its disk hangs.
+    /// Drops the unconfirmed reads that began before `deadline`, and returns whether there were any. The
+    /// member calls this regularly, for a log whose own timers stop while its disk hangs.
     fn expire_reads(&self, _deadline: Instant) -> bool {
         false
     }
@@ -121,6 +123,7 @@ pub(crate) trait Log: Any + Send + Sync {
     /// entries that it covers.
     fn checkpoint(&self, sink: &dyn Sink, when: CheckpointTime) -> Result<(), FatalError>;
 
-    /// Processes the earlier calls, then ends the log's thread, which closes the [`Sink`]. May be called more than once.
+    /// Processes the earlier calls, then ends the log's thread, which closes the [`Sink`]. May be called more
+    /// than once.
     fn stop(&self);
 }

@@ -8,13 +8,15 @@ use oxetcd_gate::{Refusal, Subject};
 use oxetcd_machine::Machine;
 use std::{ops::Deref, sync::Arc};
 
-/// The member, as its [`Log`](super::Log) sees it. Only [`Sink::wait_applied`], [`Sink::view`] and the storing of a refusal block.
+/// The member, as its [`Log`](super::Log) sees it. Only [`Sink::wait_applied`], [`Sink::view`] and the
+/// storing of a refusal block.
 pub(crate) trait Sink: Send + Sync {
-    /// Queues committed entries for the apply loop. Calls must be in log order. Fails if the apply loop has stopped.
+    /// Queues committed entries for the apply loop. Calls must be in log order. Fails if the apply loop has
+    /// stopped.
     fn commit(&self, committed: Committed) -> Result<(), FatalError>;
 
-    /// Shows entries, as index and data, that may commit. A log calls this if other members can apply an entry while its own
-    /// [`Sink::commit`] still waits for a disk or for the apply loop.
+    /// Shows entries, as index and data, that may commit. A log calls this if other members can apply an
+    /// entry while its own [`Sink::commit`] still waits for a disk or for the apply loop.
     fn announce(&self, entries: &mut dyn Iterator<Item = (u64, &[u8])>);
 
     /// Reports a change of leadership or of this member's standing.
@@ -32,8 +34,8 @@ pub(crate) trait Sink: Send + Sync {
     /// As [`Sink::is_awaited`], but `false` once the client has gone, whatever the kind of request.
     fn is_client_waiting(&self, id: u64) -> bool;
 
-    /// Marks proposals that are about to be appended or forwarded. Returns those that have timed out or lost their client, which
-    /// the log must drop. See [`Log::marks_sent`](super::Log::marks_sent).
+    /// Marks proposals that are about to be appended or forwarded. Returns those that have timed out or lost
+    /// their client, which the log must drop. See [`Log::marks_sent`](super::Log::marks_sent).
     fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64>;
 
     /// Reverts [`Sink::mark_sent`] for a proposal of which no attempt so far can commit.
@@ -69,7 +71,8 @@ pub(crate) trait Sink: Send + Sync {
     /// Stops the member, because the log cannot continue.
     fn fail(&self, error: FatalError);
 
-    /// Ends the output. The apply loop stops after the entries that are queued. The end of the log's thread does this too.
+    /// Ends the output. The apply loop stops after the entries that are queued. The end of the log's thread
+    /// does this too.
     fn close(&self);
 }
 
@@ -98,7 +101,8 @@ pub(crate) enum Event {
     Term(u64),
     /// The leader has changed; 0 for none.
     Leader { leader: u64, term: u64 },
-    /// The raft loop has finished a piece of work, or a round. An idle one does so at every heartbeat interval.
+    /// The raft loop has finished a piece of work, or a round. An idle one does so at every heartbeat
+    /// interval.
     Progress,
     /// The leader is transferring leadership to this member, apparently on an operator's request.
     LeaderMoved,

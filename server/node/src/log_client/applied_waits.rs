@@ -1,7 +1,7 @@
 //! Readers waiting for the state machine to reach a log index.
 //!
-//! The log determines the index at which a read is linearizable; the apply loop reaches it. Usually no reader waits, so the
-//! apply loop checks one atomic before it takes the lock.
+//! The log determines the index at which a read is linearizable; the apply loop reaches it. Usually no reader
+//! waits, so the apply loop checks one atomic before it takes the lock.
 
 use parking_lot::Mutex;
 use std::{

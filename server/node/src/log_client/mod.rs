@@ -128,7 +128,8 @@ impl LogClient {
         if is_local { ReadBarrier::Ready } else { self.log_barrier() }
     }
 
-    /// As [`LogClient::read_barrier`], but passes through the log on a sole member too, and so waits while the log's disk hangs.
+    /// As [`LogClient::read_barrier`], but passes through the log on a sole member too, and so waits while
+    /// the log's disk hangs.
     pub(crate) fn log_barrier(&self) -> ReadBarrier {
         if self.position.is_unavailable.load(Ordering::Relaxed) {
             return ReadBarrier::Unavailable;
@@ -138,7 +139,8 @@ impl LogClient {
         ReadBarrier::Waiting(receiver)
     }
 
-    /// Resolves once a quorum has confirmed the leader. Unlike a read barrier, it does not wait for the apply loop.
+    /// Resolves once a quorum has confirmed the leader. Unlike a read barrier, it does not wait for the apply
+    /// loop.
     pub(crate) fn leader_confirmed(&self) -> ReadBarrier {
         if self.position.sole_leader.load(Ordering::Acquire) {
             return self.read_barrier();

@@ -23,7 +23,8 @@ pub(super) struct Position {
     pub(super) is_unavailable: AtomicBool,
     /// Set while this member cannot write to the external database, even if its leader can.
     is_detached: AtomicBool,
-    /// The index of the last committed membership change. Until it is applied, the member list lags behind raft's.
+    /// The index of the last committed membership change. Until it is applied, the member list lags behind
+    /// raft's.
     last_change: AtomicU64,
 }
 

@@ -56,8 +56,8 @@ impl LogClient {
         self.enqueue(Class::of(&request), || self.encode(&mut request), None)
     }
 
-    /// As [`LogClient::submit`], for a leader's own decisions: the proposal fails unless this member still leads in `term`
-    /// when it is appended. A deposed leader must not forward it to its successor.
+    /// As [`LogClient::submit`], for a leader's own decisions: the proposal fails unless this member still
+    /// leads in `term` when it is appended. A deposed leader must not forward it to its successor.
     ///
     /// # Errors
     /// The errors of [`LogClient::submit`].
@@ -169,8 +169,8 @@ impl Future for Proposal {
     }
 }
 
-/// Generates unique request ids: 16 bits of the member id, then 40 bits of the start time in milliseconds and an 8-bit
-/// counter that carries into them, so that ids also differ across restarts.
+/// Generates unique request ids: 16 bits of the member id, then 40 bits of the start time in milliseconds and
+/// an 8-bit counter that carries into them, so that ids also differ across restarts.
 #[derive(Debug)]
 pub(super) struct RequestIds(AtomicU64);
 

@@ -1,7 +1,7 @@
 //! Requests waiting for their proposals to be applied.
 //!
-//! A proposal goes to the log under its request id; the apply loop completes the waiter with that id. Proposals that
-//! are never applied (an entry lost in a leader change) are failed by [`Waiters::expire`].
+//! A proposal goes to the log under its request id; the apply loop completes the waiter with that id.
+//! Proposals that are never applied (an entry lost in a leader change) are failed by [`Waiters::expire`].
 //!
 //! The log marks a proposal as sent before it appends or forwards it, and drops a proposal that has no
 //! waiter. Removing an unsent waiter therefore *withdraws* its proposal: it can never be applied, so the
@@ -71,12 +71,14 @@ impl Hasher for IdHasher {
 #[derive(Default)]
 pub(crate) struct Waiters {
     open: Mutex<HashMap<u64, Waiter, BuildHasherDefault<IdHasher>>>,
-    /// The requests that were withdrawn within the last request timeout, and when. [`Settled`] is released API, and cannot say so.
+    /// The requests that were withdrawn within the last request timeout, and when. [`Settled`] is released
+    /// API, and cannot say so.
     withdrawn: Mutex<HashMap<u64, Instant>>,
 }
 
 impl Waiters {
-    /// Adds a waiter for request `id`. Call it before proposing, because the log drops a proposal without one.
+    /// Adds a waiter for request `id`. Call it before proposing, because the log drops a proposal without
+    /// one.
     pub(super) fn register(&self, id: u64, handling: Handling) -> oneshot::Receiver<Settled> {
         let (answer, receiver) = oneshot::channel();
         let waiter = Waiter { since: Instant::now(), handling, answer, reservation: None };
@@ -85,7 +87,8 @@ impl Waiters {
         receiver
     }
 
-    /// Marks requests as sent. Returns those that must not be sent, because they have timed out or were cancelled.
+    /// Marks requests as sent. Returns those that must not be sent, because they have timed out or were
+    /// cancelled.
     pub(crate) fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
         let mut gone = Vec::new();
         let mut open = self.open.lock();
@@ -135,8 +138,8 @@ impl Waiters {
         Some(waiter.since)
     }
 
-    /// Fails the requests that began before `deadline`, with the reason that `why` gives for their start time. Returns
-    /// their number.
+    /// Fails the requests that began before `deadline`, with the reason that `why` gives for their start
+    /// time. Returns their number.
     pub(crate) fn expire(&self, deadline: Instant, why: impl Fn(Instant) -> Lost) -> usize {
         let late: Vec<_> = self.open.lock().extract_if(|_, waiter| waiter.since < deadline).collect();
         let now = Instant::now();

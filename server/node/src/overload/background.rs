@@ -22,8 +22,8 @@ const SMALL_ITEMS: usize = 4096;
 
 /// Nice increment for low-priority work.
 const NICE_LOW_PRIORITY: i32 = 10;
-/// Nice increment for work that a client waits for: threads that wake up run first, but next to CPU-bound threads it still
-/// gets a third of their share.
+/// Nice increment for work that a client waits for: threads that wake up run first, but next to CPU-bound
+/// threads it still gets a third of their share.
 const NICE_REQUEST: i32 = 5;
 
 /// An idle thread of the pool exits after this time, and gives up its memory.
@@ -56,10 +56,11 @@ pub(crate) fn take_low_priority() {
     lower_priority(NICE_LOW_PRIORITY);
 }
 
-/// Makes the current thread nicer than the main thread, which has the operator's value, by `increment`. A failure is harmless.
+/// Makes the current thread nicer than the main thread, which has the operator's value, by `increment`. A
+/// failure is harmless.
 ///
-/// Does nothing unless the thread is known to have no seccomp filter: a filter may kill the process for `setpriority`, and
-/// cannot be asked beforehand.
+/// Does nothing unless the thread is known to have no seccomp filter: a filter may kill the process for
+/// `setpriority`, and cannot be asked beforehand.
 #[cfg(target_os = "linux")]
 fn lower_priority(increment: i32) {
     use rustix::process::{getpid, getpriority_process, setpriority_process};

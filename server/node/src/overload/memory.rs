@@ -1,12 +1,14 @@
 //! The memory budget: its default, and how it is divided.
 //!
-//! The parts are fixed, so that none can starve another: a full write buffer never keeps a response from leaving.
+//! The parts are fixed, so that none can starve another: a full write buffer never keeps a response from
+//! leaving.
 
 use oxetcd_config::{Config, DatastoreConfig};
 use oxetcd_limits::Limit;
 use std::path::{Path, PathBuf};
 
-/// The default is this fraction of the available memory. The rest is for the key index, caches and the allocator's slack.
+/// The default is this fraction of the available memory. The rest is for the key index, caches and the
+/// allocator's slack.
 const DEFAULT_DIVISOR: u64 = 4;
 /// The default where the available memory is unknown.
 const FALLBACK_BYTES: u64 = 1 << 30;
@@ -17,8 +19,8 @@ const MIN_BYTES: u64 = 16 << 20;
 const MAX_WRITE_BUFFER_BYTES: usize = 64 << 20;
 /// The cap on queued events. More would only add delay.
 const MAX_EVENTS_BYTES: usize = 256 << 20;
-/// The budget that justifies one more async worker and one more thread for long reads. Between them, they keep several
-/// megabytes in buffers and in the allocator's per-thread heaps.
+/// The budget that justifies one more async worker and one more thread for long reads. Between them, they
+/// keep several megabytes in buffers and in the allocator's per-thread heaps.
 const BYTES_PER_THREAD: usize = 32 << 20;
 /// The minimum number of threads. With fewer, one slow request would block all others.
 const MIN_THREADS: usize = 2;
@@ -68,7 +70,8 @@ impl MemoryBudget {
         cores.min(self.total_bytes / BYTES_PER_THREAD).max(MIN_THREADS)
     }
 
-    /// The number of threads for reads of a few uncached records. They wait for the disk, so the cores do not limit them.
+    /// The number of threads for reads of a few uncached records. They wait for the disk, so the cores do not
+    /// limit them.
     pub(crate) fn small_read_threads(self) -> usize {
         (self.total_bytes / BYTES_PER_THREAD).clamp(4, 32)
     }
@@ -90,12 +93,14 @@ impl MemoryBudget {
         (self.total_bytes / 32).clamp(16 << 20, 64 << 20)
     }
 
-    /// The least that a large response reads at a time. It holds about three times as much, however slow its client is.
+    /// The least that a large response reads at a time. It holds about three times as much, however slow its
+    /// client is.
     pub(crate) fn min_part_bytes(self) -> usize {
         Limit::ResponsePartBytes.cap((self.total_bytes / 1024).clamp(64 << 10, 1 << 20))
     }
 
-    /// The number of long reads that may have given up their thread, each with a part and the space to sort it.
+    /// The number of long reads that may have given up their thread, each with a part and the space to sort
+    /// it.
     pub(crate) fn suspended_reads(self) -> usize {
         (self.total_bytes / (4 * self.part_bytes())).clamp(4, 32)
     }
@@ -137,7 +142,8 @@ fn available_bytes(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     files.iter().filter_map(|file| read(file)?.trim().parse().ok()).chain(physical).min()
 }
 
-/// The memory that this process can still take before the kernel kills it or a neighbour; `None` where that is unknown.
+/// The memory that this process can still take before the kernel kills it or a neighbour; `None` where that
+/// is unknown.
 pub fn free_memory_bytes() -> Option<u64> {
     free_bytes(&|path| std::fs::read_to_string(path).ok())
 }

@@ -104,9 +104,9 @@ mod tests {
     use futures::FutureExt;
     use std::pin::pin;
 
-    /// Simulates a stream that starts `lag` revisions behind, and handles 256 events in each cycle. Writers add
-    /// `per_lookup` revisions during a lookup that does not hold them, and `per_send` while the stream sends.
-    /// Returns the lag at the start of each cycle, and whether its lookup held the writers.
+    /// Simulates a stream that starts `lag` revisions behind, and handles 256 events in each cycle. Writers
+    /// add `per_lookup` revisions during a lookup that does not hold them, and `per_send` while the stream
+    /// sends. Returns the lag at the start of each cycle, and whether its lookup held the writers.
     fn simulate(mut lag: i64, per_lookup: i64, per_send: i64) -> Vec<(i64, bool)> {
         let stream = StreamLag::default();
         let mut cycles = Vec::new();

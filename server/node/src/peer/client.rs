@@ -1,7 +1,7 @@
 //! A small HTTP client for requests between members: leases, hashes, promotion, versions.
 //!
-//! Every request has a timeout and a response size limit: a broken member, or another server at its address, must not
-//! block this one or exhaust its memory. Redirects are not followed. Connections are pooled.
+//! Every request has a timeout and a response size limit: a broken member, or another server at its address,
+//! must not block this one or exhaust its memory. Redirects are not followed. Connections are pooled.
 
 use super::Dialer;
 use bytes::Bytes;
@@ -173,8 +173,8 @@ impl PeerClient {
         PeerClient::with(Client::builder(TokioExecutor::new()), dialer)
     }
 
-    /// A client whose connections run on the current runtime, whichever task opens them. Lease renewals share the
-    /// connections, which therefore must not run on the clients' busy runtime.
+    /// A client whose connections run on the current runtime, whichever task opens them. Lease renewals share
+    /// the connections, which therefore must not run on the clients' busy runtime.
     pub(crate) fn on_this_runtime(dialer: Dialer) -> Self {
         PeerClient::with(Client::builder(Executor(Handle::current())), dialer)
     }
@@ -184,7 +184,8 @@ impl PeerClient {
         PeerClient(builder.build(dialer))
     }
 
-    /// As [`PeerClient::ask`], but the timeout starts when the name is resolved. For requests that are not repeated.
+    /// As [`PeerClient::ask`], but the timeout starts when the name is resolved. For requests that are not
+    /// repeated.
     pub(crate) async fn resolve_and_ask(
         &self,
         base: &str,
@@ -279,7 +280,8 @@ mod tests {
         net::TcpListener,
     };
 
-    /// Serves one request, and responds with `answer` if there is one. Returns its address, and the received request.
+    /// Serves one request, and responds with `answer` if there is one. Returns its address, and the received
+    /// request.
     async fn member(answer: Option<&'static str>) -> (String, tokio::task::JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has ports");
         let url = format!("http://{}", listener.local_addr().expect("bound"));

@@ -19,7 +19,8 @@ use std::{
     time::Duration,
 };
 
-/// The HTTP client may take two election timeouts to connect, including the TLS handshake, and at least this long.
+/// The HTTP client may take two election timeouts to connect, including the TLS handshake, and at least this
+/// long.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Opens connections to members.

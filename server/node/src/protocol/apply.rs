@@ -172,7 +172,8 @@ pub fn needs_snapshot(host: &impl ApplyHost, index: u64) -> bool {
     host.applied() < index
 }
 
-/// Publishes `machine`, which was built from a snapshot and has replaced the host's. `compaction` was in progress in it.
+/// Publishes `machine`, which was built from a snapshot and has replaced the host's. `compaction` was in
+/// progress in it.
 ///
 /// # Errors
 /// When the engine fails.

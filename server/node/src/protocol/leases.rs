@@ -61,8 +61,9 @@ pub trait LeaseHost {
     /// Resolves once this member has applied all that was committed before the call.
     fn read_barrier(&self) -> impl Future<Output = Result<(), Error>>;
 
-    /// Queues a proposal, with the cluster's authority, behind all earlier ones. The log must drop it unless this member
-    /// still leads in `term`: a deposed leader must not revoke leases that its successor has renewed.
+    /// Queues a proposal, with the cluster's authority, behind all earlier ones. The log must drop it unless
+    /// this member still leads in `term`: a deposed leader must not revoke leases that its successor has
+    /// renewed.
     fn propose(&self, request: InternalRaftRequest, term: u64) -> Result<Self::Proposal, Error>;
 
     /// Lets a test stop a request at this place.
@@ -103,7 +104,8 @@ impl From<LeaseError> for LessorError {
     }
 }
 
-/// The permission to become the primary: this member leads in `term`, and has applied all entries of earlier terms.
+/// The permission to become the primary: this member leads in `term`, and has applied all entries of earlier
+/// terms.
 #[must_use]
 pub struct Promotion {
     term: u64,
@@ -155,8 +157,8 @@ impl Lessor {
         // without clearing them. Such checkpoints would end leases early, so they are cleared instead of
         // used.
         let are_valid = host.logs_checkpoints() && machine.checkpoints_count_in(term);
-        // The book stays locked until the checkpoints are proposed: a renewal clears a checkpoint, and that entry must
-        // follow the checkpoint in the log.
+        // The book stays locked until the checkpoints are proposed: a renewal clears a checkpoint, and that
+        // entry must follow the checkpoint in the log.
         let mut book = machine.leases().lock();
         // `repeated` has one checkpoint for each stored one: the same again if it is valid, and otherwise a
         // remaining TTL of 0, which clears it.
@@ -195,7 +197,8 @@ impl Lessor {
         }
     }
 
-    /// Logs the remaining TTL of every lease, for a primary that stops. It serves no more requests in this term.
+    /// Logs the remaining TTL of every lease, for a primary that stops. It serves no more requests in this
+    /// term.
     ///
     /// # Errors
     /// When a proposal fails. The leases then last longer.
@@ -259,8 +262,9 @@ impl Lessor {
         })?)
     }
 
-    /// Calls `work` with the book and the time, if the book's deadlines are those of `term`. A member that was elected
-    /// again may still have those of its earlier term, which know nothing of the leaders in between.
+    /// Calls `work` with the book and the time, if the book's deadlines are those of `term`. A member that
+    /// was elected again may still have those of its earlier term, which know nothing of the leaders in
+    /// between.
     fn with_deadlines<T>(
         &self,
         host: &impl LeaseHost,

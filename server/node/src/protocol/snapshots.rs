@@ -38,7 +38,8 @@ pub struct Snapshots {
     pub index: u64,
     /// Entries between two snapshots (`--snapshot-count`).
     pub interval: u64,
-    /// Whether the newest snapshot is unreadable or names the wrong members, so that etcd could not start from it.
+    /// Whether the newest snapshot is unreadable or names the wrong members, so that etcd could not start
+    /// from it.
     pub is_outdated: bool,
     /// A volatile engine is rebuilt from the whole log at each start, so no snapshot is saved.
     pub is_engine_volatile: bool,

@@ -112,7 +112,8 @@ fn stagger_delay(own_id: u64, member_ids: &[u64], in_use_bytes: u64) -> Duration
     slot * earlier_members as u32
 }
 
-/// Defragments if the disk has room, and returns whether that has succeeded. The cause of a failure is logged.
+/// Defragments if the disk has room, and returns whether that has succeeded. The cause of a failure is
+/// logged.
 fn defragment(database: &Database) -> bool {
     let Size { total_bytes, in_use_bytes } = database.size();
     if let Some((free_bytes, needed_bytes)) = super::disk_shortage(database) {

@@ -1,6 +1,7 @@
 //! The space quota. A request that would exceed it is rejected and raises the NOSPACE alarm. While the
 //! alarm is active, requests that grow the store are rejected; deletes and compactions still work.
-//! Members differ in size and may differ in quota, so each also checks after puts that entered at another member.
+//! Members differ in size and may differ in quota, so each also checks after puts that entered at another
+//! member.
 
 use crate::{Error, database::Database, log_client::LogClient};
 use oxetcd_api::etcdserverpb::{
@@ -14,7 +15,8 @@ use std::time::Duration;
 pub const LEASE_BYTES: u64 = 64;
 /// The estimated overhead of a record, beyond its key and value.
 const KEY_OVERHEAD_BYTES: u64 = 256;
-/// The part of the quota that must be free after NOSPACE: with less, the next few writes would raise the alarm again.
+/// The part of the quota that must be free after NOSPACE: with less, the next few writes would raise the
+/// alarm again.
 const FREE_PART: u64 = 20;
 /// How often a member compares its size with its quota.
 const MONITOR_INTERVAL: Duration = Duration::from_millis(500);
@@ -59,7 +61,8 @@ pub(crate) async fn check(
     Err(Error::NoSpace)
 }
 
-/// Warns if the disk would be full before the quota is. NOSPACE only refuses puts, while a full disk stops the member.
+/// Warns if the disk would be full before the quota is. NOSPACE only refuses puts, while a full disk stops
+/// the member.
 pub(crate) fn warn_if_beyond_disk(database: &Database, quota_bytes: u64) {
     let engine = database.machine().buffer().engine().name();
     // On `memory`, it is the write-ahead log that fills the disk, whatever the quota.
@@ -77,8 +80,8 @@ pub(crate) fn warn_if_beyond_disk(database: &Database, quota_bytes: u64) {
     }
 }
 
-/// Raises the alarm whenever applied puts leave this member over its quota. Without puts it does not, so that an alarm
-/// that was disarmed stays so, as in etcd.
+/// Raises the alarm whenever applied puts leave this member over its quota. Without puts it does not, so that
+/// an alarm that was disarmed stays so, as in etcd.
 pub(crate) async fn monitor(database: &Database, log: &LogClient, quota_bytes: u64) {
     let put_bytes = || database.machine().store().put_bytes();
     // The count at the last two checks: the size shows a put only after the next commit.

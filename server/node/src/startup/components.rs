@@ -1,8 +1,8 @@
 //! Builds the components of a member, each from those that it depends on.
 //!
-//! Only the code that starts or stops a member, [`Node`](crate::Node) and the deprecated API see all components.
-//! `startup` imports every worker and handle, so none of them can name [`Components`] without an import cycle,
-//! which `cargo xtask tidy` refuses.
+//! Only the code that starts or stops a member, [`Node`](crate::Node) and the deprecated API see all
+//! components. `startup` imports every worker and handle, so none of them can name [`Components`] without an
+//! import cycle, which `cargo xtask tidy` refuses.
 
 use super::{Parts, with_raft};
 use crate::{

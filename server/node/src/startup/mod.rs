@@ -98,7 +98,8 @@ pub(crate) struct Started {
     pub(crate) watching: Watching,
 }
 
-/// Starts the workers. `prepare_log` returns the name and the loop of the log's thread; the other threads end after that one.
+/// Starts the workers. `prepare_log` returns the name and the loop of the log's thread; the other threads end
+/// after that one.
 fn start<L: FnOnce() + Send + 'static>(
     config: &Config,
     mut parts: Parts,

@@ -51,7 +51,8 @@ pub(crate) fn run_on_datastore(
             applied: member.log.applied(),
             seed: rand::random(),
         };
-        // The apply loop and the commit loop may be waiting for the engine, which only the log loop closes otherwise.
+        // The apply loop and the commit loop may be waiting for the engine, which only the log loop closes
+        // otherwise.
         let closing = scopeguard::guard_on_unwind(engine.clone(), |engine| engine.close());
         let log = LogLoop {
             id,

@@ -93,7 +93,8 @@ pub(crate) fn run(
         dialer,
     };
     let started = start(config, parts, install, |member| {
-        // This is the last moment before entries are applied, so a start that was refused earlier leaves `db` for etcd.
+        // This is the last moment before entries are applied, so a start that was refused earlier leaves `db`
+        // for etcd.
         if let Some(export) = old_export.filter(|_| member.database.check_files().is_ok()) {
             export.remove();
         }

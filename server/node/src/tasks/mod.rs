@@ -6,8 +6,8 @@
 //! | Monitor | [`Tasks::monitor`] | It is counted, and starts again with new state. |
 //! | Job, such as a part of a request | [`job`], [`job_thread`] | Only the job ends, and whoever waits for it gets an error. |
 //!
-//! Every panic is logged with the task's name. Work that is awaited where it is started needs no kind, but its caller must not
-//! ignore the panic; [`blocking`] passes it on.
+//! Every panic is logged with the task's name. Work that is awaited where it is started needs no kind, but
+//! its caller must not ignore the panic; [`blocking`] passes it on.
 
 mod shutdown;
 
@@ -27,7 +27,8 @@ use std::{
 };
 use tokio::{task::JoinHandle, time::Instant};
 
-/// The pause before a monitor starts again. It doubles up to the longest, and is reset by a run of that length.
+/// The pause before a monitor starts again. It doubles up to the longest, and is reset by a run of that
+/// length.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
@@ -111,7 +112,8 @@ macro_rules! monitor {
 }
 pub(crate) use monitor;
 
-/// Runs `work` in a task of its own. After a panic it runs `on_panic`, which must tell whoever waits for the work.
+/// Runs `work` in a task of its own. After a panic it runs `on_panic`, which must tell whoever waits for the
+/// work.
 pub(crate) fn job<T: Send + 'static>(
     name: &'static str,
     work: impl Future<Output = T> + Send + 'static,

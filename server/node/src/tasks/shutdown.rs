@@ -27,8 +27,8 @@ impl Shutdown {
         self.over.cancel();
     }
 
-    /// Marks this member as removed from the cluster, which is not a failure. It keeps running briefly, so that its peers
-    /// learn that the removal is committed.
+    /// Marks this member as removed from the cluster, which is not a failure. It keeps running briefly, so
+    /// that its peers learn that the removal is committed.
     pub(crate) fn remove(&self, has_data_dir: bool) {
         if !self.removed.is_cancelled() {
             tracing::warn!("the member has been permanently removed from the cluster");

@@ -41,8 +41,8 @@ use std::{
 
 /// The most entries per batch. The commit loop has to wait while a batch is open.
 const BATCH_LIMIT: usize = 512;
-/// A batch also ends once it has put this many bytes. The size of its entries is no measure of that, because a
-/// put with `ignore_value` writes the stored value again.
+/// A batch also ends once it has put this many bytes. The size of its entries is no measure of that, because
+/// a put with `ignore_value` writes the stored value again.
 const BATCH_BYTES: u64 = 4 << 20;
 /// A batch also ends after an entry that took this long, so that a response waits for at most one slow entry
 /// after its own.
@@ -50,7 +50,8 @@ const BATCH_ENTRY_TIME: Duration = Duration::from_millis(1);
 /// The log is notified after this many applied entries, so that it can free them.
 const NOTIFY_AFTER: u64 = 256;
 
-/// Replaces the member's state machine by that of a snapshot. Returns a compaction that was in progress in it.
+/// Replaces the member's state machine by that of a snapshot. Returns a compaction that was in progress in
+/// it.
 pub(crate) type Install =
     Box<dyn FnMut(&Database, &ClusterView, &Snapshot) -> Result<Option<Compaction>, FatalError> + Send>;
 

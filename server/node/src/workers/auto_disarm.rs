@@ -1,8 +1,9 @@
 //! `--auto-disarm-nospace`: the NOSPACE alarm is disarmed automatically once there is space again.
 //!
-//! etcd leaves that to an operator, who has to delete, compact, defragment and disarm. Here the quota counts the bytes in
-//! use, so deleting and compacting free space without a defragmentation. Each member knows only its own size, and so
-//! disarms only its own alarm. The leader also disarms the alarms of removed members, as no other member will.
+//! etcd leaves that to an operator, who has to delete, compact, defragment and disarm. Here the quota counts
+//! the bytes in use, so deleting and compacting free space without a defragmentation. Each member knows only
+//! its own size, and so disarms only its own alarm. The leader also disarms the alarms of removed members, as
+//! no other member will.
 
 use crate::{Error, database::Database, log_client::LogClient, space::quota::has_room};
 use oxetcd_api::etcdserverpb::{

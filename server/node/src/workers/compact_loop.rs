@@ -30,7 +30,8 @@ use std::{
 
 /// Records that are removed under one lock.
 const SLICE_RECORDS: usize = 100;
-/// A batch with this many deletions is committed at once. The commit loop would write ten such batches together.
+/// A batch with this many deletions is committed at once. The commit loop would write ten such batches
+/// together.
 const COMMIT_RECORDS: u64 = 50;
 /// A compaction continues beside a long reader, such as a snapshot, only with this much free disk space.
 const MIN_FREE_BYTES: u64 = 64 << 20;
@@ -135,7 +136,8 @@ impl Worker {
                 && !self.integrity.decide_compaction_hash(job.compaction.revision())
             {
                 self.waiting.extend(self.queue.try_iter());
-                // A later compaction removes these records too, and releases the clients that wait for this one.
+                // A later compaction removes these records too, and releases the clients that wait for this
+                // one.
                 if self.waiting.iter().any(|later| later.machine.ptr_eq(&job.machine)) {
                     continue;
                 }
@@ -259,9 +261,9 @@ impl Worker {
     }
 }
 
-/// How many records a batch may delete without the risk of filling the disk, which would stop the member; 0 if the
-/// compaction must wait. Deletions copy pages, and a [long reader](Database::long_reader) keeps the old pages from
-/// being reused.
+/// How many records a batch may delete without the risk of filling the disk, which would stop the member; 0
+/// if the compaction must wait. Deletions copy pages, and a [long reader](Database::long_reader) keeps the
+/// old pages from being reused.
 fn max_deletions_for_free_disk(database: &Database, max_request_bytes: usize) -> usize {
     let Some(free_bytes) = database.has_long_readers().then(|| database.free_disk_bytes()).flatten() else {
         return usize::MAX;

@@ -1,9 +1,9 @@
-//! `--auto-compaction-mode` and `-retention` as a pure schedule: it takes the time and returns the revision to compact to.
-//! [`super::AutoCompact`] proposes the compaction.
+//! `--auto-compaction-mode` and `-retention` as a pure schedule: it takes the time and returns the revision
+//! to compact to. [`super::AutoCompact`] proposes the compaction.
 //!
-//! Revision mode compacts all but the newest revisions every five minutes. Revisions carry no timestamp, so periodic mode
-//! samples the current revision ten times per period (or per hour, if that is shorter). Its oldest sample is at least one
-//! period old, and is the revision to compact to.
+//! Revision mode compacts all but the newest revisions every five minutes. Revisions carry no timestamp, so
+//! periodic mode samples the current revision ten times per period (or per hour, if that is shorter). Its
+//! oldest sample is at least one period old, and is the revision to compact to.
 
 use oxetcd_config::AutoCompaction;
 use std::{collections::VecDeque, time::Duration};
@@ -61,8 +61,8 @@ impl CompactionSchedule {
         }
     }
 
-    /// The revision up to which to compact at `now`, if any. `revision` is the current one. Only a member that
-    /// `leads` compacts; the others take their samples, to be ready when they lead.
+    /// The revision up to which to compact at `now`, if any. `revision` is the current one. Only a member
+    /// that `leads` compacts; the others take their samples, to be ready when they lead.
     pub(crate) fn due(&mut self, now: Duration, revision: i64, leads: bool) -> Option<i64> {
         let target = match &mut self.mode {
             Mode::Periodic { period, seen, since, pause } => {

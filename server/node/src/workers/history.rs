@@ -47,7 +47,8 @@ impl StoreHistory {
         if matches!(error, oxetcd_mvcc::Error::Compacted) {
             return HistoryError::Compacted(machine.store().compacted());
         }
-        // A member keeps running after a shared database has lost rows, so its watchers must not wait for them.
+        // A member keeps running after a shared database has lost rows, so its watchers must not wait for
+        // them.
         if machine.buffer().engine().remote().is_some() && !is_unavailable(&error) {
             return HistoryError::lost(error);
         }

@@ -1,8 +1,8 @@
 //! The task that reports a database whose commits hang, and transfers leadership once that has stopped the
 //! apply loop.
 //!
-//! The log may go on working, so no election follows. But such a leader neither renews nor expires the leases that are granted
-//! from then on.
+//! The log may go on working, so no election follows. But such a leader neither renews nor expires the leases
+//! that are granted from then on.
 
 use super::slow_disk::LeadershipTransfer;
 use crate::{database::Database, log_client::LogClient};

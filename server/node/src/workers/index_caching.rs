@@ -1,7 +1,7 @@
 //! Decides when a member writes its index cache, and checks the database after a startup from that cache.
 //!
-//! The compaction loop calls this between its jobs, because the two must not overlap. A small store has no cache: reading it takes a
-//! moment, and finds damage before the member serves.
+//! The compaction loop calls this between its jobs, because the two must not overlap. A small store has no
+//! cache: reading it takes a moment, and finds damage before the member serves.
 
 use crate::{
     database::Database,
@@ -79,7 +79,8 @@ impl IndexCaching {
         }
     }
 
-    /// Rewrites the cache once a fifth of it is compacted away. A start loads those versions too, before it drops them.
+    /// Rewrites the cache once a fifth of it is compacted away. A start loads those versions too, before it
+    /// drops them.
     pub(super) fn after_compaction(&mut self, database: &Database, store: &Store) {
         let is_due = self.cache.coverage(store).is_some_and(|coverage| {
             database.has_small_store() || coverage.versions - coverage.versions / 5 > store.indexed_versions()
@@ -111,7 +112,8 @@ impl IndexCaching {
         if database.check_files().is_err() {
             return;
         }
-        // After a fatal error the index may be half changed, or the database damaged. The next start must find out before it serves.
+        // After a fatal error the index may be half changed, or the database damaged. The next start must
+        // find out before it serves.
         if let Some(failure) = self.shutdown.failure() {
             database.store_finding_of(&failure);
             return self.cache.remove();

@@ -1,5 +1,5 @@
-//! The task that monitors the leader: ends streams when there has been none for too long, and fails requests that can
-//! no longer get a response, with the reason.
+//! The task that monitors the leader: ends streams when there has been none for too long, and fails requests
+//! that can no longer get a response, with the reason.
 
 use crate::{cluster_view::ClusterView, log_client::LogClient};
 use oxetcd_metrics::Metrics;

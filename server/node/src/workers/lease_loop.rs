@@ -1,6 +1,8 @@
-//! The lease loop: the timer of the [`Lessor`](crate::protocol::leases::Lessor), and of the expiry of v2 keys.
+//! The lease loop: the timer of the [`Lessor`](crate::protocol::leases::Lessor), and of the expiry of v2
+//! keys.
 //!
-//! It wakes when the next lease expires, so that a lock is held no longer than its TTL, and at least twice a second.
+//! It wakes when the next lease expires, so that a lock is held no longer than its TTL, and at least twice a
+//! second.
 
 use crate::{
     clock::unix_nanos, lessor::LeaseManager, log_client::LogClient, protocol::leases::LeaseHost, tasks,

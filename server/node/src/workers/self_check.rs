@@ -1,13 +1,13 @@
-//! The task that decides whether this member [redirects its clients](crate::health::Redirection). It reads only atomics, so that a
-//! hung disk cannot stop it.
+//! The task that decides whether this member [redirects its clients](crate::health::Redirection). It reads
+//! only atomics, so that a hung disk cannot stop it.
 
 use crate::{cluster_view::ClusterView, health::Health, log_client::LogClient};
 use oxetcd_metrics::Metrics;
 use tokio::time::{Instant, MissedTickBehavior};
 
 const CHECKS_PER_ELECTION: u32 = 10;
-/// Three election timeouts, which a slow election does not take. Checks are counted instead of time, so that a process that was
-/// frozen does not blame its raft loop.
+/// Three election timeouts, which a slow election does not take. Checks are counted instead of time, so that
+/// a process that was frozen does not blame its raft loop.
 const FAILED_CHECKS: u32 = 3 * CHECKS_PER_ELECTION;
 
 /// The number of checks in a row that found no leader or no progress.

@@ -91,8 +91,8 @@ impl LeadershipTransfer {
 
     /// Whether a voter could lead, whatever its speed.
     ///
-    /// It must have applied what was `committed` a round ago, because a disk that hangs keeps its last estimate. It must also reach
-    /// all members that this one does, so that none loses its leader.
+    /// It must have applied what was `committed` a round ago, because a disk that hangs keeps its last
+    /// estimate. It must also reach all members that this one does, so that none loses its leader.
     pub(super) fn could_take_over(&self, report: &MemberReport, committed: u64) -> bool {
         let reaches_all =
             self.cluster.connected().iter().all(|id| *id == report.id || report.connected.contains(id));

@@ -1,4 +1,5 @@
-//! The thread that replays history to slow watchers, so that neither writers nor other watchers wait for them.
+//! The thread that replays history to slow watchers, so that neither writers nor other watchers wait for
+//! them.
 
 use crate::tasks::Tasks;
 use crossbeam_channel::{Receiver, Sender, bounded};

@@ -18,7 +18,8 @@ const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 /// A user who does not exist.
 const STRANGER: &str = "stranger";
 
-/// A deliberate fault outside the replica. Most deceive the server's cores, so that one of their rules has no effect.
+/// A deliberate fault outside the replica. Most deceive the server's cores, so that one of their rules has no
+/// effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flaw {
     EngineSkipsSync,

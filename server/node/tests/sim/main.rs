@@ -1,5 +1,5 @@
-//! Whole members in the simulator: the replica, the state machine, the write buffer, the watch hub and the cores of
-//! `oxetcd_node::protocol` that the server runs, over an engine that loses what was not synced.
+//! Whole members in the simulator: the replica, the state machine, the write buffer, the watch hub and the
+//! cores of `oxetcd_node::protocol` that the server runs, over an engine that loses what was not synced.
 //! Clients write, read, watch, and hold leases and a lock.
 //!
 //! `SIM_FIRST=<seed> SIM_SEEDS=1 SIM_TRACE=1` repeats a failed seed and prints every event.

@@ -19,7 +19,8 @@ impl Model {
         self.writes + 1
     }
 
-    /// Applies a request and adds its events. Returns whether it succeeds, or `None` if it concerns neither keys nor leases.
+    /// Applies a request and adds its events. Returns whether it succeeds, or `None` if it concerns neither
+    /// keys nor leases.
     pub(crate) fn apply(
         &mut self,
         request: &InternalRaftRequest,

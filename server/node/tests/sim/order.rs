@@ -1,5 +1,5 @@
-//! Hosts of the server's apply and snapshot cores. Other threads, or a power cut, can come between any two of their
-//! calls, so each call checks that what it makes visible is true by then.
+//! Hosts of the server's apply and snapshot cores. Other threads, or a power cut, can come between any two of
+//! their calls, so each call checks that what it makes visible is true by then.
 
 use crate::engine::Lossy;
 use arc_swap::ArcSwap;

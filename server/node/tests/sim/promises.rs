@@ -41,8 +41,8 @@ impl Promises {
         )
     }
 
-    /// A holder counts its TTL from its request, less what clocks may be wrong. A confirmation is good for half an election
-    /// timeout of the slowest clock, and a successor adds a whole one of the fastest.
+    /// A holder counts its TTL from its request, less what clocks may be wrong. A confirmation is good for
+    /// half an election timeout of the slowest clock, and a successor adds a whole one of the fastest.
     pub(crate) fn promise(&mut self, lease: i64, ttl_s: i64, began_ms: u64, context: &Context<'_>) {
         let fast = 100 - context.drift_percent;
         let slow = 100 + context.drift_percent;
@@ -55,8 +55,9 @@ impl Promises {
         }
     }
 
-    /// A majority's confirmation is older than any successor, and good for half an election timeout of the slowest clock.
-    /// Checking this finds a late renewal even in a run in which the lease never gets to expire.
+    /// A majority's confirmation is older than any successor, and good for half an election timeout of the
+    /// slowest clock. Checking this finds a late renewal even in a run in which the lease never gets to
+    /// expire.
     pub(crate) fn note_renewal(&mut self, term: u64, began_ms: u64, context: &Context<'_>) {
         let window_ms = context.election_ms / 2 * (100 + context.drift_percent) / 100 + 2;
         if self.promoted_ms.range(term + 1..).any(|(_, promoted_ms)| began_ms > promoted_ms + window_ms) {
@@ -89,8 +90,8 @@ impl Promises {
         }
     }
 
-    /// The primary of `term` may die right after it has answered a renewal. Its successor would go by the checkpoint that is
-    /// committed now, so checking that finds the fault without the crash.
+    /// The primary of `term` may die right after it has answered a renewal. Its successor would go by the
+    /// checkpoint that is committed now, so checking that finds the fault without the crash.
     pub(crate) fn check_cleared(&self, lease: i64, term: u64, began_ms: u64) -> Check {
         match self.checkpoints.get(&lease) {
             Some(&(logged_in, at_ms)) if logged_in == term && at_ms < began_ms => {
@@ -100,7 +101,8 @@ impl Promises {
         }
     }
 
-    /// The primary of `term` continues from the checkpoints. One in between could have renewed their leases unnoticed.
+    /// The primary of `term` continues from the checkpoints. One in between could have renewed their leases
+    /// unnoticed.
     pub(crate) fn check_trust(&self, term: u64) -> Check {
         let logged_in = self.checkpoint_terms.range(..term).next_back().copied().unwrap_or(0);
         match self.promoted_ms.range(logged_in + 1..term).next() {
@@ -111,8 +113,8 @@ impl Promises {
         }
     }
 
-    /// The lease that a client renews at the leader of `term`. Each leader has one holder that renews often, and never finds
-    /// its way to another leader.
+    /// The lease that a client renews at the leader of `term`. Each leader has one holder that renews often,
+    /// and never finds its way to another leader.
     pub(crate) fn pick_renewal(&mut self, term: u64, book: &LeaseBook, random: &mut Random) -> Option<i64> {
         let loyal = self.loyal.get(&term).copied().filter(|lease| book.contains(*lease));
         let other = self.pick(random).filter(|lease| self.loyal.values().all(|loyal| loyal != lease));

@@ -1,7 +1,8 @@
 //! A TCP proxy in front of a cluster: forwards each client connection to a reachable member.
 //!
-//! The traffic is not inspected, so TLS and authentication are end to end between client and member. An unreachable member is
-//! deactivated, and retried periodically, or as soon as a client finds no active member.
+//! The traffic is not inspected, so TLS and authentication are end to end between client and member. An
+//! unreachable member is deactivated, and retried periodically, or as soon as a client finds no active
+//! member.
 
 mod remotes;
 
@@ -128,7 +129,8 @@ async fn forward(mut client: Connection, remotes: Arc<Remotes>, retry_delay: Dur
     let _ = copy_bidirectional(&mut client, &mut member).await;
 }
 
-/// Connects to an active member, or as a last resort to a deactivated one. Returns `None` if none can be reached.
+/// Connects to an active member, or as a last resort to a deactivated one. Returns `None` if none can be
+/// reached.
 async fn connect(remotes: &Arc<Remotes>, retry_delay: Duration) -> Option<TcpStream> {
     let mut failed = Vec::new();
     while let Some(remote) = remotes.pick() {
@@ -142,8 +144,9 @@ async fn connect(remotes: &Arc<Remotes>, retry_delay: Duration) -> Option<TcpStr
             }
         }
     }
-    // After a rolling restart every member is deactivated, although all are up. They are dialed at once, because a dead
-    // host takes the whole timeout. None is filtered by its state, which another connection may have just changed.
+    // After a rolling restart every member is deactivated, although all are up. They are dialed at once,
+    // because a dead host takes the whole timeout. None is filtered by its state, which another connection
+    // may have just changed.
     let mut dials = JoinSet::new();
     for remote in remotes.all().into_iter().filter(|remote| !failed.contains(remote)) {
         dials.spawn(activate(remote, remotes.clone()));

@@ -1,7 +1,7 @@
 //! Selects the member for each connection.
 //!
-//! As RFC 2782 specifies for SRV records, the reachable members with the lowest priority value are used: at random by weight
-//! if any has one, and otherwise round robin.
+//! As RFC 2782 specifies for SRV records, the reachable members with the lowest priority value are used: at
+//! random by weight if any has one, and otherwise round robin.
 
 use crate::StartError;
 use oxetcd_gotext::url::Parts;

@@ -1,8 +1,8 @@
 //! A cache of range responses, for serializable reads.
 //!
-//! A serializable read may be stale, so a response can be reused until a write through this proxy touches its keys. Writes
-//! that bypass the proxy are not seen, so entries also expire after [`MAX_AGE`]. The token is part of the cache key, because
-//! another user may lack the permission.
+//! A serializable read may be stale, so a response can be reused until a write through this proxy touches its
+//! keys. Writes that bypass the proxy are not seen, so entries also expire after [`MAX_AGE`]. The token is
+//! part of the cache key, because another user may lack the permission.
 
 use bytes::Bytes;
 use oxetcd_api::{KeyRange, etcdserverpb::RangeRequest};
@@ -17,7 +17,8 @@ use std::{
 const MAX_ENTRIES: usize = 2048;
 /// The size of all cached responses. A larger one is not cached.
 const MAX_BYTES: usize = 64 << 20;
-/// A larger response is cached only for a serializable read, and a smaller one is copied out of its read buffer.
+/// A larger response is cached only for a serializable read, and a smaller one is copied out of its read
+/// buffer.
 const SMALL_BYTES: usize = 16 << 10;
 /// The lifetime of an entry.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(1);
@@ -153,7 +154,8 @@ impl Cache {
 }
 
 impl State {
-    /// Visits the entries that may overlap `written`: those whose prefix lies in it, or is a prefix of its `start`.
+    /// Visits the entries that may overlap `written`: those whose prefix lies in it, or is a prefix of its
+    /// `start`.
     fn visit_candidates(&self, start: &Bytes, written: &KeyRange, mut visit: impl FnMut(&CacheKey, &Entry)) {
         let mut visit_from = |first: &Bytes, is_wanted: &dyn Fn(&[u8]) -> bool| {
             let entries = self.entries.range(CacheKey::first_with(first)..);

@@ -1,7 +1,7 @@
 //! Forwards calls without decoding them.
 //!
-//! A unary request is buffered first, so that it can be retried if the connection fails before anything was written. A
-//! streaming request cannot be retried; its client reconnects.
+//! A unary request is buffered first, so that it can be retried if the connection fails before anything was
+//! written. A streaming request cannot be retried; its client reconnects.
 
 use super::upstream::{Upstream, status};
 use bytes::Bytes;

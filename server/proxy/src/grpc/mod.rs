@@ -7,7 +7,8 @@
 //!                     -> forward  all other calls, unchanged
 //! ```
 //!
-//! A client's metadata (its token, `hasleader`) is forwarded with each request, so the members check its permissions.
+//! A client's metadata (its token, `hasleader`) is forwarded with each request, so the members check its
+//! permissions.
 
 mod cache;
 mod forward;
@@ -77,7 +78,8 @@ impl Proxy {
         Ok(Proxy { listener, metrics_listener, upstream, leasing: None, meter: None, options })
     }
 
-    /// Serves reads without a token from a [leasing](oxetcd_client::leasing) cache, whose ownership keys are under `prefix`.
+    /// Serves reads without a token from a [leasing](oxetcd_client::leasing) cache, whose ownership keys are
+    /// under `prefix`.
     ///
     /// # Errors
     /// For an empty prefix.

@@ -52,8 +52,8 @@ async fn member_metrics(upstream: &Upstream) -> std::io::Result<String> {
     Err(last)
 }
 
-/// Reads a key. The proxy may have no user, or none that may read it. A member checks that only after a quorum
-/// has confirmed the read, so such a refusal also proves that the cluster responds.
+/// Reads a key. The proxy may have no user, or none that may read it. A member checks that only after a
+/// quorum has confirmed the read, so such a refusal also proves that the cluster responds.
 async fn check_read(upstream: &Upstream) -> Result<(), Unhealthy> {
     let range = RangeRequest { key: "a".into(), ..Default::default() };
     let client = upstream.client().with_timeout(READ_TIMEOUT);
@@ -72,7 +72,8 @@ async fn check_watch(upstream: &Upstream) -> Result<(), Unhealthy> {
     check_read(upstream).await?;
     let watcher = upstream.client().watcher();
     let mut watch = watcher.watch(WatchCreateRequest { key: "a".into(), ..Default::default() });
-    // The stream does not yield the created response, so request progress instead. A lagging member ignores that, so repeat it.
+    // The stream does not yield the created response, so request progress instead. A lagging member ignores
+    // that, so repeat it.
     let answered = async {
         loop {
             watcher.request_progress();

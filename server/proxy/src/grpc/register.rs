@@ -1,4 +1,5 @@
-//! Registers this proxy in the list of proxies. The entry has a lease, so it expires after the proxy has stopped.
+//! Registers this proxy in the list of proxies. The entry has a lease, so it expires after the proxy has
+//! stopped.
 
 use super::{Options, members::registration, upstream::Upstream};
 use oxetcd_api::etcdserverpb::LeaseGrantRequest;
@@ -27,8 +28,8 @@ async fn register(upstream: &Upstream, prefix: &str, address: &str, ttl_s: i64) 
     let lease = upstream.client().lease_grant(LeaseGrantRequest { ttl: ttl_s, id: 0 }).await?.id;
     let mut alive = upstream.client().keep_alive(lease);
     let registry = Registry::new(upstream.keys(), prefix);
-    // A put that has failed may still be applied later, so its retry must use the same lease. Otherwise the late put
-    // would attach the entry to a lease that is no longer renewed.
+    // A put that has failed may still be applied later, so its retry must use the same lease. Otherwise the
+    // late put would attach the entry to a lease that is no longer renewed.
     while let Err(error) = registry.add(address, &registration(address), lease).await {
         if !error.is_transient() {
             return Err(error);

@@ -1,7 +1,7 @@
 //! A record as a line of JSON.
 //!
-//! This runs tens of thousands of times a second and competes with requests for CPU. So the common case (an IPv4
-//! address, plain text, the same second as in the previous line) avoids `fmt`.
+//! This runs tens of thousands of times a second and competes with requests for CPU. So the common case (an
+//! IPv4 address, plain text, the same second as in the previous line) avoids `fmt`.
 
 use super::{Record, details};
 use oxetcd_logging::time_stamp;
@@ -100,7 +100,8 @@ fn digits(lines: &mut Vec<u8>, mut number: u64, at_least: usize) {
     lines.extend_from_slice(&text[begin..]);
 }
 
-/// Appends a field with a name, which may be any bytes: invalid UTF-8 is written in base64, as `<field>_base64`.
+/// Appends a field with a name, which may be any bytes: invalid UTF-8 is written in base64, as
+/// `<field>_base64`.
 pub(super) fn name(lines: &mut Vec<u8>, field: &str, value: &[u8]) {
     let kept = &value[..value.len().min(NAME_MAX_BYTES)];
     let is_plain = kept.iter().all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\'));

@@ -4,9 +4,9 @@
 //! drains the queue ten times a second and writes the lines. Records that do not fit into the queue,
 //! or cannot be written, are dropped and counted (`oxetcd_audit_dropped_total`).
 //!
-//! Lines hold names only: of keys, users, roles, leases. Values and passwords are never logged. A stream (a watch, a
-//! keep-alive) is one line, written when it ends, and each of its watchers has another. A new file is readable only by its owner.
-//! The log follows its path when the file is moved or removed.
+//! Lines hold names only: of keys, users, roles, leases. Values and passwords are never logged. A stream (a
+//! watch, a keep-alive) is one line, written when it ends, and each of its watchers has another. A new file
+//! is readable only by its owner. The log follows its path when the file is moved or removed.
 
 mod details;
 mod fields;
@@ -109,7 +109,8 @@ impl Drop for Audit {
     }
 }
 
-/// Opens the pipe once it has a reader. A blocking open would not notice that the reader has created a new pipe.
+/// Opens the pipe once it has a reader. A blocking open would not notice that the reader has created a new
+/// pipe.
 fn wait_for_reader(path: &Path) -> std::io::Result<LogFile> {
     loop {
         // A pipe is for its reader to create.
@@ -133,7 +134,8 @@ fn push_or_drop(lines: &mut Lines, dropped: &IntCounter, push: impl FnOnce(&mut 
     }
 }
 
-/// Writes until the queue is closed and empty. Without a `file`, the first lines wait for a reader of the pipe at `path`.
+/// Writes until the queue is closed and empty. Without a `file`, the first lines wait for a reader of the
+/// pipe at `path`.
 fn write(queue: &Queue, path: &Path, mut file: Option<LogFile>, dropped: &IntCounter) {
     let mut lines = Lines::default();
     let mut records = Records::default();

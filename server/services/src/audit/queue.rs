@@ -1,7 +1,8 @@
 //! The queue between calls and the writer: bounded in records and in bytes, and only the writer waits on it.
 //!
-//! A call does not wake the writer, which would cost more than all the rest; the writer polls. The queue copies what a
-//! line needs from the request, because a reference would keep the connection's buffer from being reused.
+//! A call does not wake the writer, which would cost more than all the rest; the writer polls. The queue
+//! copies what a line needs from the request, because a reference would keep the connection's buffer from
+//! being reused.
 
 use super::{fields, http_call::HttpDetails};
 use oxetcd_node::UserSlot;
@@ -112,7 +113,8 @@ impl Queue {
         fits
     }
 
-    /// Waits one interval, then swaps the queued records with `done`. `false` once the queue is closed and empty.
+    /// Waits one interval, then swaps the queued records with `done`. `false` once the queue is closed and
+    /// empty.
     pub(super) fn take(&self, done: &mut Records) -> bool {
         done.clear();
         let until = Instant::now() + INTERVAL;

@@ -51,7 +51,8 @@ impl Audited {
     }
 }
 
-/// Writes a line for each watcher of a stream. The stream's own line shows only the first, and outlives its refusal.
+/// Writes a line for each watcher of a stream. The stream's own line shows only the first, and outlives its
+/// refusal.
 #[derive(Clone)]
 pub(crate) struct WatcherAudit {
     audit: Arc<Audit>,

@@ -22,7 +22,8 @@ pub(crate) struct Encoded {
     pub(crate) reply: Reply,
     /// Records that are read while it is sent, and the bytes that follow them.
     pub(crate) later: Option<Box<(RangeRemainder, Bytes)>>,
-    /// For a write with deferred reads: the bytes that it holds without them, and a future that builds the response again.
+    /// For a write with deferred reads: the bytes that it holds without them, and a future that builds the
+    /// response again.
     pub(crate) again: Option<(usize, BoxFuture<'static, Result<Encoded, Status>>)>,
 }
 
@@ -73,7 +74,8 @@ impl CallMemory {
         Ok(message)
     }
 
-    /// Releases the request's memory, and returns its size. No call may wait for memory, or for another client, while it holds some.
+    /// Releases the request's memory, and returns its size. No call may wait for memory, or for another
+    /// client, while it holds some.
     pub(crate) fn release(&mut self) -> usize {
         let Some(charge) = self.charge.take() else { return 0 };
         let bytes = charge.lock().bytes();

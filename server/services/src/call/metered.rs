@@ -1,7 +1,7 @@
 //! A body whose messages are counted on their way.
 //!
-//! gRPC puts a byte of flags and the length before every message. Frames of HTTP/2 keep no such boundaries, so
-//! the meter walks from prefix to prefix across frames, and skips the payloads.
+//! gRPC puts a byte of flags and the length before every message. Frames of HTTP/2 keep no such boundaries,
+//! so the meter walks from prefix to prefix across frames, and skips the payloads.
 
 use super::Call;
 use bytes::Bytes;

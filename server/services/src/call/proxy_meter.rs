@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use tonic::{Status, body::Body};
 
-/// Prefixes of the metrics that apply to a proxy. Others would fire alerts, for example that it has no leader.
+/// Prefixes of the metrics that apply to a proxy. Others would fire alerts, for example that it has no
+/// leader.
 const FAMILIES: [&str; 6] =
     ["grpc_server_", "process_", "os_fd_", "promhttp_", "etcd_network_client_grpc_", "etcd_server_version"];
 

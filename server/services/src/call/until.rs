@@ -1,7 +1,7 @@
 //! A response body that can be ended early with a status.
 //!
-//! Streams may last for weeks. When the member stops, or has lost its leader, their clients must be notified, so
-//! that they reconnect to another member.
+//! Streams may last for weeks. When the member stops, or has lost its leader, their clients must be notified,
+//! so that they reconnect to another member.
 
 use super::metered::Messages;
 use bytes::Bytes;

@@ -1,6 +1,7 @@
 //! The health service of gRPC itself (`grpc.health.v1.Health`), for load balancers and probes.
 //!
-//! It knows only the empty service name, which stands for the whole server. That is `SERVING` until the member stops.
+//! It knows only the empty service name, which stands for the whole server. That is `SERVING` until the
+//! member stops.
 
 use futures::{Stream, StreamExt, future::BoxFuture, stream};
 use std::{collections::HashMap, pin::Pin};

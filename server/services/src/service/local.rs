@@ -1,8 +1,8 @@
 //! The member as the store of locks and elections.
 //!
-//! [`oxetcd_concurrency`] runs over any store. Here each of its requests calls a handle of this member with the context of
-//! the outer call, so locks are authorized like the keys that they consist of. A call may wait for longer than its token
-//! lives, so only its first request presents the token: see `docs/design/locks.md`.
+//! [`oxetcd_concurrency`] runs over any store. Here each of its requests calls a handle of this member with
+//! the context of the outer call, so locks are authorized like the keys that they consist of. A call may wait
+//! for longer than its token lives, so only its first request presents the token: see `docs/design/locks.md`.
 
 use futures::{
     FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _,
@@ -65,8 +65,8 @@ impl LocalKv {
         self.identified.get().unwrap_or(&self.context)
     }
 
-    /// Runs one linearizable request on keys. Its success proves that the token was valid in the cluster, which this
-    /// member's state alone does not: it may lack a password change.
+    /// Runs one linearizable request on keys. Its success proves that the token was valid in the cluster,
+    /// which this member's state alone does not: it may lack a password change.
     async fn step<T, F: Future<Output = Result<T, Error>>>(
         &self,
         request: impl Fn() -> F,
@@ -93,8 +93,8 @@ impl LocalKv {
         Err(Error::from(AuthError::OldRevision).into())
     }
 
-    /// A session over the caller's lease, or over a new one if it has none. The server does not keep it alive: that
-    /// is up to the caller, who learns the lease's id from the key.
+    /// A session over the caller's lease, or over a new one if it has none. The server does not keep it
+    /// alive: that is up to the caller, who learns the lease's id from the key.
     pub(super) async fn session(self, mut lease: LeaseId) -> Result<Session<Self>, Status> {
         if lease == 0 {
             let granted = self.node.leases().grant(&self.context, LeaseGrantRequest { ttl: TTL_S, id: 0 });

@@ -1,7 +1,7 @@
 //! The lock service: [`oxetcd_concurrency::Mutex`] for plain gRPC clients.
 //!
-//! The lock is the key in the response, held for as long as its lease lives. Unlocking deletes that key, which any
-//! client with permission to delete it may do.
+//! The lock is the key in the response, held for as long as its lease lives. Unlocking deletes that key,
+//! which any client with permission to delete it may do.
 
 use super::local::{LocalKv, failure};
 use oxetcd_api::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};

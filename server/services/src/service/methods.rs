@@ -1,4 +1,5 @@
-//! The table of unary methods. Each decodes its request, calls a handle of the member, and encodes the result.
+//! The table of unary methods. Each decodes its request, calls a handle of the member, and encodes the
+//! result.
 
 use super::{
     HealthService, LocalKv, cluster, election, lock,
@@ -31,7 +32,8 @@ impl Received<'_> {
         unary::decode(self.message.clone())
     }
 
-    /// The store of a lock or an election. Such a call is redirected here, before it has a place in a queue, or not at all.
+    /// The store of a lock or an election. Such a call is redirected here, before it has a place in a queue,
+    /// or not at all.
     async fn local(self) -> Result<LocalKv, Status> {
         self.node.admit(self.context).await.map_err(crate::status::of)?;
         Ok(LocalKv::new(self.node.clone(), self.closing.clone(), self.context.clone()))

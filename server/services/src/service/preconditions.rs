@@ -1,7 +1,7 @@
 //! Checks on every incoming call, whatever its service.
 //!
-//! A learner rejects most calls: it may be far behind, and clients should use another member. A client may also ask for
-//! an error instead of a response from a member that has no leader (`hasleader: true`).
+//! A learner rejects most calls: it may be far behind, and clients should use another member. A client may
+//! also ask for an error instead of a response from a member that has no leader (`hasleader: true`).
 
 use crate::status;
 use http::HeaderMap;
@@ -30,7 +30,8 @@ pub(super) fn requires_leader(headers: &HeaderMap) -> bool {
     headers.get(REQUIRE_LEADER.0).is_some_and(|value| value.as_bytes() == REQUIRE_LEADER.1)
 }
 
-/// Resolves when a long-lived stream must end: at shutdown, or after the loss of a leader that `headers` require.
+/// Resolves when a long-lived stream must end: at shutdown, or after the loss of a leader that `headers`
+/// require.
 pub(crate) fn end_of_stream(
     node: &Node,
     headers: &HeaderMap,

@@ -1,5 +1,5 @@
-//! Frames the responses of `Range`, `Txn` and `DeleteRange`: prefix, header, the records as they are stored, then `more` and `count`. Nothing is
-//! decoded, and a large response is never copied.
+//! Frames the responses of `Range`, `Txn` and `DeleteRange`: prefix, header, the records as they are stored,
+//! then `more` and `count`. Nothing is decoded, and a large response is never copied.
 
 use crate::{call::Encoded, status};
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! Reflection: a client asks which services there are, and for their descriptors, so that tools such as `grpcurl`
-//! need no .proto files. etcd does not offer it.
+//! Reflection: a client asks which services there are, and for their descriptors, so that tools such as
+//! `grpcurl` need no .proto files. etcd does not offer it.
 
 use bytes::Bytes;
 use http::{Request, Response};

@@ -1,6 +1,7 @@
 //! Runs the renewals of one stream concurrently, and answers them in order.
 //!
-//! A client sends the renewals of all its leases on one stream, and at a follower each takes a round trip to the leader.
+//! A client sends the renewals of all its leases on one stream, and at a follower each takes a round trip to
+//! the leader.
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use oxetcd_api::LeaseId;
@@ -15,11 +16,12 @@ use tonic::Status;
 
 /// The most renewals of one stream that are under way at once.
 const RENEWALS_PER_STREAM: usize = 32;
-/// An answer that has waited longer behind others is dropped, and its lease is renewed again. Clients count the TTL from
-/// the answer, so an old one would promise time that the lease no longer has.
+/// An answer that has waited longer behind others is dropped, and its lease is renewed again. Clients count
+/// the TTL from the answer, so an old one would promise time that the lease no longer has.
 const MAX_ANSWER_AGE: Duration = Duration::from_millis(100);
-/// Permits for the renewals beyond each stream's first. A forwarded renewal occupies a connection, so this bounds the
-/// file descriptors that concurrency adds to the process. A stream that gets no permit renews one lease at a time.
+/// Permits for the renewals beyond each stream's first. A forwarded renewal occupies a connection, so this
+/// bounds the file descriptors that concurrency adds to the process. A stream that gets no permit renews one
+/// lease at a time.
 pub(super) static EXTRA_RENEWALS: Semaphore = Semaphore::const_new(128);
 
 type Renew<T> = Box<dyn Fn(LeaseId) -> BoxFuture<'static, Result<T, Status>> + Send>;
@@ -33,7 +35,8 @@ pub(super) struct Renewals<T> {
     end: Option<Result<(), Status>>,
     renew: Renew<T>,
     permits: &'static Semaphore,
-    /// Renewals that began before their turn. As tasks, they return their permits even if the client stops reading.
+    /// Renewals that began before their turn. As tasks, they return their permits even if the client stops
+    /// reading.
     ahead: VecDeque<(LeaseId, Task<T>)>,
 }
 
@@ -64,7 +67,8 @@ impl<T: Send + 'static> Renewals<T> {
         }
     }
 
-    /// Waits for `first`. Only while that is pending do later renewals begin, so a leader usually needs no task.
+    /// Waits for `first`. Only while that is pending do later renewals begin, so a leader usually needs no
+    /// task.
     async fn read_ahead_during<F: Future + Unpin>(&mut self, mut first: F) -> F::Output {
         poll_fn(|context| {
             let first = first.poll_unpin(context);
@@ -99,7 +103,8 @@ impl<T: Send + 'static> Renewals<T> {
 mod tests {
     use super::*;
 
-    /// Renewals that take as many milliseconds as their id says, and answer with the time. An error follows them.
+    /// Renewals that take as many milliseconds as their id says, and answer with the time. An error follows
+    /// them.
     fn renewals(ids: Vec<LeaseId>, permits: usize) -> Renewals<u128> {
         let began = Instant::now();
         let renew = move |id: LeaseId| {

@@ -1,5 +1,6 @@
-//! Everything that can be asked of keys: each operation over each shape of range, with and without what came before, with
-//! leases, by itself and in transactions in every nesting, in branches that are taken and ones that are not.
+//! Everything that can be asked of keys: each operation over each shape of range, with and without what came
+//! before, with leases, by itself and in transactions in every nesting, in branches that are taken and ones
+//! that are not.
 
 use super::model::{Need, Range, between, from, one, own};
 use super::{Case, Leases, case};
@@ -91,8 +92,8 @@ fn txn(compare: Vec<pb::Compare>, request: Request, is_success: bool) -> pb::Txn
     }
 }
 
-/// Transactions around `request`: the branch that is taken (if it may be) and the one that is not, by itself and up to two
-/// levels down, where the outer branches differ.
+/// Transactions around `request`: the branch that is taken (if it may be) and the one that is not, by itself
+/// and up to two levels down, where the outer branches differ.
 fn nestings(request: &Request, is_harmless: bool) -> Vec<pb::TxnRequest> {
     let mut all = Vec::new();
     for is_taken in [true, false] {

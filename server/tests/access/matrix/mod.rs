@@ -1,5 +1,5 @@
-//! The access matrix: every method, in every nesting, with every kind of permission and of credentials. A call is
-//! allowed exactly when the model says so, and otherwise rejected with the model's error message.
+//! The access matrix: every method, in every nesting, with every kind of permission and of credentials. A
+//! call is allowed exactly when the model says so, and otherwise rejected with the model's error message.
 
 mod calls;
 mod keys;

@@ -1,4 +1,5 @@
-//! Calls by the name of their method: one request in, the first answer out. So every method is called in the same way.
+//! Calls by the name of their method: one request in, the first answer out. So every method is called in the
+//! same way.
 
 use crate::support::raw::Raw;
 use bytes::Bytes;

@@ -191,7 +191,8 @@ impl Signer {
     }
 }
 
-/// Signed tokens: of each user; of an older revision; of users that do not exist, or have no password; forgeries.
+/// Signed tokens: of each user; of an older revision; of users that do not exist, or have no password;
+/// forgeries.
 pub async fn signed(world: &World, signer: &Signer) -> Vec<Shown> {
     let mut all = logins(world).await;
     for user in users() {

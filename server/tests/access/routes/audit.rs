@@ -1,4 +1,5 @@
-//! Every route of the table that may have an effect leaves a line in the audit log, also if its client leaves first.
+//! Every route of the table that may have an effect leaves a line in the audit log, also if its client leaves
+//! first.
 
 use super::{
     Caller, POST, PUT, World,

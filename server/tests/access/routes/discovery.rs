@@ -1,8 +1,8 @@
 //! Finds the routes that exist, so that the table cannot miss one.
 //!
-//! gRPC methods come from the descriptors, and from the names in the dispatcher's source. For HTTP, every string in the
-//! source of a router is tried as a path on every port of a running member: what is not answered with "not found" or
-//! "method not allowed" is a route.
+//! gRPC methods come from the descriptors, and from the names in the dispatcher's source. For HTTP, every
+//! string in the source of a router is tried as a path on every port of a running member: what is not
+//! answered with "not found" or "method not allowed" is a route.
 
 use super::{
     table::{Port, Protocol, rows},

@@ -1,7 +1,7 @@
 //! Every route on every port against every kind of caller: see `table.txt`.
 //!
-//! `OXETCD_SERVER_PROGRAM=/path/to/etcd` tries the table on the official server, without the routes and the rule for
-//! foreign origins that only we have.
+//! `OXETCD_SERVER_PROGRAM=/path/to/etcd` tries the table on the official server, without the routes and the
+//! rule for foreign origins that only we have.
 
 mod audit;
 mod boundary;
@@ -288,7 +288,8 @@ fn verdict(path: &str, response: &str) -> Verdict {
     }
 }
 
-/// Over a WebSocket, etcd 3.7.1 answers only the methods that take a stream: the others wait for the body to end.
+/// Over a WebSocket, etcd 3.7.1 answers only the methods that take a stream: the others wait for the body to
+/// end.
 fn etcd_answers(row: &Row) -> bool {
     let takes_stream = ["/v3/watch", "/v3/lease/keepalive"].contains(&&*row.path());
     !row.is_ours && row.port != Port::Proxy && (row.protocol != Protocol::WebSocket || takes_stream)

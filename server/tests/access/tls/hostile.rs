@@ -1,4 +1,5 @@
-//! Bytes that are almost TLS, and frames that are almost HTTP/2: ten thousand connections, and the server is as before.
+//! Bytes that are almost TLS, and frames that are almost HTTP/2: ten thousand connections, and the server is
+//! as before.
 
 use crate::{
     access::{

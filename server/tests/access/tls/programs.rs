@@ -13,7 +13,8 @@ use oxetcd_tls::{ServerTls, TlsOptions};
 use std::process::Command;
 use tokio::{net::TcpListener, time::timeout};
 
-/// Asserts that the program which `command` points at a URL completes a handshake only with a trusted certificate for that host.
+/// Asserts that the program which `command` points at a URL completes a handshake only with a trusted
+/// certificate for that host.
 async fn assert_verifies_servers(command: impl Fn(&Pki, &str) -> Command) {
     for (name, is_trusted) in [("server", true), ("foreign", false), ("elsewhere", false)] {
         let pki = Pki::new();

@@ -8,7 +8,8 @@ use std::{path::Path, process::Command};
 const VALUES: usize = 16;
 const VALUE_BYTES: usize = 500_000;
 
-/// The bytes that a restore up to `revision` reads. A shell's counters include those of its finished children.
+/// The bytes that a restore up to `revision` reads. A shell's counters include those of its finished
+/// children.
 fn read_bytes(archive: &Archive, revision: i64) -> usize {
     let script = r#""$0" archive restore "$1" --to-revision="$2" --output="$2.db" && cat /proc/$$/io; exit"#;
     let mut shell = Command::new("sh");

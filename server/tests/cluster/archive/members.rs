@@ -104,7 +104,8 @@ async fn members_on_postgres_archive_too() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn partitioned_follower_backfills_archive_with_uncertain_times() {
-    // Whatever --snapshot-count is, the leader trims its log to the catch-up entries every few hundred entries.
+    // Whatever --snapshot-count is, the leader trims its log to the catch-up entries every few hundred
+    // entries.
     for (kept, by_snapshot) in [(2, true), (1_000_000, false)] {
         let kept = format!("--snapshot-catchup-entries={kept}");
         let count = if by_snapshot { "--snapshot-count=10" } else { "--snapshot-count=10000" };

@@ -45,7 +45,8 @@ struct Archive {
 }
 
 impl Archive {
-    /// An archive in a directory. Members reach it by a symbolic link, which [`Archive::set_available`] can break.
+    /// An archive in a directory. Members reach it by a symbolic link, which [`Archive::set_available`] can
+    /// break.
     fn new() -> Archive {
         let dir = TempDir::with_prefix("oxetcd-archive-").expect("a folder");
         let url = format!("file://{}", dir.path().join("objects").display());

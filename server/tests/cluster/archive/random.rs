@@ -1,7 +1,8 @@
-//! Random requests, compactions, killed leaders and a failing store. Restores to random revisions must equal what the cluster
-//! answered at them.
+//! Random requests, compactions, killed leaders and a failing store. Restores to random revisions must equal
+//! what the cluster answered at them.
 //!
-//! `OXETCD_SEED` selects the requests and faults, though not their timing. `OXETCD_RESTORES=200` is the long form.
+//! `OXETCD_SEED` selects the requests and faults, though not their timing. `OXETCD_RESTORES=200` is the long
+//! form.
 
 use super::{Archive, everything, members::words, put};
 use crate::cluster::harness::{
@@ -49,7 +50,8 @@ async fn request(mut client: Client, mut rng: Rng) -> Result<(), etcd_client::Er
     Ok(())
 }
 
-/// Sends a burst of random requests, records what a read returns at each new revision, and sometimes compacts.
+/// Sends a burst of random requests, records what a read returns at each new revision, and sometimes
+/// compacts.
 async fn burst(url: &str, rng: &mut Rng, answers: &mut Answers) -> Result<(), Box<dyn std::error::Error>> {
     let mut client = Client::connect([url], None).await?;
     let requests = futures::future::join_all((0..BURST).map(|_| request(client.clone(), rng.fork())));

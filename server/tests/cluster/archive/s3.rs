@@ -1,4 +1,5 @@
-//! A real S3 server: SeaweedFS on loopback. Credentials and endpoint are always explicit, so no metadata service is asked.
+//! A real S3 server: SeaweedFS on loopback. Credentials and endpoint are always explicit, so no metadata
+//! service is asked.
 
 use super::{AGE, Archive, FAILURES, histories::check_config, metric, put, stop, until};
 use crate::cluster::harness::ask;

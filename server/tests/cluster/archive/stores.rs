@@ -219,7 +219,8 @@ async fn a_member_with_nothing_to_upload_does_not_wait_for_a_hung_store() {
     assert!(began.elapsed().as_secs() < 20, "it has waited for its timeout");
 }
 
-/// `format1.txt` has the names and the bytes of the objects that release a780eeb5 wrote in two runs of a member.
+/// `format1.txt` has the names and the bytes of the objects that release a780eeb5 wrote in two runs of a
+/// member.
 #[test]
 fn an_archive_of_an_earlier_release_restores() {
     let archive = Archive::new();

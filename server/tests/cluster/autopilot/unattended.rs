@@ -1,8 +1,9 @@
-//! Under load, with TLS and users, three members become five and three again, and are wiped, damaged and moved. Only
-//! `member remove` is typed, and `--initial-cluster` never changes.
+//! Under load, with TLS and users, three members become five and three again, and are wiped, damaged and
+//! moved. Only `member remove` is typed, and `--initial-cluster` never changes.
 //!
-//! The short form gives the leader each fault once. With `OXETCD_AUTOPILOT_S`, each member in turn then gets each fault for
-//! that many seconds, and kills and partitions interrupt the repairs. `OXETCD_SEED` selects those.
+//! The short form gives the leader each fault once. With `OXETCD_AUTOPILOT_S`, each member in turn then gets
+//! each fault for that many seconds, and kills and partitions interrupt the repairs. `OXETCD_SEED` selects
+//! those.
 
 use super::{
     data::{assert_set_aside, copies, damage, member_dir},

@@ -1,6 +1,8 @@
-//! One life of a cluster whose data exceed its containers. No event may take more memory than "Sizing" in docs/operations.md predicts.
+//! One life of a cluster whose data exceed its containers. No event may take more memory than "Sizing" in
+//! docs/operations.md predicts.
 //!
-//! The defaults are a short form. `cargo xtask soak container` sets the variables of [`Size`] for the long one.
+//! The defaults are a short form. `cargo xtask soak container` sets the variables of [`Size`] for the long
+//! one.
 
 mod clients;
 mod gauge;

@@ -1,4 +1,5 @@
-//! Calls that a follower has forwarded to a leader that it then cannot reach, and that is replaced; and that leader's own.
+//! Calls that a follower has forwarded to a leader that it then cannot reach, and that is replaced; and that
+//! leader's own.
 
 use super::{NO_TIMEOUTS, answered, leader_and_term, roles, start, until};
 use crate::cluster::harness::{
@@ -20,7 +21,8 @@ async fn repeatable_calls_start_again_at_the_successor() {
     let mut leases = LeaseClient::new(channel.clone());
     let mut members = ask::cluster(&url).await.unwrap();
     let id = answered(leases.lease_grant(LeaseGrantRequest::new(600))).await.unwrap().into_inner().id;
-    // Only a leader decides on a promotion, so its refusal shows as much as a success, and needs no fourth member.
+    // Only a leader decides on a promotion, so its refusal shows as much as a success, and needs no fourth
+    // member.
     let voter = MemberPromoteRequest { id: cluster.id(follower).await };
 
     cluster.network.cut_one_way(follower, leader, Fault::Silent);

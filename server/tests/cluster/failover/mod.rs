@@ -1,7 +1,7 @@
 //! Clients do not wait for a failed leader, or for each other.
 //!
-//! These tests do not measure speed. They set timeouts longer than they wait, so that a call which depends on a timeout is
-//! never answered. `cargo xtask failover` measures the waits.
+//! These tests do not measure speed. They set timeouts longer than they wait, so that a call which depends on
+//! a timeout is never answered. `cargo xtask failover` measures the waits.
 
 mod dead_leader;
 mod forwarded;

@@ -39,7 +39,8 @@ async fn committed_write_does_not_wait_for_the_next_sync() {
         tokio::spawn(async move { ask::put(&url, "key", "").await })
     };
     let finished_syncs = || hits(&control, "walAfterSync");
-    // An attempt shows nothing if the second put or the followers' acknowledgements miss the first sync. The next is slower.
+    // An attempt shows nothing if the second put or the followers' acknowledgements miss the first sync. The
+    // next is slower.
     let mut sync_ms = 150;
     let attempt = async || {
         sync_ms = (2 * sync_ms).min(2400);

@@ -1,4 +1,5 @@
-//! A member that is cut off, or whose disk hangs, redirects the clients that repeat their calls, and no others.
+//! A member that is cut off, or whose disk hangs, redirects the clients that repeat their calls, and no
+//! others.
 
 use super::{SYNC, answered, hung_disk::final_version, roles, start_controlled, until};
 use crate::cluster::harness::{ask, member::Member, network::Fault, verdict::ask_until};

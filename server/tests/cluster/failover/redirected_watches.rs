@@ -35,7 +35,8 @@ async fn assert_moves(mut stream: Stream) {
     assert_redirected(answered(stream.message()).await);
 }
 
-/// Waits until `member` has had time to end the streams that it can: it has ended two later ones, one after the other.
+/// Waits until `member` has had time to end the streams that it can: it has ended two later ones, one after
+/// the other.
 async fn until_streams_were_considered(member: &Member) {
     until_redirecting(member, true).await;
     let channel = Caller::retrying(member).await;

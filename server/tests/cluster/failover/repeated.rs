@@ -53,7 +53,8 @@ fn up_to_ms(limit_ms: u64) -> Duration {
     Duration::from_millis(fastrand::u64(..limit_ms))
 }
 
-/// Makes the leader fail in each of these ways, or `OXETCD_FAILOVERS` times. The load is concentrated around the failures.
+/// Makes the leader fail in each of these ways, or `OXETCD_FAILOVERS` times. The load is concentrated around
+/// the failures.
 async fn fail_leaders(mut cluster: Cluster, failures: &[Failure]) {
     let all = cluster.indices();
     let mut witness = Witness::new(cluster.running_urls());

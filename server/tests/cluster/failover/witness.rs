@@ -1,8 +1,8 @@
 //! Clients that record what a cluster promises about puts and leases, and check it at the end.
 //!
-//! Each put has a key of its own and is sent once, so a version above 1 means that the cluster has repeated it.
-//! A lease's TTL counts from when its renewal was sent, and its end from when a watcher heard of it. Delays on a slow machine
-//! therefore cannot make a lease seem to end early.
+//! Each put has a key of its own and is sent once, so a version above 1 means that the cluster has repeated
+//! it. A lease's TTL counts from when its renewal was sent, and its end from when a watcher heard of it.
+//! Delays on a slow machine therefore cannot make a lease seem to end early.
 
 use super::until;
 use crate::cluster::harness::{
@@ -82,7 +82,8 @@ impl Witness {
         }
     }
 
-    /// Grants a lease with a key, and starts a holder that renews it at this member for `held` and then abandons it.
+    /// Grants a lease with a key, and starts a holder that renews it at this member for `held` and then
+    /// abandons it.
     pub(super) async fn start_lease(&mut self, round: u64, at: Index, held: Duration) {
         let channel = self.channels[at].clone();
         let grant = || async {
@@ -110,8 +111,8 @@ impl Witness {
 
     /// Notes that a deposed leader which runs another program is about to resume.
     ///
-    /// etcd may then revoke leases by its stale deadlines, and its successor cannot tell that from a client's request.
-    /// Leases that end early at that moment are printed, but do not fail the test.
+    /// etcd may then revoke leases by its stale deadlines, and its successor cannot tell that from a client's
+    /// request. Leases that end early at that moment are printed, but do not fail the test.
     pub(super) fn foreign_leader_thaws(&mut self) {
         self.foreign_thaws.push(Instant::now());
     }

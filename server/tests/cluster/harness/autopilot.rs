@@ -66,8 +66,8 @@ impl Cluster {
         fs::remove_dir_all(self.member(index).data_dir()).expect("removed");
     }
 
-    /// Makes a member the leader, again after any election, until it has logged and counted one more `action`. Returns the
-    /// id of the member that it has acted on.
+    /// Makes a member the leader, again after any election, until it has logged and counted one more
+    /// `action`. Returns the id of the member that it has acted on.
     pub(crate) async fn lead_until(&mut self, leader: Index, action: &str) -> u64 {
         let logged = |member: &Member| member.actions().into_iter().filter(|(kind, _)| kind == action);
         let counted = |member: &Member| member.metric("oxetcd_autopilot_actions_total", action) as usize;
@@ -83,7 +83,8 @@ impl Cluster {
         .await
     }
 
-    /// Waits until every member serves, and lists just these members, as voters at their current URLs. Returns their ids.
+    /// Waits until every member serves, and lists just these members, as voters at their current URLs.
+    /// Returns their ids.
     pub(crate) async fn whole(&mut self) -> BTreeMap<Index, u64> {
         self.announce();
         until(async || {

@@ -178,8 +178,8 @@ impl Cluster {
     }
 }
 
-/// Retries a change until the member list shows it, and returns that list. The cluster may refuse it at first, and a
-/// request whose response is lost may still commit.
+/// Retries a change until the member list shows it, and returns that list. The cluster may refuse it at
+/// first, and a request whose response is lost may still commit.
 async fn settle(
     through: &str,
     change: impl AsyncFn() -> Result<(), Status>,

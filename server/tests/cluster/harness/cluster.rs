@@ -131,7 +131,8 @@ impl Cluster {
     async fn start_in_slots(slots: u32, program: &Path, flags_of_members: &[&[&str]]) -> Cluster {
         let mut cluster = Cluster::plan(slots, program, flags_of_members).await;
         cluster.launch_all().await;
-        // Tests move another program's cluster to ours and back, and only a decided version keeps the way back open.
+        // Tests move another program's cluster to ours and back, and only a decided version keeps the way
+        // back open.
         if program != self::program() {
             cluster.version_is_decided().await;
         }

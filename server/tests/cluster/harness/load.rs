@@ -1,7 +1,7 @@
 //! Clients that read and write, each through one member at a time, and record what they were told.
 //!
-//! Clients never retry a call. A failed call is recorded as possibly applied, and its client moves to the next member.
-//! Each key is used only for a while, so that its history stays short.
+//! Clients never retry a call. A failed call is recorded as possibly applied, and its client moves to the
+//! next member. Each key is used only for a while, so that its history stays short.
 
 use super::ask::{connect, within};
 use crate::cluster::history::{

@@ -60,7 +60,8 @@ impl Member {
         self.peer_relay = None;
     }
 
-    /// Sets whether its proxy refuses the dials of all peers. Otherwise it accepts them even when the member is dead.
+    /// Sets whether its proxy refuses the dials of all peers. Otherwise it accepts them even when the member
+    /// is dead.
     pub(crate) async fn refuse_dials(&self, refuses: bool) {
         self.proxy.refuse_dials(refuses).await;
     }

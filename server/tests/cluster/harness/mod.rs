@@ -1,4 +1,5 @@
-//! Clusters for fault injection: member processes, the network between them, and clients that record a history.
+//! Clusters for fault injection: member processes, the network between them, and clients that record a
+//! history.
 
 pub(crate) mod ask;
 pub(crate) mod autopilot;

@@ -1,8 +1,8 @@
 //! The network between members, with links that can be cut one way.
 //!
 //! Every member advertises the address of a [`Proxy`](super::proxy::Proxy) in front of it, which
-//! forwards bytes as long as the link in their direction is open. A link leads from one member to another, whichever
-//! of the two opened the connection.
+//! forwards bytes as long as the link in their direction is open. A link leads from one member to another,
+//! whichever of the two opened the connection.
 
 use super::owner;
 use std::{
@@ -18,8 +18,8 @@ pub(crate) type Index = usize;
 /// A fault injected into a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Bytes are neither lost nor delivered, as when packets vanish. Once it is restored, those of connections that are
-    /// still open arrive late.
+    /// Bytes are neither lost nor delivered, as when packets vanish. Once it is restored, those of
+    /// connections that are still open arrive late.
     Silent,
     /// Connections between the two break, and new ones break at once.
     Refused,

@@ -1,8 +1,8 @@
 //! Finds the process that owns a TCP connection.
 //!
-//! All members share one IP address, so the source address does not identify the dialler. Netlink's `sock_diag` maps the
-//! two endpoints to the socket's inode (a hundred times faster than `/proc/net/tcp`), and `/proc/PID/fd` lists the inodes
-//! of a process.
+//! All members share one IP address, so the source address does not identify the dialler. Netlink's
+//! `sock_diag` maps the two endpoints to the socket's inode (a hundred times faster than `/proc/net/tcp`),
+//! and `/proc/PID/fd` lists the inodes of a process.
 
 use rustix::{
     io::Result,

@@ -88,7 +88,8 @@ impl Cluster {
         file
     }
 
-    /// Replaces the data dirs of these members, killing those that run, by those of a new cluster of just them.
+    /// Replaces the data dirs of these members, killing those that run, by those of a new cluster of just
+    /// them.
     pub(crate) fn restore(&mut self, file: &Path, members: &[Index], options: &[&str]) {
         let listed = self.members.iter().filter(|member| members.contains(&member.index));
         let initial: Vec<_> = listed.map(|member| format!("{}={}", member.name, member.peer_url())).collect();
@@ -124,7 +125,8 @@ impl Cluster {
         self.assert_equal_hashes().await;
     }
 
-    /// Compacts, and waits until the leader has compared hashes in both periodic checks without raising an alarm.
+    /// Compacts, and waits until the leader has compared hashes in both periodic checks without raising an
+    /// alarm.
     pub(crate) async fn compact_and_compare(&mut self) {
         let url = self.running_urls().remove(0);
         self.put_everywhere("compaction", "before").await;

@@ -1,7 +1,7 @@
 //! Shorter waits before membership changes.
 //!
-//! `a_removed_leader_renews_nothing` keeps the real wait for healthy peers, and `damaged_member_with_separate_wal_dir_is_replaced`
-//! those of autopilot.
+//! `a_removed_leader_renews_nothing` keeps the real wait for healthy peers, and
+//! `damaged_member_with_separate_wal_dir_is_replaced` those of autopilot.
 
 use super::cluster::Cluster;
 

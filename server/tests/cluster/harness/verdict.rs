@@ -1,5 +1,5 @@
-//! Invariants after the faults end: no acknowledged write is missing, no client saw an impossible result, and all
-//! members have the same data.
+//! Invariants after the faults end: no acknowledged write is missing, no client saw an impossible result, and
+//! all members have the same data.
 
 use super::{
     ask::{self, Event},

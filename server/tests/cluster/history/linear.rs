@@ -2,14 +2,15 @@
 //!
 //! The search goes through situations. A [`Situation`] says which calls have taken place so far and what the
 //! register holds. From it, any call can be next that began before every outstanding call ended: had it begun
-//! later, that other call would have to come first. If its answer fits what the register holds, it leads to another
-//! situation. When a situation is reached in which all answered calls have taken place, the order is found; calls
-//! without an answer may have happened or not. When none is left to look at, there is no such order.
+//! later, that other call would have to come first. If its answer fits what the register holds, it leads to
+//! another situation. When a situation is reached in which all answered calls have taken place, the order is
+//! found; calls without an answer may have happened or not. When none is left to look at, there is no such
+//! order.
 //!
-//! Three things keep it small. Two orders of the same calls that leave the same number are one situation, looked at
-//! once. A call that changes nothing and whose answer fits is taken at once, with no alternative: later it could at
-//! best fit as well. And a write without an answer whose number no client ever saw is left out: if it happened, then
-//! the next write hid it without a trace.
+//! Three things keep it small. Two orders of the same calls that leave the same number are one situation,
+//! looked at once. A call that changes nothing and whose answer fits is taken at once, with no alternative:
+//! later it could at best fit as well. And a write without an answer whose number no client ever saw is left
+//! out: if it happened, then the next write hid it without a trace.
 
 use super::{
     Call,

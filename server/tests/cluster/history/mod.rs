@@ -1,9 +1,9 @@
 //! Records client calls, and checks that each key behaves as a linearizable register.
 //!
 //! A [`Call`] has a beginning and, if it was answered, an end. Both are ticks of one counter that all clients
-//! share, so a call that ended before another one began has the smaller tick, whatever the clocks say. A write
-//! without an answer may have happened at any time after its beginning, or may yet happen, or never: it stays
-//! open. A read without an answer tells nothing and is not kept.
+//! share, so a call that ended before another one began has the smaller tick, whatever the clocks say. A
+//! write without an answer may have happened at any time after its beginning, or may yet happen, or never: it
+//! stays open. A read without an answer tells nothing and is not kept.
 //!
 //! [`linear`] looks for an order of the calls that keeps to the ticks and that a [`register`] could have
 //! answered: linearizability, decided key by key, which is the same as deciding it for all keys together.

@@ -158,7 +158,8 @@ async fn supervise_majority(cluster: &mut Cluster) {
     }
 }
 
-/// The majority begins another history without a witness. The survivor stays out, however far that history gets.
+/// The majority begins another history without a witness. The survivor stays out, however far that history
+/// gets.
 async fn supervise_survivor(cluster: &mut Cluster, fate: Fate, scope: Scope) {
     cluster.member(SURVIVOR).terminate().await;
     if scope == Scope::MajorityInPartition {

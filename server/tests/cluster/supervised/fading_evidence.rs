@@ -112,7 +112,8 @@ async fn a_lagging_member_settles_a_dispute_with_a_damaged_one() {
     cluster.put_everywhere("key", "new").await;
     cluster.stop_each(&[healthy, damaged]).await;
     crate::cluster::corruption::damage(&cluster.member(damaged).data_dir());
-    // Only the later of the two is sure to see the dispute: it may leave raft before it has sent the earlier one a message.
+    // Only the later of the two is sure to see the dispute: it may leave raft before it has sent the earlier
+    // one a message.
     cluster.member(damaged).launch();
     cluster.member(damaged).logs("initial corruption checking passed", 1).await;
     cluster.member(healthy).launch();

@@ -1,5 +1,5 @@
-//! Members under a supervisor, which starts again whatever exits: a restart alone never turns a refusal into service, and a member
-//! that is refused keeps its data.
+//! Members under a supervisor, which starts again whatever exits: a restart alone never turns a refusal into
+//! service, and a member that is refused keeps its data.
 
 mod disks;
 mod fading_evidence;

@@ -27,7 +27,8 @@ struct EarlyServer {
 }
 
 impl EarlyServer {
-    /// Responds to a request. `behind` has the start revisions of the watchers that have not got their events.
+    /// Responds to a request. `behind` has the start revisions of the watchers that have not got their
+    /// events.
     fn respond(self, request: RequestUnion, id: i64, behind: &mut BTreeMap<i64, i64>) -> Vec<WatchResponse> {
         let empty = |watch_id, revision| WatchResponse {
             header: Some(ResponseHeader { revision, ..Default::default() }),
@@ -87,7 +88,8 @@ async fn next(watch: &mut Watch) -> Result<WatchResponse, Box<dyn Error>> {
     update.error.map_or(Ok(update.response), |error| Err(error.into()))
 }
 
-/// Watches through a proxy, and expects every event from `first` on. With `progress_notify`, one notification precedes them.
+/// Watches through a proxy, and expects every event from `first` on. With `progress_notify`, one notification
+/// precedes them.
 async fn check(first: i64, start_revision: i64, progress_notify: bool) -> Result<(), Box<dyn Error>> {
     let incoming = TcpIncoming::bind("127.0.0.1:0".parse()?)?;
     let address = incoming.local_addr()?.to_string();

@@ -22,8 +22,8 @@ fn backup(from: &Path, to: &Path, with_v3: bool) -> Result<(), String> {
     backup.execute(Duration::from_secs(1)).map_err(|error| error.to_string())
 }
 
-/// The v2 keys with their indexes, the ids of member and cluster, and the value of a key of version 3 as the gateway
-/// shows it.
+/// The v2 keys with their indexes, the ids of member and cluster, and the value of a key of version 3 as the
+/// gateway shows it.
 fn held(server: &Server) -> (String, String, String, Option<String>) {
     let tree = ask(server, "GET", "/v2/keys?recursive=true&sorted=true&quorum=true", "");
     let cluster = tree.header("x-etcd-cluster-id").unwrap_or_default().to_owned();

@@ -1,4 +1,5 @@
-//! The consumers that are commands of etcdctl. Their standard output is a pipe, which fills while it is not read.
+//! The consumers that are commands of etcdctl. Their standard output is a pipe, which fills while it is not
+//! read.
 
 use super::{Feed, Item, Target, sockets};
 use futures::{StreamExt, stream};

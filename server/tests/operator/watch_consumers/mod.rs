@@ -1,4 +1,5 @@
-//! Every consumer of watches in every scenario: each gets the whole sequence of changes, in order, or a clear error.
+//! Every consumer of watches in every scenario: each gets the whole sequence of changes, in order, or a clear
+//! error.
 //!
 //! The consumers of a scenario run together, and watch the same directory of one member.
 
@@ -137,7 +138,8 @@ impl Received {
         }
     }
 
-    /// Requests progress until a response follows the last change. A server ignores requests while a watcher is behind.
+    /// Requests progress until a response follows the last change. A server ignores requests while a watcher
+    /// is behind.
     async fn read_progress(&mut self, feed: &mut Feed, writer: &Writer) {
         let deadline = Instant::now() + PATIENCE;
         while self.end.is_none() && self.progress.last().is_none_or(|(_, count)| *count < self.changes.len())

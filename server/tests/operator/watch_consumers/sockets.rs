@@ -1,4 +1,5 @@
-//! The consumers that speak a protocol themselves: the client crate, the JSON gateway, WebSockets and v2's HTTP.
+//! The consumers that speak a protocol themselves: the client crate, the JSON gateway, WebSockets and v2's
+//! HTTP.
 
 use super::{Feed, Item, Target, writes::connect};
 use base64::{Engine, prelude::BASE64_STANDARD};

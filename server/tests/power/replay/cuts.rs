@@ -30,7 +30,8 @@ pub(super) enum Points {
 }
 
 impl Points {
-    /// The short form spends most of its time on the default engine. The log and the snapshots work alike on all.
+    /// The short form spends most of its time on the default engine. The log and the snapshots work alike on
+    /// all.
     pub(super) fn for_engine(engine: &str) -> Points {
         match (number("OXETCD_ALL_POINTS", 0), engine) {
             (1, _) => Points::All,
@@ -80,8 +81,8 @@ impl<'a> Cuts<'a> {
         cuts
     }
 
-    /// Tests the test: it must fail without the last sync of a name that contains `path`, before the first event whose label
-    /// ends with `event`.
+    /// Tests the test: it must fail without the last sync of a name that contains `path`, before the first
+    /// event whose label ends with `event`.
     pub(super) fn assert_needs_sync(&mut self, path: &str, event: &str) {
         let events = &self.history.events;
         let end = (self.history.start..events.len()).find(|at| events[*at].label.ends_with(event));
@@ -96,7 +97,8 @@ impl<'a> Cuts<'a> {
         );
     }
 
-    /// Tests the test: it must fail without the syncs of bolt's file that directly precede the write of a meta page.
+    /// Tests the test: it must fail without the syncs of bolt's file that directly precede the write of a
+    /// meta page.
     pub(super) fn assert_needs_syncs_before_meta_pages(&mut self) {
         let events = &self.history.events;
         let precedes_meta = |at: &usize| {

@@ -1,4 +1,5 @@
-//! Power cuts while a member votes, receives a snapshot, appends and campaigns. A message that it has sent is an acknowledgement.
+//! Power cuts while a member votes, receives a snapshot, appends and campaigns. A message that it has sent is
+//! an acknowledgement.
 
 use super::{
     cuts::{Cuts, Verdict, WriteImage},
@@ -95,7 +96,8 @@ impl Lagging {
             .spawn(&member(self.root.path(), &["--listen-peer-urls", &url, "--stop-export-timeout=0"]));
         process.wait_for_log(STARTED);
 
-        // A candidate with an old log only raises the term, so the vote is then the only change of the hard state.
+        // A candidate with an old log only raises the term, so the vote is then the only change of the hard
+        // state.
         let refusal = peer.ask(&[message(MsgVote, (1, 1))], |sent| sent.r#type() == MsgVoteResp);
         recording.acknowledge("term", &refusal);
         let vote = peer

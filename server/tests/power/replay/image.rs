@@ -1,7 +1,9 @@
 //! The directory tree that a power cut leaves, by the model of `oxetcd_consensus::disk`.
 //!
-//! * A sector holds its synced contents, or those after any later write to it. Sectors and lengths are independent.
-//! * A directory has its synced names, and the later changes up to any one of them. Directories are independent.
+//! * A sector holds its synced contents, or those after any later write to it. Sectors and lengths are
+//!   independent.
+//! * A directory has its synced names, and the later changes up to any one of them. Directories are
+//!   independent.
 
 use super::history::{Action, History, Inode, Name, ROOT};
 use fastrand::Rng;
@@ -26,7 +28,8 @@ pub(super) enum Keep {
     Names,
     /// Data without names, which exposes a write that relies on an unsynced name.
     Data,
-    /// All names, and only the last change of each file, which exposes a commit record that overtakes its data.
+    /// All names, and only the last change of each file, which exposes a commit record that overtakes its
+    /// data.
     LastWrites,
     /// Only the last change of all, which exposes a missing sync of another file or directory.
     LastChange,
@@ -89,7 +92,8 @@ struct Piece {
     sectors: Option<Vec<u64>>,
 }
 
-/// A tree, described by the events that have made its files. Many cuts leave equal images, which are judged once.
+/// A tree, described by the events that have made its files. Many cuts leave equal images, which are judged
+/// once.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct Image {
     /// Parents come first.

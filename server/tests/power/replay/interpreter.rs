@@ -35,7 +35,8 @@ pub(super) struct Interpreter {
     descriptors: HashMap<u64, Rc<OpenFile>>,
 }
 
-/// Whether `path` is LMDB's table of readers. It is written through a memory map, and reset by the first process that opens it.
+/// Whether `path` is LMDB's table of readers. It is written through a memory map, and reset by the first
+/// process that opens it.
 pub(super) fn is_reader_table(path: &Path) -> bool {
     path.to_str().is_some_and(|path| path.contains(".mdb") && path.ends_with("-lock"))
 }
@@ -145,7 +146,8 @@ impl Interpreter {
         } else {
             self.find(&path).or_else(|| call.has("O_CREAT").then(|| self.create(&path, Inode::File)))
         };
-        // Another thread has removed the name during the call. A write to this descriptor would fail the test.
+        // Another thread has removed the name during the call. A write to this descriptor would fail the
+        // test.
         let Some(inode) = inode else { return };
         if call.has("O_TRUNC") {
             self.resize(inode, &path, 0);

@@ -1,4 +1,5 @@
-//! Power cuts in the life of a single member. Each image must start, with the state after the last acknowledged request or a later one.
+//! Power cuts in the life of a single member. Each image must start, with the state after the last
+//! acknowledged request or a later one.
 
 use super::{
     cuts::{Cuts, Points, Verdict, WriteImage},
@@ -141,7 +142,8 @@ fn compaction_defragmentation_and_the_index_cache() {
         for id in [7, 8] {
             call(&server, "lease/grant", &json!({"ID": id, "TTL": 86_400})).unwrap();
         }
-        // The first value keeps the store large enough for a cache. The second is longer than all later writes together.
+        // The first value keeps the store large enough for a cache. The second is longer than all later
+        // writes together.
         call(&server, "kv/put", &put(9, 33_000)).unwrap();
 
         call(&server, "kv/put", &json!({"key": "gone", "value": SECRET_BASE64.repeat(20_000), "lease": 7}))

@@ -1,5 +1,5 @@
-//! Power cuts during commands that write files. An interrupted one leaves the old state, its whole result or a clear refusal,
-//! and can be repeated. One that has exited successfully leaves its result.
+//! Power cuts during commands that write files. An interrupted one leaves the old state, its whole result or
+//! a clear refusal, and can be repeated. One that has exited successfully leaves its result.
 //!
 //! covers: etcdutl convert --backend --data-dir
 
@@ -96,7 +96,8 @@ fn snapshot_restore() {
     }
 }
 
-/// Checks a command that rewrites the data of a member on `engine`. `outcome` reads what the command is meant to change.
+/// Checks a command that rewrites the data of a member on `engine`. `outcome` reads what the command is meant
+/// to change.
 fn check_rewrite<T: PartialEq>(name: &str, engine: &str, args: &[&str], outcome: impl Fn(&Path) -> T) {
     let (root, state) = stopped_member(engine);
     let command = |root: &Path| tool("etcdutl", &[args, &["--data-dir"]].concat(), &root.join(DATA));

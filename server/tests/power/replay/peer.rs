@@ -1,4 +1,5 @@
-//! Plays a member's peer. It refuses streams, so the member posts each of its messages in a request of its own.
+//! Plays a member's peer. It refuses streams, so the member posts each of its messages in a request of its
+//! own.
 
 use super::recording::PATIENCE;
 use oxetcd_consensus::{

@@ -48,8 +48,8 @@ impl Recording {
         Process::spawn(strace::wrap(command, self.trace.path()))
     }
 
-    /// Notes that the program has made a promise by sending `bytes`. They must not be part of anything else that it has sent
-    /// since its previous promise.
+    /// Notes that the program has made a promise by sending `bytes`. They must not be part of anything else
+    /// that it has sent since its previous promise.
     pub(super) fn acknowledge(&mut self, name: &str, bytes: &[u8]) {
         self.responses.push_back(Response { name: name.to_owned(), bytes: bytes.to_owned() });
     }

@@ -1,6 +1,7 @@
 //! Starts a member on a tree, and reads what its clients can see.
 //!
-//! Requests go through the JSON gateway, whose responses are easy to find in a trace. Keys and values are valid base64.
+//! Requests go through the JSON gateway, whose responses are easy to find in a trace. Keys and values are
+//! valid base64.
 
 use super::recording::{PATIENCE, new_root};
 use crate::support::{self, Server};
@@ -16,7 +17,8 @@ pub(super) const WAL: &str = "data/member/wal";
 pub(super) const SNAP: &str = "data/member/snap";
 pub(super) const DATABASE: &str = "data/member/snap/db";
 
-/// The limits of all programs. With these, a few kilobytes fill a segment, get an index cache, and are truncated once replaced.
+/// The limits of all programs. With these, a few kilobytes fill a segment, get an index cache, and are
+/// truncated once replaced.
 pub(super) const LIMITS: &str = "wal_segment_bytes=12288,wal_zeroed_bytes=4096,small_store_bytes=32768,cache_tick_ms=50,\
     cache_block_bytes=128,compaction_slice_records=2,compaction_commit_records=1,unlinked_bytes=4096,import_batch_records=16";
 
@@ -108,7 +110,8 @@ pub(super) fn recover(root: &Path, flags: &[&str]) -> Result<Recovered, String> 
     Ok(Recovered { state, is_from_cache })
 }
 
-/// Reads the WAL, if there is one. Fails if the `.snap` file of its newest snapshot is unreadable: we could start, but etcd not.
+/// Reads the WAL, if there is one. Fails if the `.snap` file of its newest snapshot is unreadable: we could
+/// start, but etcd not.
 pub(super) fn read_log(root: &Path) -> Result<Replay, String> {
     if !Wal::exists(&OsDisk, &root.join(WAL)) {
         return Ok(Replay::default());

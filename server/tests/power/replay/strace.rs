@@ -10,8 +10,9 @@ use std::{
     process::Command,
 };
 
-/// Calls that change no name, content or file position. All others are traced, so that a new kind of call is noticed.
-/// Owners and modes are not modelled. `sync_file_range` makes nothing durable: it flushes neither metadata nor the drive's cache.
+/// Calls that change no name, content or file position. All others are traced, so that a new kind of call is
+/// noticed. Owners and modes are not modelled. `sync_file_range` makes nothing durable: it flushes neither
+/// metadata nor the drive's cache.
 const UNTRACED: &str = "futex epoll_wait epoll_pwait epoll_ctl poll ppoll sched_yield clock_nanosleep clock_gettime \
     madvise mprotect munmap brk rt_sigprocmask rt_sigaction sigaltstack getrandom recvfrom recvmsg execve getcwd \
     pread64 preadv preadv2 stat lstat fstat newfstatat statx statfs fstatfs access faccessat faccessat2 getdents64 \
@@ -23,7 +24,8 @@ pub(super) fn is_available() -> bool {
     oxetcd_testkit::require_program("strace", &["-f", "--seccomp-bpf", "-e", "trace=fsync", "true"])
 }
 
-/// Wraps `command` so that its calls are written to `trace`. The program stays the caller's child, and gets its signals.
+/// Wraps `command` so that its calls are written to `trace`. The program stays the caller's child, and gets
+/// its signals.
 pub(super) fn wrap(command: &Command, trace: &Path) -> Command {
     let untraced: Vec<_> = UNTRACED.split_whitespace().map(|name| format!("?{name}")).collect();
     let mut strace = Command::new("strace");
@@ -71,7 +73,8 @@ impl Call {
         self.args.iter().any(|arg| arg.split('|').any(|found| found == flag))
     }
 
-    /// The string arguments as paths. Each is relative to the directory descriptor before it, if there is one.
+    /// The string arguments as paths. Each is relative to the directory descriptor before it, if there is
+    /// one.
     pub(super) fn paths(&self) -> Vec<PathBuf> {
         let path = |(at, arg): (usize, &String)| {
             let dir = self.args[..at].last().and_then(|before| descriptor_path(before));

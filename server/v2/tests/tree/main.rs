@@ -81,7 +81,8 @@ fn watchers_receive_matching_events() -> Result<(), V2Error> {
     tree.set("/1/a/_hidden", Some(""), NEVER, NOW)?;
     tree.set("/1/a/b/c", Some("2"), Expiry { at: None, refresh: true }, NOW)?;
     tree.delete("/1/a", false, true, NOW)?;
-    // As in etcd, a stream on a deleted key gets the deletion twice: as its own event, and as that of a watched node.
+    // As in etcd, a stream on a deleted key gets the deletion twice: as its own event, and as that of a
+    // watched node.
     assert_eq!(stream.indexes(), [1, 4, 4], "no hidden one and no refresh");
     assert_eq!((once.indexes(), below.indexes(), slow.indexes()), (vec![4], vec![4], vec![1]));
     assert_eq!(tree.stats().watchers, 1, "the stream is left");
@@ -111,7 +112,8 @@ fn adopted_watchers_get_the_changes_of_a_snapshot_or_are_dropped() -> Result<(),
         for tree in [&mut behind, &mut ahead] {
             tree.set("/1/d/a", Some("old"), NEVER, NOW)?;
         }
-        // The path, whether it is a recursive stream, the first wanted index, and the indexes in a complete history.
+        // The path, whether it is a recursive stream, the first wanted index, and the indexes in a complete
+        // history.
         let watchers = [
             ("/1/d/a", false, 0, &[2][..]),
             ("/1/d", true, 0, &[2, 4, 5]),

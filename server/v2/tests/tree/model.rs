@@ -1,7 +1,8 @@
-//! A model of the tree that can be read at a glance: one map of paths, and the rules of etcd 3.5 written down one by one.
+//! A model of the tree that can be read at a glance: one map of paths, and the rules of etcd 3.5 written down
+//! one by one.
 //!
-//! The model is slow, keeps everything, and shares no code with the tree. Its clock is the time of the requests, its
-//! index the number of changes so far.
+//! The model is slow, keeps everything, and shares no code with the tree. Its clock is the time of the
+//! requests, its index the number of changes so far.
 
 use crate::told::{Refused, Shown, Told};
 use crate::waiting::Waiting;

@@ -72,7 +72,8 @@ impl Caller {
         }
     }
 
-    /// Whether the request is allowed on v2's users and roles, or with `is_public` on what any v2 client may read.
+    /// Whether the request is allowed on v2's users and roles, or with `is_public` on what any v2 client may
+    /// read.
     pub(crate) async fn may_use_auth(&self, member: &Node, is_public: bool) -> bool {
         let by_v2 = is_public && !self.writes() || self.is_v2_root(member).await;
         self.is_admitted(member, by_v2, if self.writes() { V3Need::Admin } else { V3Need::Nothing }).await

@@ -1,7 +1,8 @@
-//! `/v2/auth`: users, roles, and whether auth is enabled. It is separate from the users of the v3 API, as the keys are.
+//! `/v2/auth`: users, roles, and whether auth is enabled. It is separate from the users of the v3 API, as the
+//! keys are.
 //!
-//! Permissions are checked when a request arrives, as in etcd, not when it is applied: a request in flight may still
-//! succeed after its permission was revoked.
+//! Permissions are checked when a request arrives, as in etcd, not when it is applied: a request in flight
+//! may still succeed after its permission was revoked.
 
 mod access;
 mod model;

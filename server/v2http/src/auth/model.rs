@@ -1,5 +1,5 @@
-//! Users and roles, in the JSON in which etcd 3.5 keeps and shows them, oddities included: a list that was never set is
-//! `null`, one that became empty is `[]`, and the two count as different.
+//! Users and roles, in the JSON in which etcd 3.5 keeps and shows them, oddities included: a list that was
+//! never set is `null`, one that became empty is `[]`, and the two count as different.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -138,7 +138,8 @@ impl Store<'_> {
         self.write(path, Request { method, val, prev_exist: Some(exists), ..Request::default() }).await
     }
 
-    /// Unlike etcd, this creates no directories: a request that fails must not become the cluster's first v2 write.
+    /// Unlike etcd, this creates no directories: a request that fails must not become the cluster's first v2
+    /// write.
     async fn delete(&self, path: Path<'_>) -> Result<(), V2Error> {
         let method = Some("DELETE".to_owned());
         self.write(path, Request { method, prev_exist: Some(true), ..Request::default() }).await

@@ -15,11 +15,12 @@ use std::{
 const CHUNK_BYTES: usize = 8 << 20;
 
 impl Bolt {
-    /// Opens the database at `from` and durably moves it to `path`. An engine that is open on `path` keeps using the
-    /// old file until it is dropped.
+    /// Opens the database at `from` and durably moves it to `path`. An engine that is open on `path` keeps
+    /// using the old file until it is dropped.
     ///
-    /// If `path` is a mount point, the records are copied into it instead, which requires that it is not open. Table
-    /// `meta` is written last and `from` is kept until then, so an interrupted copy can be repeated.
+    /// If `path` is a mount point, the records are copied into it instead, which requires that it is not
+    /// open. Table `meta` is written last and `from` is kept until then, so an interrupted copy can be
+    /// repeated.
     ///
     /// # Errors
     /// As [`Bolt::open`]. A file that cannot be opened is not moved.
@@ -27,8 +28,8 @@ impl Bolt {
         Bolt::adopt_with(from, &path.into(), Store::open)
     }
 
-    /// As [`Bolt::adopt`], and passes the key table's records to `visit` in the order of the file. One sequential pass then
-    /// serves the engine and the caller's index.
+    /// As [`Bolt::adopt`], and passes the key table's records to `visit` in the order of the file. One
+    /// sequential pass then serves the engine and the caller's index.
     ///
     /// # Errors
     /// As [`Bolt::adopt`].

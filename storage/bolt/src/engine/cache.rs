@@ -1,9 +1,11 @@
 //! Pages that lookups have loaded and checked.
 //!
-//! The file is read, not mapped: a failing device or a truncated file is then an error instead of a signal, and the
-//! process's memory does not grow with the file. The cache saves the system call and the check of a page.
+//! The file is read, not mapped: a failing device or a truncated file is then an error instead of a signal,
+//! and the process's memory does not grow with the file. The cache saves the system call and the check of a
+//! page.
 //!
-//! A page is overwritten only when no view can reach it, so evicting it at that moment keeps the cache consistent.
+//! A page is overwritten only when no view can reach it, so evicting it at that moment keeps the cache
+//! consistent.
 
 use crate::page::Page;
 use parking_lot::Mutex;

@@ -131,8 +131,8 @@ impl<'a, S: ReadAt> Change<'a, S> {
         }
     }
 
-    /// Applies the sorted `edits` to a bucket. A large commit may end after any of the first `separable` ones.
-    /// Returns the bucket's new entry in the tree of buckets, and the number of applied edits.
+    /// Applies the sorted `edits` to a bucket. A large commit may end after any of the first `separable`
+    /// ones. Returns the bucket's new entry in the tree of buckets, and the number of applied edits.
     pub(super) fn bucket(
         &mut self,
         root: Root,

@@ -60,7 +60,8 @@ impl<'a> ColdReads<'a> {
         ColdReads { source, prefetch, unannounced: usize::MAX, assumed_overflow: 0 }
     }
 
-    /// Call it after each key, with those that follow. If that key has waited for the disk, it announces the next leaves.
+    /// Call it after each key, with those that follow. If that key has waited for the disk, it announces the
+    /// next leaves.
     #[inline]
     pub(super) fn after_key(&mut self, lookup: &Lookup<'_>, upcoming: &[&[u8]]) {
         if self.source.has_waited.take() && !upcoming.is_empty() {

@@ -31,7 +31,8 @@ use std::{
 /// The size of a write, unless a run of pages is longer.
 const WRITE_BYTES: usize = 256 << 10;
 static ZEROS: [u8; 4096] = [0; 4096];
-/// Length of a page id: the first field of a page and of a bucket's entry, and the last of a branch's element.
+/// Length of a page id: the first field of a page and of a bucket's entry, and the last of a branch's
+/// element.
 const ID_BYTES: usize = 8;
 
 /// A planned copy of one commit.

@@ -51,8 +51,8 @@ impl<'a> Lookup<'a> {
         self.path[self.path.len() - 1].0.overflow()
     }
 
-    /// The id of the leaf for `key`, which is not read. All leaves are as deep as that of the last key. `None` if the tree is a
-    /// single leaf, or a branch cannot be read.
+    /// The id of the leaf for `key`, which is not read. All leaves are as deep as that of the last key.
+    /// `None` if the tree is a single leaf, or a branch cannot be read.
     pub(super) fn leaf_of(&self, key: &[u8]) -> Option<u64> {
         let child = |page: &Page| {
             (!page.is_leaf() && page.count() > 0).then(|| page.child(page.up_to(key).saturating_sub(1)))

@@ -120,12 +120,13 @@ impl AsMut<Option<DefragBacklog>> for Writer {
 }
 
 impl Bolt {
-    /// Opens or creates the database at `path`, taking bbolt's exclusive lock. A snapshot loses its checksum at the first
-    /// commit or defragmentation.
+    /// Opens or creates the database at `path`, taking bbolt's exclusive lock. A snapshot loses its checksum
+    /// at the first commit or defragmentation.
     ///
     /// # Errors
-    /// [`oxetcd_storage::Error::Locked`] while another program has it open; [`oxetcd_storage::Error::Corrupt`] when it
-    /// is damaged or not a bbolt file. It creates no database in a directory that holds another engine's.
+    /// [`oxetcd_storage::Error::Locked`] while another program has it open;
+    /// [`oxetcd_storage::Error::Corrupt`] when it is damaged or not a bbolt file. It creates no database in a
+    /// directory that holds another engine's.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         Bolt::open_with(path.into(), Store::open)
     }
@@ -161,7 +162,8 @@ impl Bolt {
         Ok(Bolt::over(open(locked).map_err(failed)?, name))
     }
 
-    /// Opens the engine on a reader from [`Reader::open_alone`], keeping its lock. `path` is the reader's file.
+    /// Opens the engine on a reader from [`Reader::open_alone`], keeping its lock. `path` is the reader's
+    /// file.
     ///
     /// # Errors
     /// As [`Bolt::open`].
@@ -183,7 +185,8 @@ impl Bolt {
         }
     }
 
-    /// Limits the cache of pages, which otherwise takes up to 56 MiB. The kernel's page cache is not affected.
+    /// Limits the cache of pages, which otherwise takes up to 56 MiB. The kernel's page cache is not
+    /// affected.
     #[must_use]
     pub fn with_cache_limit(mut self, bytes: u64) -> Self {
         self.cache_limit_bytes = bytes;

@@ -39,7 +39,8 @@ static NAMES: Mutex<Vec<Weak<Name>>> = Mutex::new(Vec::new());
 /// One engine's claim to a path.
 pub(super) struct Name {
     path: PathBuf,
-    /// The directory as opened. If it is replaced, say by a restored data directory, the files there are not ours.
+    /// The directory as opened. If it is replaced, say by a restored data directory, the files there are not
+    /// ours.
     dir: File,
     dir_id: (u64, u64),
     is_superseded: AtomicBool,
@@ -127,7 +128,8 @@ impl Name {
         self.pending.lock().is_some()
     }
 
-    /// Repeats the rename of the engine's `file`, if one is pending. If the engine is superseded, removes the file instead.
+    /// Repeats the rename of the engine's `file`, if one is pending. If the engine is superseded, removes the
+    /// file instead.
     pub(super) fn finish_rename(&self, file: &LockedFile) -> io::Result<()> {
         let Some(from) = self.pending.lock().clone() else { return Ok(()) };
         let _renaming = NAMES.lock();
@@ -192,8 +194,8 @@ impl Name {
         Ok(())
     }
 
-    /// Renames `new` from `from` over whatever is at the path, and supersedes the engines open on it. The caller must
-    /// call [`Name::sync`]. After an error nothing was renamed.
+    /// Renames `new` from `from` over whatever is at the path, and supersedes the engines open on it. The
+    /// caller must call [`Name::sync`]. After an error nothing was renamed.
     pub(super) fn take_over(&self, from: &Path, new: &LockedFile) -> io::Result<()> {
         let target = self.target();
         let old = if_exists(target.metadata())?;

@@ -12,8 +12,8 @@ use bytes::Bytes;
 
 /// Maximum elements per page: the count has 16 bits, and 0xffff is reserved.
 const COUNT_MAX: usize = 0xfffe;
-/// Maximum length of a run with several records: a lookup reads all of it, and a fragmented file has few long free
-/// runs.
+/// Maximum length of a run with several records: a lookup reads all of it, and a fragmented file has few long
+/// free runs.
 const SHARED_RUN_PAGES: usize = 5;
 
 /// An element of a leaf or of a branch.
@@ -83,7 +83,8 @@ pub(super) fn elements(page: Page) -> Vec<Element> {
     spans.into_iter().map(element).collect()
 }
 
-/// Keeps a [`split`] from dividing the records of a leaf that has gained nothing, so that deletions never add pages.
+/// Keeps a [`split`] from dividing the records of a leaf that has gained nothing, so that deletions never add
+/// pages.
 ///
 /// A defragmentation and etcd both pack runs more tightly than `split` does. For example, they store seven
 /// records of 2 KiB in four pages, while `split` gives each a page of its own. A leaf that fits one page

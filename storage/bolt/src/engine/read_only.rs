@@ -20,12 +20,13 @@ pub struct ReadOnlyBolt {
 }
 
 impl Bolt {
-    /// Opens an existing database or snapshot for reading, which needs no permission to write. It takes bbolt's shared
-    /// lock: other readers may have the file open, but no writer. A snapshot's checksum is not verified.
+    /// Opens an existing database or snapshot for reading, which needs no permission to write. It takes
+    /// bbolt's shared lock: other readers may have the file open, but no writer. A snapshot's checksum is not
+    /// verified.
     ///
     /// # Errors
-    /// [`Error::Locked`] while a writer has the file open; [`Error::Corrupt`] when it is damaged or not a bbolt file;
-    /// [`Error::Io`] when it is missing.
+    /// [`Error::Locked`] while a writer has the file open; [`Error::Corrupt`] when it is damaged or not a
+    /// bbolt file; [`Error::Io`] when it is missing.
     pub fn open_read_only(path: impl AsRef<Path>) -> Result<ReadOnlyBolt> {
         let path = path.as_ref();
         ReadOnlyBolt::open(path).map_err(|error| failed_at(path, error))

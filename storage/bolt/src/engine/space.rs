@@ -64,8 +64,8 @@ impl Space {
         Ok(())
     }
 
-    /// Refuses a large batch of deletions that would take the disk's last free space to grow the file to `end`. A compaction then
-    /// commits it in pieces, which reuse each other's pages.
+    /// Refuses a large batch of deletions that would take the disk's last free space to grow the file to
+    /// `end`. A compaction then commits it in pieces, which reuse each other's pages.
     pub(super) fn check_deletions(&self, file: &File, end: u64) -> Result<()> {
         if end > self.reserved_bytes + SPARE_BYTES {
             check_spare(file, self.reserved_bytes, end)?;

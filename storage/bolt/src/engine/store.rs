@@ -190,7 +190,8 @@ impl Store {
         Ok(saved_free::write(self.file.locked.file(), &self.meta, token, &self.free)?)
     }
 
-    /// Makes more pages available to a commit that has found the disk full. Returns `false` if there are none.
+    /// Makes more pages available to a commit that has found the disk full. Returns `false` if there are
+    /// none.
     pub(super) fn make_room(&mut self) -> Result<bool> {
         // The pages that the last commit has replaced are reused only once it is durable.
         if self.durable < self.meta.transaction {

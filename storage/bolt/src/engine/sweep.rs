@@ -111,7 +111,8 @@ impl<'a> Sweep<'a> {
         Ok(())
     }
 
-    /// Passes the key table's records to `visit`, and returns the pages that are in no tree; `None` if `visit` breaks.
+    /// Passes the key table's records to `visit`, and returns the pages that are in no tree; `None` if
+    /// `visit` breaks.
     pub(super) fn find_free_pages(&self, visit: &mut Visit<'_>) -> Result<Option<FreePages>> {
         let mut visit_leaf = |leaf: &Page| {
             (0..leaf.count()).map(|at| leaf.record(at)).try_for_each(|(key, value)| visit(key, value))

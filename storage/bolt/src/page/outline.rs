@@ -1,7 +1,7 @@
 //! The outline of a leaf: its keys, with the position and length of each value in place of the value.
 //!
-//! A leaf with overflow pages may hold a megabyte beside the few bytes that a lookup wants. Its outline is small enough
-//! to be cached, and the lookup reads only its own value.
+//! A leaf with overflow pages may hold a megabyte beside the few bytes that a lookup wants. Its outline is
+//! small enough to be cached, and the lookup reads only its own value.
 
 use super::{Beginning, Bounds, Page, Spans, element, spans};
 use crate::{

@@ -1,4 +1,5 @@
-//! Shared test helpers: an independent page encoder, models of a file's content, and a source that counts reads.
+//! Shared test helpers: an independent page encoder, models of a file's content, and a source that counts
+//! reads.
 
 use oxetcd_storage_bolt::{Plan, ReadAt, Reader, Writer};
 use proptest::prelude::*;

@@ -1,5 +1,5 @@
-//! Power cuts in the middle of a commit: some of its pages are on the device and some are not, and a meta page that was not
-//! flushed is there or not, or half.
+//! Power cuts in the middle of a commit: some of its pages are on the device and some are not, and a meta
+//! page that was not flushed is there or not, or half.
 
 use oxetcd_storage::{Batch, Durability, Engine, Table};
 use oxetcd_storage_bolt::{Bolt, Reader};

@@ -1,6 +1,7 @@
 //! Replacing the database file: what other programs see of the old one, and what the new one inherits.
 //!
-//! No test of this program may start a process: between `fork` and `exec` it would hold the files open for writing.
+//! No test of this program may start a process: between `fork` and `exec` it would hold the files open for
+//! writing.
 
 #![cfg(target_os = "linux")]
 

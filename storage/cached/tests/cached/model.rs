@@ -1,4 +1,5 @@
-//! Members that lag, lead, crash and compact at random must show what a machine in memory shows at the same index.
+//! Members that lag, lead, crash and compact at random must show what a machine in memory shows at the same
+//! index.
 
 use crate::member::{Member, Replica, compaction, digest, entry, eventually, key};
 use bytes::Bytes;

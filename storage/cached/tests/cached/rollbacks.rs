@@ -25,7 +25,8 @@ fn database_rollback_is_detected() {
     });
 }
 
-/// Simulates a failover to an asynchronous standby, which loses the first call of `lost` and fails the next write.
+/// Simulates a failover to an asynchronous standby, which loses the first call of `lost` and fails the next
+/// write.
 fn fail_over_after(store: &MemoryStore, lost: &'static str) {
     let database = store.connect();
     let standby = Mutex::new(None);

@@ -14,8 +14,8 @@ use std::{
 fn a_member_that_reports_no_progress_holds_up_a_compaction_only_until_the_timeout() {
     let database = MemoryStore::default();
     drop(Member::leader(&database, &puts(0..10)));
-    // Members that report at each heartbeat of the leader. The second is still loading its state. The third sends a
-    // snapshot while it is cut off from the leader, so it lacks the last entry.
+    // Members that report at each heartbeat of the leader. The second is still loading its state. The third
+    // sends a snapshot while it is cut off from the leader, so it lacks the last entry.
     let store = database.connect();
     let tables = database.connect();
     let beats = Arc::new(AtomicUsize::new(0));

@@ -1,5 +1,5 @@
-//! Values longer than a page are stored in pieces. They must read back whole, fit into fragmented free space, and be readable
-//! in older files that store them unsplit.
+//! Values longer than a page are stored in pieces. They must read back whole, fit into fragmented free space,
+//! and be readable in older files that store them unsplit.
 
 use oxetcd_storage::{Batch, Durability, Engine, Table};
 use oxetcd_storage_lmdb::{Lmdb, Options};

@@ -22,8 +22,8 @@ const PROGRESS: &str = "\
     SELECT oxetcd_format, id, flushed_index, flushed_revision, compacted, record_bytes, last_deleted \
     FROM {s}.cluster, {s}.progress";
 
-/// The upper bound compares rows. Given a plain range, the planner expects a table without statistics to have few rows
-/// in it, and sorts all of them for every page.
+/// The upper bound compares rows. Given a plain range, the planner expects a table without statistics to have
+/// few rows in it, and sorts all of them for every page.
 const LIST: &str = "\
     SELECT revision, tombstone, octet_length(data), meta FROM {s}.records \
     WHERE revision >= $1 AND (revision, 0) <= ($2, 0) ORDER BY revision LIMIT $3";

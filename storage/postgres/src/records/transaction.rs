@@ -41,8 +41,8 @@ impl<'a> Transaction<'a> {
         Ok(Transaction { connection, schema, silence: SILENCE_TIMEOUT })
     }
 
-    /// Raises the silence timeout of this transaction's later statements, for a deletion of gigabytes that cannot be
-    /// split.
+    /// Raises the silence timeout of this transaction's later statements, for a deletion of gigabytes that
+    /// cannot be split.
     pub(super) fn expect_bulk_deletion(&mut self) {
         self.silence = Duration::from_secs(300);
     }

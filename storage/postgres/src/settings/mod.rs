@@ -51,8 +51,8 @@ pub(crate) struct Host {
 }
 
 impl Settings {
-    /// Parses a libpq URL, with defaults from this process's `PG*` variables, and loads the certificates. The additional
-    /// parameter `schema` selects the cluster.
+    /// Parses a libpq URL, with defaults from this process's `PG*` variables, and loads the certificates. The
+    /// additional parameter `schema` selects the cluster.
     ///
     /// # Errors
     /// When the URL, a variable or a file is invalid.
@@ -135,8 +135,8 @@ impl Settings {
 }
 
 impl Host {
-    /// Its IP addresses. There are none for a Unix socket, or for an address with a zone, which only the driver can keep.
-    /// The look-up starts at once.
+    /// Its IP addresses. There are none for a Unix socket, or for an address with a zone, which only the
+    /// driver can keep. The look-up starts at once.
     pub(crate) fn addresses(&self) -> impl Future<Output = std::io::Result<Vec<IpAddr>>> {
         let is_name = self.address.is_none() && !self.is_unix() && !self.name.contains('%');
         let lookup = is_name.then(|| oxetcd_dns::resolve(&self.name));

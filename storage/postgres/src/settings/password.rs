@@ -1,5 +1,6 @@
-//! Sources of the password. Files are read for every connection, so a password can be rotated without a restart.
-//! While a file is missing, unreadable or malformed, as in the middle of a rotation, its last good content stands in.
+//! Sources of the password. Files are read for every connection, so a password can be rotated without a
+//! restart. While a file is missing, unreadable or malformed, as in the middle of a rotation, its last good
+//! content stands in.
 
 use super::SettingsError;
 use oxetcd_gotext::password::{decode, only_line};

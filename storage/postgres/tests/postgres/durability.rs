@@ -5,7 +5,8 @@ use oxetcd_datastore::{Batch, Evidence};
 use oxetcd_storage_cached::{Flush, Reader};
 use oxetcd_testkit::Postgres;
 
-/// Functions that note `synchronous_commit` in the table `seen`. One runs whenever the role `etcd` creates something.
+/// Functions that note `synchronous_commit` in the table `seen`. One runs whenever the role `etcd` creates
+/// something.
 const OBSERVERS: &str = "\
     CREATE TABLE public.seen (target text, setting text); \
     CREATE FUNCTION public.on_write() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$ BEGIN \

@@ -101,7 +101,8 @@ async fn all_connections_leave_a_former_primary() {
         appended = log.append(batch(2, 1)) => panic!("{appended:?}"),
         () = commit_is_waiting(&primary) => {}
     }
-    // A search waits only briefly for a second server. If the new primary is slower, the append times out on the old one.
+    // A search waits only briefly for a second server. If the new primary is slower, the append times out on
+    // the old one.
     retry(async || log.append(batch(2, 2)).await).await.expect("appended");
     // No later search can settle for the old primary, but the idle connections to it stay open.
     primary.sql("SET synchronous_commit = local; ALTER ROLE etcd NOLOGIN");

@@ -1,4 +1,5 @@
-//! Tests against a real PostgreSQL. Those that use `Postgres::any` run on `OXETCD_TEST_POSTGRES_URL` if it is set.
+//! Tests against a real PostgreSQL. Those that use `Postgres::any` run on `OXETCD_TEST_POSTGRES_URL` if it is
+//! set.
 
 mod durability;
 mod faults;

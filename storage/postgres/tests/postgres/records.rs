@@ -1,4 +1,5 @@
-//! The contract of `RecordStore`, and the tables' layout. The blocking calls are made from a runtime's only thread.
+//! The contract of `RecordStore`, and the tables' layout. The blocking calls are made from a runtime's only
+//! thread.
 
 use crate::{FIRST_TERM, batch, lead, open, record};
 use oxetcd_api::Revision;

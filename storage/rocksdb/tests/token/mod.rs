@@ -106,7 +106,8 @@ fn as_another_program(dir: &Path, work: impl FnOnce(&DB)) -> bool {
     db.latest_sequence_number() > before
 }
 
-/// Earlier releases are such programs. The files that show the open are removed, so that only the sequence number is tested.
+/// Earlier releases are such programs. The files that show the open are removed, so that only the sequence
+/// number is tested.
 #[test]
 fn any_write_by_another_program_voids_the_token() {
     let writes: [fn(&DB); 4] = [
@@ -157,7 +158,8 @@ fn without_the_file_of_the_last_open_there_is_no_token() {
     assert_void(dir.path());
 }
 
-/// A power cut may keep any beginning of the WAL. Token `n` is set after record `n`, and so must never be found without it.
+/// A power cut may keep any beginning of the WAL. Token `n` is set after record `n`, and so must never be
+/// found without it.
 #[test]
 fn a_cut_log_has_the_token_of_its_last_whole_commit() {
     let dir = tempdir().unwrap();

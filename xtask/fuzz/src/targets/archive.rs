@@ -1,14 +1,15 @@
 //! An archive in a directory, which is listed, verified and restored.
 //!
-//! The input is its objects, each a name, a line end, the content and [`END`]. A name lacks its checksum, which is computed here.
-//! Content is compressed here too, unless it is already.
+//! The input is its objects, each a name, a line end, the content and [`END`]. A name lacks its checksum,
+//! which is computed here. Content is compressed here too, unless it is already.
 
 use crate::MemoryBound;
 use oxetcd_archive::{Archive, Error, Identities, Store, Target};
 use ring::digest::{SHA256, digest};
 use std::{collections::HashMap, fs, path::Path};
 
-/// The heap limit of the thread that plans and replays. Another thread decompresses, within the format's own limit.
+/// The heap limit of the thread that plans and replays. Another thread decompresses, within the format's own
+/// limit.
 pub const MEMORY: MemoryBound = MemoryBound { factor: 64, constant_kib: 16 << 10 };
 
 /// Ends an object.

@@ -10,7 +10,8 @@ use oxetcd_mvcc::check;
 use oxetcd_transport::server::unary;
 use prost::Message;
 
-/// The heap limit, for unframing by the size of the input and for decoding by that of the decompressed message.
+/// The heap limit, for unframing by the size of the input and for decoding by that of the decompressed
+/// message.
 pub const MEMORY: MemoryBound = MemoryBound { factor: 512, constant_kib: 1024 };
 
 const LIMIT_BYTES: usize = 64 << 10;

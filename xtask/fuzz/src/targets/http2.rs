@@ -1,6 +1,8 @@
-//! The filter in front of h2. The first byte of the input is the size of each read; the rest follows the preface.
+//! The filter in front of h2. The first byte of the input is the size of each read; the rest follows the
+//! preface.
 //!
-//! If an independent decoder accepts the input, it must find the same in the output, except for invalid authorities.
+//! If an independent decoder accepts the input, it must find the same in the output, except for invalid
+//! authorities.
 
 use crate::MemoryBound;
 use http::uri::Authority;

@@ -1,4 +1,5 @@
-//! The index cache's file, with repaired checksums, beside a fixed database. The store that it opens is read, written and compacted.
+//! The index cache's file, with repaired checksums, beside a fixed database. The store that it opens is read,
+//! written and compacted.
 
 use crate::MemoryBound;
 use oxetcd_api::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};

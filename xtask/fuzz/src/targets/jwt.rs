@@ -1,5 +1,6 @@
-//! JSON web tokens and their keys. The input has five parts, separated by line ends: the method, a token's header and claims, and a key's
-//! PEM label and DER bytes. The keys in the corpus were made for it, and protect nothing.
+//! JSON web tokens and their keys. The input has five parts, separated by line ends: the method, a token's
+//! header and claims, and a key's PEM label and DER bytes. The keys in the corpus were made for it, and
+//! protect nothing.
 
 use crate::MemoryBound;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};

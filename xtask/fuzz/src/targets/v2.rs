@@ -1,9 +1,11 @@
-//! Paths and forms of the v2 API. Each line of the input is `METHOD URI FORM`; the requests are applied to one tree.
+//! Paths and forms of the v2 API. Each line of the input is `METHOD URI FORM`; the requests are applied to
+//! one tree.
 
 use crate::MemoryBound;
 use oxetcd_v2::Tree;
 
-/// The heap limit. Every two bytes of a path may create a directory, whose record holds its whole path of up to 4 KiB.
+/// The heap limit. Every two bytes of a path may create a directory, whose record holds its whole path of up
+/// to 4 KiB.
 pub const MEMORY: MemoryBound = MemoryBound { factor: 8192, constant_kib: 256 };
 
 const NOW_NS: i64 = 1_700_000_000_000_000_000;

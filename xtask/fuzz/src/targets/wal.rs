@@ -1,4 +1,5 @@
-//! The write-ahead log. The input is its segments, concatenated; it is read as it is and with repaired checksums.
+//! The write-ahead log. The input is its segments, concatenated; it is read as it is and with repaired
+//! checksums.
 
 use crate::MemoryBound;
 use oxetcd_consensus::{

@@ -17,8 +17,8 @@ pub(super) struct Cgroup {
 }
 
 impl Cgroup {
-    /// On cgroup v1, a child of this process's group. On v2 it is a child of the root, because a group with processes
-    /// cannot limit its children.
+    /// On cgroup v1, a child of this process's group. On v2 it is a child of the root, because a group with
+    /// processes cannot limit its children.
     pub(super) fn new(limit_bytes: usize) -> Result<Cgroup> {
         let groups = fs::read_to_string("/proc/self/cgroup")?;
         let (parent, [limit, swap, events]) =

@@ -1,4 +1,5 @@
-//! The data: copies of a pod that kube-apiserver has stored, or larger encrypted objects, in namespaces of equal size.
+//! The data: copies of a pod that kube-apiserver has stored, or larger encrypted objects, in namespaces of
+//! equal size.
 
 use crate::paths;
 use anyhow::{Context, Result};
@@ -6,11 +7,13 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use std::fs;
 
 const PREFIX: &str = "/registry/pods/";
-/// Bytes of a pod that differ from all others: about its names, uids, addresses, times, container ids and image digests.
+/// Bytes of a pod that differ from all others: about its names, uids, addresses, times, container ids and
+/// image digests.
 const UNIQUE_BYTES: usize = 400;
 /// The keys in a page of a list, as kube-apiserver asks for them.
 const PER_NAMESPACE: usize = 500;
-/// A value of a store that exceeds memory. With the size of a pod, the key index alone would take half of the memory.
+/// A value of a store that exceeds memory. With the size of a pod, the key index alone would take half of the
+/// memory.
 const LARGE_BYTES: usize = 20_000;
 const LARGE_PER_NAMESPACE: usize = 100;
 
@@ -25,7 +28,8 @@ impl Pods {
         Ok(Pods { count, recorded: Some(recorded_pod()?) })
     }
 
-    /// Large values, of `bytes` together. They are random, or an engine that compresses would store less than the others.
+    /// Large values, of `bytes` together. They are random, or an engine that compresses would store less than
+    /// the others.
     pub(super) fn filling(bytes: usize) -> Pods {
         Pods { count: bytes.div_ceil(LARGE_BYTES), recorded: None }
     }
@@ -34,8 +38,8 @@ impl Pods {
         self.count.div_ceil(if self.recorded.is_some() { PER_NAMESPACE } else { LARGE_PER_NAMESPACE })
     }
 
-    /// The prefix of the namespace that has pod `number`, and the number of its pods. Consecutive pods are in different
-    /// namespaces, so a list reads records that were written far apart.
+    /// The prefix of the namespace that has pod `number`, and the number of its pods. Consecutive pods are in
+    /// different namespaces, so a list reads records that were written far apart.
     pub(super) fn namespace(&self, number: usize) -> (String, usize) {
         let namespace = number % self.namespaces();
         (format!("{PREFIX}ns-{namespace:05}/"), (self.count - namespace).div_ceil(self.namespaces()))

@@ -165,8 +165,8 @@ async fn scan_forever(url: &str) -> Result<()> {
     }
 }
 
-/// Reads all keys in one response. Each chunk is discarded on arrival, because allocating and freeing hundreds
-/// of megabytes would stall this process's other threads.
+/// Reads all keys in one response. Each chunk is discarded on arrival, because allocating and freeing
+/// hundreds of megabytes would stall this process's other threads.
 async fn read_all_keys(mut channel: Channel) -> Result<()> {
     let message = RangeRequest::prefix("").encode_to_vec();
     let framed = Bytes::from([&[0, 0, 0, 0, u8::try_from(message.len())?], &message[..]].concat());

@@ -16,7 +16,8 @@ use oxetcd_testkit::usage;
 use std::{env, fs, path::Path, process::Command, thread};
 use table::{Figure, Table};
 
-/// Three members are compared with this release too, which is faster than the current one for a single client.
+/// Three members are compared with this release too, which is faster than the current one for a single
+/// client.
 const PREVIOUS: &str = "3.6.14";
 
 /// Takes a row's name, a figure and its value.

@@ -1,5 +1,5 @@
-//! The Markdown table that every benchmark prints: a row for each load, and a column for each figure and server.
-//! A cell shows the median of its rounds.
+//! The Markdown table that every benchmark prints: a row for each load, and a column for each figure and
+//! server. A cell shows the median of its rounds.
 
 use super::Record;
 use crate::target::Source;
@@ -104,7 +104,8 @@ impl Table {
 
     /// Fills a table with what `measure` records for each of the `sources`.
     ///
-    /// The servers take turns in each round (A B A B ...), so that a slowdown of the machine affects all alike.
+    /// The servers take turns in each round (A B A B ...), so that a slowdown of the machine affects all
+    /// alike.
     pub(in crate::bench) fn measure(
         first_head: &'static str,
         sources: &[Source],

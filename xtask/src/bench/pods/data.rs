@@ -1,4 +1,5 @@
-//! The keys and values of pods. A value follows from its pod's number and version, so every record can be checked.
+//! The keys and values of pods. A value follows from its pod's number and version, so every record can be
+//! checked.
 
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;

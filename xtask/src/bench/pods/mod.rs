@@ -1,9 +1,11 @@
-//! `cargo xtask bench --pods GB`: a large Kubernetes cluster's pods with as much history, updated through each [`Phase`].
+//! `cargo xtask bench --pods GB`: a large Kubernetes cluster's pods with as much history, updated through
+//! each [`Phase`].
 //!
 //! It prints the figures of each phase, and then the [`summary`] for the manual.
 //!
-//! A server's run ends at wrong data, at a member's exit, or at a phase's time limit. It keeps the figures that it has
-//! reached, the other servers still run, and the task fails. Failed updates and lost leases are only counted.
+//! A server's run ends at wrong data, at a member's exit, or at a phase's time limit. It keeps the figures
+//! that it has reached, the other servers still run, and the task fails. Failed updates and lost leases are
+//! only counted.
 
 mod data;
 mod phases;
@@ -25,8 +27,8 @@ const MIN_GIGABYTES: f64 = 0.01;
 #[derive(Args)]
 #[group(id = "pods_options")]
 pub(super) struct Options {
-    /// Instead of the scenarios: stores this many gigabytes of pods and as much history, and updates and watches them
-    /// during maintenance. Each member needs up to five times as much disk.
+    /// Instead of the scenarios: stores this many gigabytes of pods and as much history, and updates and
+    /// watches them during maintenance. Each member needs up to five times as much disk.
     #[arg(id = "pods", long, value_name = "GB")]
     #[arg(conflicts_with_all = ["scenario", "scale", "page"])]
     pub(super) gigabytes: Option<f64>,

@@ -128,7 +128,8 @@ impl Run {
         Ok(figures)
     }
 
-    /// The anonymous memory of the largest member, in KiB. Fails if a member has exited, or the traffic has seen a fault.
+    /// The anonymous memory of the largest member, in KiB. Fails if a member has exited, or the traffic has
+    /// seen a fault.
     fn inspect(&self) -> Result<u64> {
         self.traffic.seen().fault.take().map_or(Ok(()), Err)?;
         self.target.members().iter().try_fold(0, |most, member| {
@@ -145,7 +146,8 @@ impl Run {
             Phase::Join => {
                 let learner = self.target.next_member()?;
                 let request = MemberAddRequest { peer_ur_ls: vec![learner.peer_url()], is_learner: true };
-                // A cluster refuses new members for some seconds after a restart. A call that timed out may have added it.
+                // A cluster refuses new members for some seconds after a restart. A call that timed out may
+                // have added it.
                 while let Err(error) = self.traffic.client.member_add(request.clone()).await
                     && error.kind() != Some(ErrorKind::PeerUrlExists)
                 {
@@ -196,7 +198,8 @@ impl Run {
             }
             Phase::Restart => {
                 wait_for_revision(&members[0], 0).await;
-                // Replacing the endpoints ends the client's backoff of up to 5 s, which would count against the server.
+                // Replacing the endpoints ends the client's backoff of up to 5 s, which would count against
+                // the server.
                 client.set_endpoints([members[0].client.to_string()]);
                 client.set_endpoints(&self.voters);
                 self.catch_up(&members[0]).await;
@@ -229,7 +232,8 @@ impl Run {
         }
     }
 
-    /// Reads and checks all pods at one revision. With `verifies`, they must be the member's own and the latest.
+    /// Reads and checks all pods at one revision. With `verifies`, they must be the member's own and the
+    /// latest.
     async fn list(&self, client: &Client, verifies: bool) -> Result<()> {
         let mut request =
             RangeRequest { limit: PODS_PER_PAGE, serializable: verifies, ..RangeRequest::prefix(PREFIX) };

@@ -37,8 +37,8 @@ const ROWS: [(&str, Figure, &[Phase]); 12] = [
     ),
 ];
 
-/// A Markdown table with a column for each server of `phases`, under `heads`. A cell is empty unless its server
-/// has completed all phases of the row, and a row without any value is left out.
+/// A Markdown table with a column for each server of `phases`, under `heads`. A cell is empty unless its
+/// server has completed all phases of the row, and a row without any value is left out.
 pub(super) fn markdown(phases: &Table, heads: &[String]) -> String {
     let mut text = format!("|Figure|{}|\n|---|{}\n", heads.join("|"), "--:|".repeat(heads.len()));
     for (label, figure, covered) in ROWS {

@@ -137,7 +137,8 @@ impl Traffic {
         pace_while(|_| !stop.is_cancelled(), per_s, update).await
     }
 
-    /// Updates the pods that `choose` names for 0, 1, 2 and so on, until it names none. Retries each until it succeeds.
+    /// Updates the pods that `choose` names for 0, 1, 2 and so on, until it names none. Retries each until it
+    /// succeeds.
     pub(super) async fn unpaced(
         self: &Arc<Self>,
         choose: impl Fn(usize) -> Option<usize> + Clone + Send + 'static,
@@ -189,7 +190,8 @@ impl Traffic {
             prev_kv: true,
             ..WatchCreateRequest::prefix(PREFIX)
         };
-        // Without backpressure, the client would answer a burst by cancelling the watch and creating it again.
+        // Without backpressure, the client would answer a burst by cancelling the watch and creating it
+        // again.
         let watcher = client.watcher().with_backpressure();
         let mut watch = watcher.watch(request);
         loop {

@@ -12,9 +12,10 @@
 //! | `differs:REASON` | why the outcome or later behaviour differs |
 //! | anything else | a flag |
 //!
-//! A reason that begins with `by VERSION:` is one for older releases only: the official program of that release does the same as ours.
-//! One that begins with `since VERSION:` is for that release and later ones only.
-//! `{client}`, `{peer}` and `{metrics}` in any of them are the addresses (with `http://`) at which this start may listen.
+//! A reason that begins with `by VERSION:` is one for older releases only: the official program of that
+//! release does the same as ours. One that begins with `since VERSION:` is for that release and later ones
+//! only. `{client}`, `{peer}` and `{metrics}` in any of them are the addresses (with `http://`) at which this
+//! start may listen.
 
 use super::{super::column::Version, outcome::Outcome, probe::Probe};
 use anyhow::{Result, bail, ensure};

@@ -1,9 +1,9 @@
 //! Compares the startup of the official `etcd` and ours, with flags, environment and configuration files.
 //!
-//! Each line of `xtask/compat/starts.cases` is one case. Both programs get the same flags, variables and file, in an
-//! empty directory and at separate addresses. The outcome is compared: the exit code and message of a failure, or the
-//! effective settings, members, files and responses of a running server. An intended difference has its reason in its
-//! line.
+//! Each line of `xtask/compat/starts.cases` is one case. Both programs get the same flags, variables and
+//! file, in an empty directory and at separate addresses. The outcome is compared: the exit code and message
+//! of a failure, or the effective settings, members, files and responses of a running server. An intended
+//! difference has its reason in its line.
 
 mod case;
 mod outcome;
@@ -20,8 +20,8 @@ use std::{fs, path::Path};
 /// Concurrent cases. Each is one process that runs for at most a second, mostly waiting for the disk.
 const JOBS: usize = 4;
 
-/// Runs each startup case with the programs in `official` and `ours`, and compares the results. Skips cases that do
-/// not contain `only`.
+/// Runs each startup case with the programs in `official` and `ours`, and compares the results. Skips cases
+/// that do not contain `only`.
 pub(super) fn compare(official: &Path, ours: &Path, only: &str) -> Result<()> {
     let version = Version::of_server(official)?;
     let cases: Vec<Case> = cases()?.into_iter().filter(|case| case.text.contains(only)).collect();

@@ -42,8 +42,8 @@ impl Probe {
         }
     }
 
-    /// Sends the request. Returns the status, the first 300 characters of the body and, for a cross-origin request, the
-    /// allowed origin.
+    /// Sends the request. Returns the status, the first 300 characters of the body and, for a cross-origin
+    /// request, the allowed origin.
     pub(super) fn ask(&self, hosts: &Hosts) -> String {
         let Probe { method, path, body, .. } = self;
         let shown = match exchange(hosts.address(&self.place), method, path, body) {

@@ -12,7 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a program that is ready but does not answer gets to exit: etcd reads its certificates only after [`READY`].
+/// How long a program that is ready but does not answer gets to exit: etcd reads its certificates only after
+/// [`READY`].
 const GRACE: Duration = Duration::from_secs(3);
 /// The name of a case's configuration file.
 const FILE: &str = "etcd.conf.yml";

@@ -1,8 +1,8 @@
 //! Sends the same v2 requests to the official server and to ours, and compares the responses.
 //!
-//! The requests are in `xtask/compat/v2/` (see [`script`]) and in a generated [`matrix`]. Each file is sent to fresh
-//! servers. Status, headers and bodies must be equal except for ids, times and addresses ([`normalise`]); there are no
-//! intended differences.
+//! The requests are in `xtask/compat/v2/` (see [`script`]) and in a generated [`matrix`]. Each file is sent
+//! to fresh servers. Status, headers and bodies must be equal except for ids, times and addresses
+//! ([`normalise`]); there are no intended differences.
 
 mod matrix;
 mod normalise;

@@ -14,8 +14,8 @@
 //! times 1010 PUT /v2/keys/foo value={n}        repeats this often; {n} is the iteration
 //! ```
 //!
-//! `{index}` is the X-Etcd-Index of the last response, and `{index-N}` one before that, `{index+N}` one after. `{id}`
-//! is the server's own id, in hexadecimal.
+//! `{index}` is the X-Etcd-Index of the last response, and `{index-N}` one before that, `{index+N}` one
+//! after. `{id}` is the server's own id, in hexadecimal.
 
 use anyhow::{Context, Result, bail};
 

@@ -303,7 +303,8 @@ impl<'a> Cluster<'a> {
     pub(super) fn promote(&mut self, at: usize) -> Result<()> {
         let request = json!({ "ID": self.members[at].id()?.to_string() });
         until(|| {
-            // Only the leader knows whether the learner has caught up, and not every release forwards the request reliably.
+            // Only the leader knows whether the learner has caught up, and not every release forwards the
+            // request reliably.
             let mut asked = self
                 .voters()
                 .into_iter()

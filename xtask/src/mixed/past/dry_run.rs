@@ -1,6 +1,8 @@
-//! Runs `etcd check-move` beside the first member, under writes, and compares its prediction with the real migration.
+//! Runs `etcd check-move` beside the first member, under writes, and compares its prediction with the real
+//! migration.
 //!
-//! The seed itself selects the variants, so that any few consecutive seeds cover TLS, authentication and a refusal.
+//! The seed itself selects the variants, so that any few consecutive seeds cover TLS, authentication and a
+//! refusal.
 
 use super::{
     checks,

@@ -55,7 +55,8 @@ pub(super) fn create_history(cluster: &mut Cluster<'_>) -> Result<()> {
     if cluster.release == V34 {
         upgrade(cluster)?;
     }
-    // The migration restarts each member, so etcd must survive that too. A change that is refused afterwards stays in the log.
+    // The migration restarts each member, so etcd must survive that too. A change that is refused afterwards
+    // stays in the log.
     restart_all(cluster, cluster.release, SNAPSHOT_NEVER)?;
     if cluster.rng.bool() {
         refused_changes(cluster)?;

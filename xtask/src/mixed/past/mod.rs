@@ -1,10 +1,10 @@
 //! Migrates clusters with a random history under official releases to ours, member by member, and rolls them
 //! back.
 //!
-//! A seed selects the release that bootstraps the cluster, and a series of ordinary [`events`]. If etcd itself
-//! does not survive those, the history is discarded. Otherwise the cluster must pass all [`checks`] after each
-//! step of the migration. The first member may refuse to migrate, but only if its [`dry_run`] has predicted the
-//! refusal, and the remedy that the refusal names works.
+//! A seed selects the release that bootstraps the cluster, and a series of ordinary [`events`]. If etcd
+//! itself does not survive those, the history is discarded. Otherwise the cluster must pass all [`checks`]
+//! after each step of the migration. The first member may refuse to migrate, but only if its [`dry_run`] has
+//! predicted the refusal, and the remedy that the refusal names works.
 
 mod checks;
 mod cluster;

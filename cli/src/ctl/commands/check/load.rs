@@ -1,7 +1,7 @@
 //! The load generator: concurrent clients fed by one bounded queue.
 //!
-//! A pacer sends tickets to the queue, and a client writes one key per ticket. When the queue closes, the clients drain
-//! it. A slow cluster therefore lowers the throughput instead of building a backlog.
+//! A pacer sends tickets to the queue, and a client writes one key per ticket. When the queue closes, the
+//! clients drain it. A slow cluster therefore lowers the throughput instead of building a backlog.
 
 use super::stats::Stats;
 use oxetcd_api::etcdserverpb::PutRequest;

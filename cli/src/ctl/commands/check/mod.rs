@@ -1,7 +1,7 @@
 //! `check`: measures a cluster's write performance and memory use.
 //!
-//! Both checks write under a prefix of their own, and delete what they wrote. [`load`] drives the writes, [`stats`]
-//! aggregates the results.
+//! Both checks write under a prefix of their own, and delete what they wrote. [`load`] drives the writes,
+//! [`stats`] aggregates the results.
 
 mod datascale;
 mod load;
@@ -89,7 +89,8 @@ struct Check {
 }
 
 impl Check {
-    /// Connects, and checks that the prefix is empty. `quote` surrounds the command that the error message suggests.
+    /// Connects, and checks that the prefix is empty. `quote` surrounds the command that the error message
+    /// suggests.
     async fn begin(invocation: &mut Invocation, prefix: &'static Flag, quote: &str) -> Result<Self, Failure> {
         let load = Load::chosen(&invocation.matches)?;
         let session = Session::begin(invocation)?;
@@ -124,8 +125,8 @@ impl Check {
         Err(Failure::new(exit::INVALID_INPUT, message))
     }
 
-    /// Writes keys at the rate of `pace`, until done or the user presses ^C. Returns the results and the elapsed time.
-    /// `written` is called after each write.
+    /// Writes keys at the rate of `pace`, until done or the user presses ^C. Returns the results and the
+    /// elapsed time. `written` is called after each write.
     async fn write(
         &mut self,
         (key_bytes, value_bytes): (usize, usize),
@@ -141,7 +142,8 @@ impl Check {
             signal = interrupt.received() => Some(signal),
         };
         let results = writers.finish().await;
-        // Ctrl+C asks for the results so far. After any other signal, a script must not take the check as passed.
+        // Ctrl+C asks for the results so far. After any other signal, a script must not take the check as
+        // passed.
         if let Some(signal) = signal.filter(|signal| *signal != Signal::INT) {
             self.delete_all(&self.client.with_timeout(CLEANUP_TIMEOUT)).await.map_err(failed)?;
             return Err(ended_by(signal));

@@ -75,9 +75,9 @@ impl Sample {
         }
     }
 
-    /// Whether to log in at this URL and retry: listing the members may have failed because of the token, and the
-    /// member may be able to serve a login. A member refuses a simple token from another log, or hangs until it has
-    /// applied the token's index.
+    /// Whether to log in at this URL and retry: listing the members may have failed because of the token, and
+    /// the member may be able to serve a login. A member refuses a simple token from another log, or hangs
+    /// until it has applied the token's index.
     pub(super) fn may_need_login(&self) -> bool {
         let has = |name, value| self.metrics.as_ref().is_ok_and(|metrics| metrics.value(name) == Some(value));
         let is_refused = match &self.members {
@@ -121,7 +121,8 @@ impl Probe {
         self.last.status.as_ref().err().or(self.first.status.as_ref().err())
     }
 
-    /// Describes why this URL gave no status of the expected member: an error, or an answer from another member.
+    /// Describes why this URL gave no status of the expected member: an error, or an answer from another
+    /// member.
     pub(super) fn problem(&self) -> String {
         let problem = self.error().map(ToString::to_string).unwrap_or_else(|| {
             let [member, cluster] =

@@ -31,7 +31,8 @@ use tokio::time::{Instant, sleep, timeout};
 /// How long the port of a silent endpoint has to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Samples the cluster twice, `window` apart. With `scans`, which only `--move` has, it then surveys the members.
+/// Samples the cluster twice, `window` apart. With `scans`, which only `--move` has, it then surveys the
+/// members.
 ///
 /// # Errors
 /// When there is no endpoint, or a TLS file is unusable.
@@ -107,14 +108,15 @@ pub(super) async fn gather(
     Ok(evidence)
 }
 
-/// The URLs at which to sample a member. If a `given` endpoint is encrypted, the token goes in the clear only to a member
-/// that has no encrypted URL.
+/// The URLs at which to sample a member. If a `given` endpoint is encrypted, the token goes in the clear only
+/// to a member that has no encrypted URL.
 fn urls_to_probe(given: &[String], advertised: &[String], has_tls: bool) -> Vec<String> {
     let kept = Endpoint::keep_encryption(given, advertised.to_vec(), has_tls);
     if kept.is_empty() { advertised.to_vec() } else { kept }
 }
 
-/// Appends the addresses that `urls` lacks, without their userinfo: it is never used, and may hold a password.
+/// Appends the addresses that `urls` lacks, without their userinfo: it is never used, and may hold a
+/// password.
 fn add_new(urls: &mut Vec<String>, more: &[String]) {
     for url in more {
         let userinfo = Parts::split(url).userinfo.filter(|_| url.starts_with(['h', 'H']));
@@ -133,8 +135,8 @@ struct Sampler<'a> {
     unverified: Option<Arc<ClientTls>>,
     /// The token shared by all URLs, because learners and members without a leader serve no login.
     token: Option<String>,
-    /// The tokens of URLs that reject the shared one, such as the other side of a split brain; `None` if auth is
-    /// disabled there.
+    /// The tokens of URLs that reject the shared one, such as the other side of a split brain; `None` if auth
+    /// is disabled there.
     own_tokens: RefCell<HashMap<String, Option<String>>>,
 }
 
@@ -210,7 +212,8 @@ impl Sampler<'_> {
                 Ok(_) => until(deadline, list(false)).await,
                 Err(why) => Err(why.clone()),
             };
-            // A member that hangs keeps naming its last leader. This read is not logged, and needs no permission on keys.
+            // A member that hangs keeps naming its last leader. This read is not logged, and needs no
+            // permission on keys.
             let read = match members.is_ok() && status.as_ref().is_ok_and(|status| status.leader != 0) {
                 true => Some(until(self.session.deadline(), list(true)).await.is_ok()),
                 false => None,
@@ -219,7 +222,8 @@ impl Sampler<'_> {
         };
         let ((mut status, members, read), page) =
             tokio::join!(calls, until(deadline, client.http_get(url, "/metrics")));
-        // Probe the port only after a timeout, because a TLS server logs every connection without a handshake.
+        // Probe the port only after a timeout, because a TLS server logs every connection without a
+        // handshake.
         if matches!(status, Err(ReadError::Timeout))
             && timeout(CONNECT_TIMEOUT, Endpoint::parse(url).is_listening()).await == Ok(true)
         {

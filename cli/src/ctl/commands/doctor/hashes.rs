@@ -1,7 +1,9 @@
-//! Reads comparable hashes from the voters, if possible without a scan: etcd serves no writes while it hashes its store.
+//! Reads comparable hashes from the voters, if possible without a scan: etcd serves no writes while it hashes
+//! its store.
 //!
-//! etcd keeps the hashes of its last ten compactions in memory. Asked for a revision without one, it scans, unless that revision is
-//! below the compacted one. So the last compaction's hash is requested only where the metrics show that it exists.
+//! etcd keeps the hashes of its last ten compactions in memory. Asked for a revision without one, it scans,
+//! unless that revision is below the compacted one. So the last compaction's hash is requested only where the
+//! metrics show that it exists.
 
 use super::{
     evidence::{MemberState, ReadError, Reading, until},
@@ -129,7 +131,8 @@ impl Voters<'_> {
         now.filter(|now| now.ended > 0 && now.revision > 0).map(|now| now.revision)
     }
 
-    /// Hashes the members at the first one's revision, one at a time and the leader last, so that a quorum stays unburdened.
+    /// Hashes the members at the first one's revision, one at a time and the leader last, so that a quorum
+    /// stays unburdened.
     async fn scan(&self) -> Vec<Reading<Hash>> {
         if self.serving().any(|(node, _)| node.engine().is_none()) {
             errln!("Warning: each voter in turn hashes all its data; etcd stalls meanwhile");
@@ -151,7 +154,8 @@ impl Voters<'_> {
         order.sort_by_key(|at| self.nodes[*at].is_leader());
         let mut hashes: BTreeMap<usize, Reading<Hash>> = BTreeMap::new();
         for at in order {
-            // At the compacted revision, etcd fails or answers from a cache. If that is the current one, 0 names it too.
+            // At the compacted revision, etcd fails or answers from a cache. If that is the current one, 0
+            // names it too.
             let span = hashes.values().flatten().next().map(|first| first.span);
             let revision = span.filter(|(compacted, at)| at > compacted).map_or(0, |(_, at)| at);
             hashes.insert(at, self.hash(at, revision).await);

@@ -1,7 +1,7 @@
 //! `doctor`: diagnoses a cluster, and suggests commands that repair it.
 //!
-//! [`gather`], [`views`], [`hashes`] and [`survey`] do all I/O, and yield [`evidence`]; [`checks`] turns that into a [`report`] without any. It uses only
-//! what etcd has served since 3.5.
+//! [`gather`], [`views`], [`hashes`] and [`survey`] do all I/O, and yield [`evidence`]; [`checks`] turns that
+//! into a [`report`] without any. It uses only what etcd has served since 3.5.
 
 mod checks;
 mod evidence;

@@ -1,7 +1,8 @@
 //! Each endpoint's own view of the cluster, read in an order in which members of one cluster cannot disagree.
 //!
-//! Views are read one at a time, in several passes over the endpoints, and each follows a linearizable read. So in one
-//! cluster a later view is never older than an earlier one, however far a member lags and whatever changes meanwhile.
+//! Views are read one at a time, in several passes over the endpoints, and each follows a linearizable read.
+//! So in one cluster a later view is never older than an earlier one, however far a member lags and whatever
+//! changes meanwhile.
 
 use oxetcd_api::etcdserverpb::{Member, MemberListRequest, StatusRequest};
 use oxetcd_client::Client;
@@ -28,8 +29,8 @@ pub(super) struct View {
     pub(super) members: Vec<Member>,
 }
 
-/// The views of `clients`, each with the position of its probe, in the order of time. One that fails or takes longer
-/// than `limit` is not asked again.
+/// The views of `clients`, each with the position of its probe, in the order of time. One that fails or takes
+/// longer than `limit` is not asked again.
 pub(super) async fn read(mut clients: Vec<(usize, Client)>, limit: Duration) -> Vec<View> {
     let began = Instant::now();
     let mut views = Vec::new();

@@ -10,7 +10,8 @@ const MAX_KEYS: usize = 128;
 /// Well below the default of `--max-request-bytes`.
 const MAX_BYTES: usize = 512 << 10;
 
-/// The records of a spool, in batches. The API does not tell a cluster's limits, so a refused batch is retried smaller.
+/// The records of a spool, in batches. The API does not tell a cluster's limits, so a refused batch is
+/// retried smaller.
 pub(super) struct Batches<'a> {
     records: Box<dyn Iterator<Item = Result<Record, InputError>> + 'a>,
     pending: VecDeque<Record>,

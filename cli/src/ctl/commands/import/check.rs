@@ -21,8 +21,8 @@ use prost::Message as _;
 /// How many conflicts the error names.
 const CONFLICTS_NAMED: usize = 10;
 
-/// Returns what an import would do, and prints the differences to `diff`. In a dry run, conflicts are no error, and the user
-/// needs no permission to write.
+/// Returns what an import would do, and prints the differences to `diff`. In a dry run, conflicts are no
+/// error, and the user needs no permission to write.
 pub(super) async fn check(
     planner: &Planner<'_>,
     spool: &mut Spool,
@@ -97,7 +97,8 @@ fn txn_bytes(record: &Record) -> usize {
     put.encoded_len() + record.key.len()
 }
 
-/// Sends `puts` in a transaction whose condition is never true. The cluster still checks its size and permissions.
+/// Sends `puts` in a transaction whose condition is never true. The cluster still checks its size and
+/// permissions.
 async fn dry_run_puts(client: &Client, puts: Vec<PutRequest>) -> Result<(), Error> {
     let Some(first) = puts.first() else { return Ok(()) };
     let never = TxnRequest::when([Compare::mod_revision_eq(first.key.clone(), -1)]);

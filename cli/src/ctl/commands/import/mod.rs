@@ -1,8 +1,8 @@
 //! `import`: writes the keys of a file.
 //!
-//! There are three passes. The first parses the file into a spool. The second compares the spool with the cluster, and
-//! finds every obstacle to the import. Only the third writes, in transactions that fail if a key has changed since it
-//! was read.
+//! There are three passes. The first parses the file into a spool. The second compares the spool with the
+//! cluster, and finds every obstacle to the import. Only the third writes, in transactions that fail if a key
+//! has changed since it was read.
 
 mod batches;
 mod check;
@@ -25,8 +25,8 @@ use plan::{Existing, Leases, Planner, Policy};
 
 /// The limit of a value in the file, at the default of `--max-recv-bytes`.
 const MAX_VALUE_BYTES: usize = 64 << 20;
-/// With a larger `--max-recv-bytes`, a value in the file may be this many times that size: escapes and base64 make it
-/// longer.
+/// With a larger `--max-recv-bytes`, a value in the file may be this many times that size: escapes and base64
+/// make it longer.
 const JSON_EXPANSION: usize = 4;
 
 static BASE64: Flag = Flag::text(

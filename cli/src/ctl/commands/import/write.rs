@@ -105,7 +105,8 @@ impl Writer<'_> {
     }
 }
 
-/// Grants a lease with its old id, unless it exists. Keys that shared a lease thus still do, also after an interruption.
+/// Grants a lease with its old id, unless it exists. Keys that shared a lease thus still do, also after an
+/// interruption.
 async fn ensure_lease(client: &Client, id: LeaseId, ttl: i64) -> Result<(), Error> {
     match client.lease_grant(LeaseGrantRequest { id, ttl }).await {
         Err(error) if error.kind() != Some(ErrorKind::LeaseExists) => Err(error),
@@ -113,7 +114,8 @@ async fn ensure_lease(client: &Client, id: LeaseId, ttl: i64) -> Result<(), Erro
     }
 }
 
-/// Whether to retry a batch after `error`. That includes `LeaseNotFound`, because a lease can expire during the import.
+/// Whether to retry a batch after `error`. That includes `LeaseNotFound`, because a lease can expire during
+/// the import.
 fn is_transient(error: &Error) -> bool {
     matches!(error.kind(), Some(ErrorKind::LeaseNotFound | ErrorKind::TooManyRequests))
         || matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded)

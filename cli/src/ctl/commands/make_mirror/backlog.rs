@@ -1,7 +1,8 @@
 //! The changes that a mirror has read from its source, and not yet written to its destination.
 //!
-//! The source may compact its history while the destination is down, so the mirror cannot stop reading. What exceeds a few
-//! megabytes goes to an unlinked temporary file. Only when that is full too, or cannot be written, does reading pause.
+//! The source may compact its history while the destination is down, so the mirror cannot stop reading. What
+//! exceeds a few megabytes goes to an unlinked temporary file. Only when that is full too, or cannot be
+//! written, does reading pause.
 
 use oxetcd_storage::spool::{Spool, read_record};
 use std::{cell::RefCell, collections::VecDeque, io, path::PathBuf};

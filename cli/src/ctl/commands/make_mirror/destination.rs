@@ -1,12 +1,13 @@
 //! Writes to the destination, guarded so that a late copy of a write changes nothing.
 //!
-//! The mirror repeats a write whose response was lost. A proxy or a frozen member may still deliver the first copy after
-//! later writes. So each write is a transaction whose comparisons stop holding once any copy of it has been applied:
+//! The mirror repeats a write whose response was lost. A proxy or a frozen member may still deliver the first
+//! copy after later writes. So each write is a transaction whose comparisons stop holding once any copy of it
+//! has been applied:
 //!
-//! * If it updates or deletes a key, that key must exist, and must not have changed after the last revision that the mirror
-//!   has seen at the destination. This never holds again.
-//! * If it only creates keys, none of them must have changed after that revision. This holds again if all are deleted,
-//!   because a deleted key leaves nothing to compare.
+//! * If it updates or deletes a key, that key must exist, and must not have changed after the last revision
+//!   that the mirror has seen at the destination. This never holds again.
+//! * If it only creates keys, none of them must have changed after that revision. This holds again if all are
+//!   deleted, because a deleted key leaves nothing to compare.
 
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{
@@ -16,7 +17,8 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_client::{Client, Code, Error, ErrorKind};
 use std::cell::Cell;
 
-/// After this many failed comparisons a write goes without them, so that another writer of its keys cannot stall the mirror.
+/// After this many failed comparisons a write goes without them, so that another writer of its keys cannot
+/// stall the mirror.
 const GUARDED_ATTEMPTS: usize = 3;
 
 /// The cluster that a mirror writes to.
@@ -33,8 +35,8 @@ impl Destination {
         Destination { client, revision: Cell::new(0), is_write_only: Cell::new(false) }
     }
 
-    /// Applies `operations` atomically. `existing_key` is one of their keys that existed at the source before them.
-    /// The caller may repeat this after any error.
+    /// Applies `operations` atomically. `existing_key` is one of their keys that existed at the source before
+    /// them. The caller may repeat this after any error.
     pub(super) async fn write(
         &self,
         operations: &[RequestOp],
@@ -61,8 +63,9 @@ impl Destination {
         }
     }
 
-    /// Returns whether the operations were applied. A comparison fails if another client has changed a key, or if an
-    /// earlier copy of this write was applied. The source's value wins, so the write is repeated with new comparisons.
+    /// Returns whether the operations were applied. A comparison fails if another client has changed a key,
+    /// or if an earlier copy of this write was applied. The source's value wins, so the write is repeated
+    /// with new comparisons.
     async fn write_guarded(
         &self,
         operations: &[RequestOp],

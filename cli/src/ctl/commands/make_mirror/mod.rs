@@ -1,7 +1,7 @@
 //! `make-mirror`: copies keys to another cluster, then replicates every change.
 //!
-//! Reading and writing run side by side with a [`Backlog`] between them, so that the mirror outlasts an outage of the
-//! destination.
+//! Reading and writing run side by side with a [`Backlog`] between them, so that the mirror outlasts an
+//! outage of the destination.
 
 mod backlog;
 mod destination;
@@ -129,8 +129,8 @@ fn tls(matches: &Matches, destination: &str) -> Result<Option<Arc<dyn TlsConnect
     tls_connector(options, matches.bool(&DEST_INSECURE_TRANSPORT), &[destination.to_owned()])
 }
 
-/// Prints the number of mirrored keys periodically; a terminal also gets a live counter. Uses a thread, so that an unread
-/// output does not stop the mirror. Of all write errors, only a closed pipe ends it.
+/// Prints the number of mirrored keys periodically; a terminal also gets a live counter. Uses a thread, so
+/// that an unread output does not stop the mirror. Of all write errors, only a closed pipe ends it.
 fn spawn_reporter(total: ProgressBar) -> io::Result<()> {
     let report = move || {
         loop {

@@ -1,7 +1,8 @@
 //! `top`: live key counts, sizes and write rates by prefix.
 //!
-//! It uses only the public API: one paginated read at a fixed revision, then a watch with previous values. The totals
-//! are therefore exact, and cost the members one scan and one watcher. Only totals per prefix are kept, no keys.
+//! It uses only the public API: one paginated read at a fixed revision, then a watch with previous values.
+//! The totals are therefore exact, and cost the members one scan and one watcher. Only totals per prefix are
+//! kept, no keys.
 
 mod history;
 mod sums;
@@ -123,7 +124,8 @@ impl Top {
         }
     }
 
-    /// Watches for changes. `show` is called after each interval with its length, and returns whether to continue.
+    /// Watches for changes. `show` is called after each interval with its length, and returns whether to
+    /// continue.
     async fn follow(
         &mut self,
         interval: Duration,

@@ -60,7 +60,8 @@ impl Sums {
         self.rest
     }
 
-    /// The key up to and including the `depth`th slash after the common prefix. A leading slash is not counted.
+    /// The key up to and including the `depth`th slash after the common prefix. A leading slash is not
+    /// counted.
     fn prefix<'k>(&self, key: &'k [u8]) -> &'k [u8] {
         let start = self.above.min(key.len());
         let below = &key[start..];

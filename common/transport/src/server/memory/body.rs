@@ -26,7 +26,8 @@ pub(in crate::server) struct Outgoing {
     shares_bytes: bool,
 }
 
-/// The extension of a response whose frames may be slices of bytes that are charged elsewhere, such as an event for many watchers.
+/// The extension of a response whose frames may be slices of bytes that are charged elsewhere, such as an
+/// event for many watchers.
 #[derive(Clone, Copy)]
 pub(in crate::server) struct SharesBytes;
 
@@ -95,8 +96,8 @@ impl HttpBody for Outgoing {
 }
 
 impl Charge {
-    /// Moves `data.len()` bytes of this charge into the returned `Bytes`. They stay charged until its last slice is
-    /// dropped.
+    /// Moves `data.len()` bytes of this charge into the returned `Bytes`. They stay charged until its last
+    /// slice is dropped.
     #[doc(hidden)]
     pub fn move_into(&self, data: Bytes) -> Bytes {
         let mut charge = self.lock();
@@ -106,9 +107,9 @@ impl Charge {
         Bytes::from_owner(Reserved { data, _reservation: reservation })
     }
 
-    /// Ties this charge to a response: `buffered_bytes` for the frames that exist now, and `working_bytes` until the
-    /// response ends. Each frame carries its part of the charge with it, also through translation to JSON. A producer
-    /// of further frames must add their size to the charge.
+    /// Ties this charge to a response: `buffered_bytes` for the frames that exist now, and `working_bytes`
+    /// until the response ends. Each frame carries its part of the charge with it, also through translation
+    /// to JSON. A producer of further frames must add their size to the charge.
     pub fn sending(
         self,
         mut response: Response<Body>,
@@ -160,8 +161,8 @@ impl HttpBody for Sending {
 }
 
 impl Account {
-    /// Wraps a stream of responses. While the memory is overdrawn, each frame needs a small reservation, so the stream pauses once
-    /// its connection has some unsent ones. It may pause within a message.
+    /// Wraps a stream of responses. While the memory is overdrawn, each frame needs a small reservation, so
+    /// the stream pauses once its connection has some unsent ones. It may pause within a message.
     pub fn pausing(&self, body: Body) -> Body {
         Body::new(Pausing { body, account: self.inner().clone(), waiting: None })
     }

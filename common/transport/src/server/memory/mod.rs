@@ -60,7 +60,8 @@ impl Account {
         &self.inner
     }
 
-    /// Whether a message must be charged. Small messages are exempt, unless the connection has very many open calls.
+    /// Whether a message must be charged. Small messages are exempt, unless the connection has very many open
+    /// calls.
     pub fn counts(&self, message_bytes: usize) -> bool {
         message_bytes >= CHARGED_BYTES || Arc::strong_count(&self.calls) > UNCHARGED_CALLS
     }
@@ -101,8 +102,9 @@ impl Account {
         self.inner.wait(bytes, idle_bytes).await.into()
     }
 
-    /// As [`Account::wait`], inside a response body. A body is polled only while its client reads, so a separate task
-    /// waits for the memory. Until the body takes the reservation, it counts as waiting for the client.
+    /// As [`Account::wait`], inside a response body. A body is polled only while its client reads, so a
+    /// separate task waits for the memory. Until the body takes the reservation, it counts as waiting for the
+    /// client.
     #[doc(hidden)]
     pub async fn wait_in_body(&self, bytes: usize) -> Charge {
         if let Some(charge) = self.try_reserve(bytes) {
@@ -125,8 +127,8 @@ impl Account {
         reservation.into()
     }
 
-    /// Builds a response, and then reserves its `size`, which is not known in advance. If there is no room, drops the
-    /// response, waits for a reservation of that size, and builds it again. `idle_bytes` is as for
+    /// Builds a response, and then reserves its `size`, which is not known in advance. If there is no room,
+    /// drops the response, waits for a reservation of that size, and builds it again. `idle_bytes` is as for
     /// [`Account::reserve`].
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! The memory of a request, and of the copies that the member makes of it.
 //!
-//! Half of the total is reserved while the request arrives. The rest may overdraw the limit, so that a request waits
-//! only once.
+//! Half of the total is reserved while the request arrives. The rest may overdraw the limit, so that a
+//! request waits only once.
 
 use super::{Account, Charge, Exhausted};
 use crate::limits::server::CALL_BYTES;
@@ -98,7 +98,8 @@ pub enum BodyError {
     Transport(#[from] Status),
 }
 
-/// Buffers a body of up to `limit_bytes`, of which the member will make `copies`, and returns it with the charge for those.
+/// Buffers a body of up to `limit_bytes`, of which the member will make `copies`, and returns it with the
+/// charge for those.
 ///
 /// # Errors
 /// See [`BodyError`].

@@ -1,5 +1,6 @@
-//! Runs the core in clusters whose members restart, lead, stall, install snapshots and differ in their settings, with clocks
-//! that jump and a store that fails. [`oracle`] has what must hold throughout; [`Cluster::recover`] what must hold at the end.
+//! Runs the core in clusters whose members restart, lead, stall, install snapshots and differ in their
+//! settings, with clocks that jump and a store that fails. [`oracle`] has what must hold throughout;
+//! [`Cluster::recover`] what must hold at the end.
 //!
 //! `SIM_SEEDS` and `SIM_FIRST` select the seeds, and `SIM_TRACE=1` prints the store at a violation.
 
@@ -206,7 +207,8 @@ impl Cluster {
         world.wiped_us.set(if is_all { world.now_us.get() } else { 0 });
     }
 
-    /// Runs until all members have an age of 0 and the newest revision restores, which must take no more than minutes.
+    /// Runs until all members have an age of 0 and the newest revision restores, which must take no more than
+    /// minutes.
     fn settle(&mut self, after: &str) {
         let world = self.world.clone();
         let is_current = |member: &Member| {
@@ -293,7 +295,8 @@ impl Cluster {
         }
     }
 
-    /// A member that crashes in an outage and is the first to reach the store must cause no gap: the others hold the entries.
+    /// A member that crashes in an outage and is the first to reach the store must cause no gap: the others
+    /// hold the entries.
     fn check_crash_during_outage(&mut self) {
         let world = self.world.clone();
         let first = self.world.last_index();

@@ -1,5 +1,5 @@
-//! The invariants: a restore is exact, or refuses or warns; an age of 0 means that the newest revision restores;
-//! retention deletes nothing that its window needs.
+//! The invariants: a restore is exact, or refuses or warns; an age of 0 means that the newest revision
+//! restores; retention deletes nothing that its window needs.
 
 use super::{
     member::Process,
@@ -46,8 +46,8 @@ pub(super) fn restorable(world: &World) -> BTreeSet<u64> {
     reached.into_iter().map(|(_, index)| index).collect()
 }
 
-/// Checks that a deletion has cost only states from before the retention window. `before` holds the indexes that were
-/// restorable.
+/// Checks that a deletion has cost only states from before the retention window. `before` holds the indexes
+/// that were restorable.
 pub(super) fn check_retention(world: &World, before: &BTreeSet<u64>) {
     let window_us = world.now_us.get() - world.retention_us + 2 * SECOND;
     for index in before.difference(&restorable(world)) {
@@ -78,8 +78,8 @@ pub(super) async fn restore(store: &Client, target: Target) -> Vec<i64> {
     Vec::new()
 }
 
-/// Replays `plan`, checks the result against the true log, and returns the revision reached; `None` if an object is
-/// gone.
+/// Replays `plan`, checks the result against the true log, and returns the revision reached; `None` if an
+/// object is gone.
 fn replay(store: &Client, catalog: &Catalog, plan: &Plan, target: Target) -> Option<i64> {
     let world = &store.world;
     let mut cursor = Cursor::new(plan);
@@ -145,7 +145,8 @@ pub(super) fn restores_with(world: &Rc<World>, key: u16) -> bool {
     })
 }
 
-/// Checks that no loss is reported falsely, and that an age of 0 restores unless the process cannot know of a loss yet.
+/// Checks that no loss is reported falsely, and that an age of 0 restores unless the process cannot know of a
+/// loss yet.
 pub(super) fn check_age(world: &Rc<World>, process: &Rc<Process>) {
     let is_false_alarm = process.tail().health.losses > 0 && world.lost_us.get() == 0;
     world.require(!is_false_alarm, || "a loss is reported, but nothing was lost".to_owned());
@@ -162,8 +163,8 @@ pub(super) fn check_age(world: &Rc<World>, process: &Rc<Process>) {
     }
 }
 
-/// Checks that a member with an age of 0 holds no view from before its tail. A view keeps the engine from reusing
-/// space.
+/// Checks that a member with an age of 0 holds no view from before its tail. A view keeps the engine from
+/// reusing space.
 pub(super) fn check_view(world: &World, process: &Rc<Process>, held: Option<Mark>) {
     let tail = process.tail();
     let is_passed = held.zip(tail.start()).is_some_and(|(held, start)| held.index < start.index);

@@ -1,4 +1,5 @@
-//! The simulated time, the cluster's true log, and a store that is slow, full, refuses and pages its listings.
+//! The simulated time, the cluster's true log, and a store that is slow, full, refuses and pages its
+//! listings.
 
 use super::oracle;
 use crate::{
@@ -146,7 +147,8 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Delays or fails one direction of a request. A write travels twice, so it may take effect and still fail.
+    /// Delays or fails one direction of a request. A write travels twice, so it may take effect and still
+    /// fail.
     async fn travel(&self) -> Result<(), Error> {
         let world = &self.world;
         if self.is_ideal {

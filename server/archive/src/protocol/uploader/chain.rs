@@ -6,13 +6,13 @@
 //! bootstrap or restore. A *mark* identifies a position in the log, and a *view* is a consistent snapshot of
 //! the member's state at a mark.
 //!
-//! A member follows only a head whose last entry it has applied itself, so a chain never mixes the logs of two
-//! clusters. If there is no such head, or the recipients have changed, an active member begins a chain: it takes a view
-//! of its state, and publishes an empty head at the view's mark. The log continues from that head at once, while a job
-//! uploads the view as the first base.
+//! A member follows only a head whose last entry it has applied itself, so a chain never mixes the logs of
+//! two clusters. If there is no such head, or the recipients have changed, an active member begins a chain:
+//! it takes a view of its state, and publishes an empty head at the view's mark. The log continues from that
+//! head at once, while a job uploads the view as the first base.
 //!
-//! A member that leaves a chain first *closes* it, by uploading its entries up to the new head. Releasing them without
-//! that could leave a gap between the chains.
+//! A member that leaves a chain first *closes* it, by uploading its entries up to the new head. Releasing
+//! them without that could leave a gap between the chains.
 
 use super::Uploader;
 use crate::{
@@ -28,13 +28,14 @@ use crate::{
 /// How long a view is held at most while the store fails. The engine cannot reuse the view's space meanwhile.
 const HOLD_US: i64 = 600 * SECOND;
 
-/// A view of the state that is kept to become a chain's first base. The older the view, the more revisions the chain
-/// can restore.
+/// A view of the state that is kept to become a chain's first base. The older the view, the more revisions
+/// the chain can restore.
 pub(super) struct HeldView<View> {
     pub(super) mark: Mark,
     pub(super) view: View,
     taken_us: i64,
-    /// The empty head of the chain that was begun for this view. It is kept so that a retry writes the same marker.
+    /// The empty head of the chain that was begun for this view. It is kept so that a retry writes the same
+    /// marker.
     pub(super) head: Option<Segment>,
 }
 
@@ -44,7 +45,8 @@ impl<View> HeldView<View> {
         Ok(HeldView { mark, view, taken_us: host.now().monotonic_us, head: None })
     }
 
-    /// Whether the view can be a base of `head`'s chain: the chain was begun for it, or its log has yet to pass it.
+    /// Whether the view can be a base of `head`'s chain: the chain was begun for it, or its log has yet to
+    /// pass it.
     fn can_be_base_of(&self, head: &Segment) -> bool {
         self.head.is_some_and(|own| own.chain == head.chain) || self.mark.index >= head.last.index
     }
@@ -84,14 +86,15 @@ impl<H: Host> Uploader<H> {
             && head.last.time_us < self.started_wall_us
     }
 
-    /// Moves to the furthest head whose last entry this member has applied itself. Returns whether there is such a head.
+    /// Moves to the furthest head whose last entry this member has applied itself. Returns whether there is
+    /// such a head.
     pub(super) async fn follow(&mut self) -> Result<bool, Error> {
         let mut heads = self.candidate_heads();
         if let Some(own) = self.head
             && self.is_ahead_of_markers(&own)
         {
-            // A check shows whether more than the marker is lost. If the history has no marker left, the store may be
-            // another one, and the head is not continued.
+            // A check shows whether more than the marker is lost. If the history has no marker left, the
+            // store may be another one, and the head is not continued.
             self.require_check_once(own);
             if self.markers.has_history(own.history) {
                 heads.push(own);
@@ -117,8 +120,9 @@ impl<H: Host> Uploader<H> {
         self.markers.end_index(head.history).is_none_or(|end| end < head.last.index)
     }
 
-    /// Picks the furthest of `heads` that the tail continues. At one index it prefers a chain with this member's
-    /// recipients, and then a chain that has just begun. The ids break ties, in the same way on all members.
+    /// Picks the furthest of `heads` that the tail continues. At one index it prefers a chain with this
+    /// member's recipients, and then a chain that has just begun. The ids break ties, in the same way on all
+    /// members.
     fn best_head(&self, heads: Vec<Segment>) -> Option<Segment> {
         let keys = self.settings.keys;
         let rank =
@@ -126,14 +130,14 @@ impl<H: Host> Uploader<H> {
         heads.into_iter().filter(|head| self.host.tail().holds(head.last)).max_by_key(rank)
     }
 
-    /// Whether `head` is the current head, or starts the chain that this member has tried to begin. The write of that
-    /// marker may have taken effect although it failed.
+    /// Whether `head` is the current head, or starts the chain that this member has tried to begin. The write
+    /// of that marker may have taken effect although it failed.
     fn is_known_head(&self, head: Segment) -> bool {
         self.head == Some(head) || self.held.as_ref().is_some_and(|held| held.head == Some(head))
     }
 
-    /// The end of the chain that this member leaves for the chain of `next`, if the member can add to it. The member
-    /// that began the new chain may have lacked the entries in between.
+    /// The end of the chain that this member leaves for the chain of `next`, if the member can add to it. The
+    /// member that began the new chain may have lacked the entries in between.
     fn chain_to_close(&self, next: Segment) -> Option<Segment> {
         let may_upload = self.settings.keys != Keys::Unreadable && self.check_keys(None).is_ok();
         // A history without markers is lost, and not worth closing.
@@ -147,7 +151,8 @@ impl<H: Host> Uploader<H> {
         self.markers.of(history).chain(own).filter(can_close).max_by_key(|end| end.last.index)
     }
 
-    /// Uploads the entries after `old` up to the index `end`. The segments get no markers, so that nobody continues them.
+    /// Uploads the entries after `old` up to the index `end`. The segments get no markers, so that nobody
+    /// continues them.
     async fn close_chain(&mut self, mut old: Segment, end: u64) -> Result<(), Error> {
         while let Some(segment) = self.upload_segment(old, end).await? {
             old = segment;
@@ -160,7 +165,8 @@ impl<H: Host> Uploader<H> {
         let stays_in_chain = self.head.is_some_and(|own| is_same_chain(&own, &head));
         if !stays_in_chain {
             self.held.take_if(|held| !held.can_be_base_of(&head));
-            // This precedes the release, so that the age does not drop to zero on a chain that is not verified.
+            // This precedes the release, so that the age does not drop to zero on a chain that is not
+            // verified.
             self.enter_chain();
         }
         self.head = Some(head);
@@ -172,14 +178,14 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Whether the head's chain has this member's recipients. Otherwise the member needs a new chain, so that its key
-    /// alone restores the newest state.
+    /// Whether the head's chain has this member's recipients. Otherwise the member needs a new chain, so that
+    /// its key alone restores the newest state.
     pub(super) fn chain_fits_keys(&self) -> bool {
         self.head.is_some_and(|head| self.settings.keys.fit(&head)) || !Rule::ChainPerKeys.holds()
     }
 
-    /// Refuses to add plaintext to an encrypted `history` or, given `None`, to a store with any encrypted history. Also
-    /// fails on an active member whose recipients are unreadable.
+    /// Refuses to add plaintext to an encrypted `history` or, given `None`, to a store with any encrypted
+    /// history. Also fails on an active member whose recipients are unreadable.
     pub(super) fn check_keys(&self, history: Option<HistoryId>) -> Result<(), Error> {
         let is_encrypted = match history {
             Some(history) => self.markers.of(history).any(|head| head.sum.is_encrypted),
@@ -192,8 +198,8 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Begins a chain, whose base is then due. Either no head can be continued or, if the member `is_linked`, the
-    /// head's chain has other recipients.
+    /// Begins a chain, whose base is then due. Either no head can be continued or, if the member `is_linked`,
+    /// the head's chain has other recipients.
     pub(super) async fn begin_chain(&mut self, is_linked: bool) -> Result<(), Error> {
         let known = if is_linked {
             self.history
@@ -220,8 +226,8 @@ impl<H: Host> Uploader<H> {
         Ok(())
     }
 
-    /// Holds a view for a new chain in `history`, and returns the empty head at the view's mark. A view that is held
-    /// already is reused, with its head, if the tail still continues from it.
+    /// Holds a view for a new chain in `history`, and returns the empty head at the view's mark. A view that
+    /// is held already is reused, with its head, if the tail still continues from it.
     fn prepare_first_head(&mut self, history: HistoryId) -> Result<Segment, Error> {
         let is_reusable = |held: &HeldView<_>| {
             self.host.tail().holds(held.mark) && held.head.is_none_or(|head| head.history == history)

@@ -1,9 +1,9 @@
-//! The uploader's background work: checks on every member, and bases and retention on an active one. At most one job of
-//! each kind runs at a time.
+//! The uploader's background work: checks on every member, and bases and retention on an active one. At most
+//! one job of each kind runs at a time.
 //!
-//! Checks and bases form a loop that repairs the archive. A check that finds no route to the head makes a base due. An
-//! uploaded base makes a check due. Only a passed check marks the chain as verified, and so lets the age reach zero; a
-//! successful upload never does.
+//! Checks and bases form a loop that repairs the archive. A check that finds no route to the head makes a
+//! base due. An uploaded base makes a check due. Only a passed check marks the chain as verified, and so lets
+//! the age reach zero; a successful upload never does.
 
 use super::{Uploader, listing::FullListings};
 use crate::{
@@ -17,12 +17,14 @@ use crate::{
     },
 };
 
-/// A base is due when the log after the last one exceeds both this and twice that base's size, which bounds the time of a restore.
+/// A base is due when the log after the last one exceeds both this and twice that base's size, which bounds
+/// the time of a restore.
 const LOG_BYTES_PER_BASE: u64 = 256 << 20;
 const MAX_RETRY_DELAY_US: i64 = 60 * SECOND;
 const MAX_CHECK_PERIOD_US: i64 = 60 * SECOND;
 const MAX_RETENTION_PERIOD_US: i64 = 3600 * SECOND;
-/// The pause after a check is at least this many times as long as the check, which reads a whole directory on some stores.
+/// The pause after a check is at least this many times as long as the check, which reads a whole directory on
+/// some stores.
 const CHECK_PAUSE_FACTOR: i64 = 4;
 
 /// The running jobs, their schedules, and what they have shown of the current chain.
@@ -33,7 +35,8 @@ pub(super) struct Jobs<Task> {
     verified_at: i64,
     /// Whether the head is known not to be restorable. False while that is unknown.
     pub(super) lacks_base: bool,
-    /// When the chain was entered, or its bases were last seen to change. A follower's takeover counts from here.
+    /// When the chain was entered, or its bases were last seen to change. A follower's takeover counts from
+    /// here.
     pub(super) base_progress_at: i64,
     /// The number of base parts that the last check listed.
     parts_seen: usize,
@@ -133,8 +136,8 @@ impl<Task> Jobs<Task> {
         self.next_check = 0;
     }
 
-    /// Returns a time that the store's clock has passed: the newest marker's `modified_us`, plus the time since that
-    /// was first noted. This needs no write, so objects also expire in a store that is full.
+    /// Returns a time that the store's clock has passed: the newest marker's `modified_us`, plus the time
+    /// since that was first noted. This needs no write, so objects also expire in a store that is full.
     fn estimate_store_time(&mut self, modified_us: i64, now: i64) -> i64 {
         let seen_at = match self.newest_marker {
             Some(known) if known.modified_us == modified_us => known.seen_at,
@@ -151,8 +154,8 @@ impl<H: Host> Uploader<H> {
         (12 * self.settings.interval_us).clamp(SECOND, MAX_CHECK_PERIOD_US)
     }
 
-    /// Forgets what was known of the previous chain. A running upload of that chain's base continues, for the revisions
-    /// that only that chain holds.
+    /// Forgets what was known of the previous chain. A running upload of that chain's base continues, for the
+    /// revisions that only that chain holds.
     pub(super) fn enter_chain(&mut self) {
         if Rule::SeeInListing.holds() {
             self.require_check();
@@ -166,8 +169,8 @@ impl<H: Host> Uploader<H> {
         self.jobs.base_progress_at = self.now();
     }
 
-    /// Marks the chain as unverified, and restarts its check. The archive's reported age stays above zero until the
-    /// check passes.
+    /// Marks the chain as unverified, and restarts its check. The archive's reported age stays above zero
+    /// until the check passes.
     pub(super) fn require_check(&mut self) {
         self.jobs.restart_check();
         let now = self.now();
@@ -176,7 +179,8 @@ impl<H: Host> Uploader<H> {
         tail.health.unverified_since.get_or_insert(since);
     }
 
-    /// Requires one check for a `head` whose marker is missing. Doing so in every round would keep cancelling that check.
+    /// Requires one check for a `head` whose marker is missing. Doing so in every round would keep cancelling
+    /// that check.
     pub(super) fn require_check_once(&mut self, head: Segment) {
         if self.jobs.unlisted_head != Some(head) {
             self.jobs.unlisted_head = Some(head);
@@ -186,8 +190,8 @@ impl<H: Host> Uploader<H> {
 
     /// Notes that the head cannot be restored, which makes a base due.
     ///
-    /// That is normal in a new chain. It is reported as a loss, once, if this process has verified a base before, or if
-    /// a head's name says that the chain `had_base`.
+    /// That is normal in a new chain. It is reported as a loss, once, if this process has verified a base
+    /// before, or if a head's name says that the chain `had_base`.
     pub(super) fn note_unrestorable(&mut self, had_base: bool) {
         let is_new_loss = self.jobs.has_verified_base() || (had_base && !self.jobs.lacks_base);
         self.jobs.verified_base = None;
@@ -203,7 +207,8 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Whether the archived log ends before the base that this member has started, which leaves a gap before that base.
+    /// Whether the archived log ends before the base that this member has started, which leaves a gap before
+    /// that base.
     pub(super) fn is_behind_base(&self) -> bool {
         let Some(base_index) = self.jobs.started_base else { return false };
         self.head.is_some_and(|head| head.last.index < base_index)
@@ -236,8 +241,8 @@ impl<H: Host> Uploader<H> {
     /// Whether the log from the verified base to `head` covers too much time or too many bytes.
     fn is_base_outdated(&self, head: &Segment) -> bool {
         let Some(VerifiedBase { mark, bytes, log_bytes }) = self.jobs.verified_base else { return false };
-        // The head's time stands in for the clock, so that an idle cluster takes no bases. A base whose timestamp is
-        // far in the future is replaced too.
+        // The head's time stands in for the clock, so that an idle cluster takes no bases. A base whose
+        // timestamp is far in the future is replaced too.
         let is_old = (head.last.time_us - mark.time_us).abs() >= self.base_period_us();
         let is_log_long = log_bytes > LOG_BYTES_PER_BASE.max(2 * bytes);
         head.last.index > mark.index && (is_old || is_log_long)
@@ -249,7 +254,8 @@ impl<H: Host> Uploader<H> {
         if retention_us > 0 { base_interval_us.min(retention_us) } else { base_interval_us }
     }
 
-    /// Starts the upload of a base, if one is due. A held view stays held, so that a failed upload can be repeated.
+    /// Starts the upload of a base, if one is due. A held view stays held, so that a failed upload can be
+    /// repeated.
     pub(super) fn start_base(&mut self) -> Result<(), Error> {
         let Some(head) = self.head else { return Ok(()) };
         if !self.is_active || !self.is_base_due() {
@@ -264,7 +270,8 @@ impl<H: Host> Uploader<H> {
         Ok(())
     }
 
-    /// Starts retention, if it is due. It needs no head, since a full store may have refused this member's marker.
+    /// Starts retention, if it is due. It needs no head, since a full store may have refused this member's
+    /// marker.
     pub(super) fn start_retention(&mut self) -> Result<(), Error> {
         let now = self.host.now();
         let retention_us = self.settings.retention_us;
@@ -289,7 +296,8 @@ impl<H: Host> Uploader<H> {
         Ok(())
     }
 
-    /// Handles the jobs that have ended. The base comes first, because it cancels a check that may not have seen it.
+    /// Handles the jobs that have ended. The base comes first, because it cancels a check that may not have
+    /// seen it.
     pub(super) fn collect_jobs(&mut self) {
         self.collect_base();
         self.collect_check();
@@ -335,8 +343,8 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// The pause after a check that took `duration_us`. It is short while the chain is unverified, because the age
-    /// grows until a check passes.
+    /// The pause after a check that took `duration_us`. It is short while the chain is unverified, because
+    /// the age grows until a check passes.
     fn check_pause_us(&self, duration_us: i64) -> i64 {
         let pause_us = if self.is_verified() {
             if Rule::CheckPeriodically.holds() { self.check_period_us() } else { i64::MAX / 2 }
@@ -379,8 +387,8 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Marks the chain as verified. `head` may be later than the head that was checked: each segment since then
-    /// continues the one before, and so extends the route.
+    /// Marks the chain as verified. `head` may be later than the head that was checked: each segment since
+    /// then continues the one before, and so extends the route.
     fn note_verified(&mut self, head: &Segment, base: VerifiedBase, check_began_at: i64) {
         self.jobs.verified_base = Some(base);
         self.jobs.verified_at = check_began_at;

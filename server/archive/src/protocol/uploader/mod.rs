@@ -5,14 +5,15 @@
 //! newest segment, which an empty *marker* object names. A *history* is all the chains of a cluster since its
 //! bootstrap or restore.
 //!
-//! Every member runs an uploader. It is *linked* if the store has a head whose last entry is in the member's tail, so
-//! that the member can continue that chain. It is *active* if it uploads: as the leader, or as a follower when nobody
-//! else has for a while, as when the leader is an official etcd or cannot reach the store. Two active members only make
-//! duplicates.
+//! Every member runs an uploader. It is *linked* if the store has a head whose last entry is in the member's
+//! tail, so that the member can continue that chain. It is *active* if it uploads: as the leader, or as a
+//! follower when nobody else has for a while, as when the leader is an official etcd or cannot reach the
+//! store. Two active members only make duplicates.
 //!
 //! A round has these steps, and a member that is not active normally ends after the first:
 //!
-//! 1. List the markers, follow the furthest head of this member's log, and release the entries up to it ([`chain`]).
+//! 1. List the markers, follow the furthest head of this member's log, and release the entries up to it
+//!    ([`chain`]).
 //! 2. If not linked, catch up with the cluster and look again. Failing that, begin a new chain.
 //! 3. Start the upload of a base if one is due ([`jobs`]).
 //! 4. Upload the tail: each segment, then its marker, then a listing that must show the marker.
@@ -86,7 +87,8 @@ pub(crate) struct Uploader<H: Host> {
     /// Whether this member has finished a round in its current leadership.
     has_led: bool,
     is_stopping: bool,
-    /// How long a follower waits for others to upload. Randomized, so that followers do not take over together.
+    /// How long a follower waits for others to upload. Randomized, so that followers do not take over
+    /// together.
     takeover_delay_us: i64,
     next_round: i64,
     next_announcement: i64,
@@ -96,7 +98,8 @@ pub(crate) struct Uploader<H: Host> {
 }
 
 impl<H: Host> Uploader<H> {
-    /// Creates the uploader, and takes the view for a first base at once, so that every later revision can be restored.
+    /// Creates the uploader, and takes the view for a first base at once, so that every later revision can be
+    /// restored.
     pub(crate) fn new(host: H, settings: Settings) -> Self {
         let interval_us = settings.interval_us;
         let now = host.now();
@@ -168,8 +171,8 @@ impl<H: Host> Uploader<H> {
         self.require_check();
     }
 
-    /// The pause after a failed round. It is longer if the store accepts objects without listing them, because each
-    /// attempt leaves more objects there.
+    /// The pause after a failed round. It is longer if the store accepts objects without listing them,
+    /// because each attempt leaves more objects there.
     fn retry_delay_us(&self, error: &Error) -> i64 {
         match error {
             Error::NotListed(_) => self.check_period_us(),
@@ -177,8 +180,9 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Uploads the rest of the tail at a stop, and a base if the chain lacks one. Call it after the last entry is
-    /// applied, until it returns true. After a failure no further round is run, so that the member can exit.
+    /// Uploads the rest of the tail at a stop, and a base if the chain lacks one. Call it after the last
+    /// entry is applied, until it returns true. After a failure no further round is run, so that the member
+    /// can exit.
     pub(crate) async fn finish(&mut self) -> bool {
         if !self.is_stopping {
             self.is_stopping = true;
@@ -211,8 +215,8 @@ impl<H: Host> Uploader<H> {
         self.host.tail().health.unverified_since.is_none()
     }
 
-    /// Counts a failure, and logs it at a limited rate. A cancellation is neither counted nor logged, but still sets
-    /// `warned_at`, which ends the rounds of [`Uploader::finish`].
+    /// Counts a failure, and logs it at a limited rate. A cancellation is neither counted nor logged, but
+    /// still sets `warned_at`, which ends the rounds of [`Uploader::finish`].
     fn report(&mut self, error: &Error) {
         let is_failure = !matches!(error, Error::Cancelled);
         if is_failure {
@@ -233,8 +237,8 @@ impl<H: Host> Uploader<H> {
         Backlog { age_us: tail.pending_since().map(|since| now - since), bytes: tail.bytes() }
     }
 
-    /// Whether the tail is worth a segment. Entries that change nothing cause an upload only to free memory or to reach a
-    /// base, so an idle cluster writes next to nothing.
+    /// Whether the tail is worth a segment. Entries that change nothing cause an upload only to free memory
+    /// or to reach a base, so an idle cluster writes next to nothing.
     fn has_backlog(&self) -> bool {
         let Backlog { age_us, bytes } = self.backlog();
         age_us.is_some() || bytes >= SEGMENT_BYTES || self.is_behind_base()
@@ -259,13 +263,14 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Whether a member without a head should look for one now: it holds a view, which ties up space in the engine, or
-    /// has no pending change that would cause a round later.
+    /// Whether a member without a head should look for one now: it holds a view, which ties up space in the
+    /// engine, or has no pending change that would cause a round later.
     fn is_first_link_due(&self) -> bool {
         self.head.is_none() && (self.held.is_some() || self.backlog().age_us.is_none())
     }
 
-    /// Whether the backlog is overdue, and no other member has been seen to upload for as long as a follower waits.
+    /// Whether the backlog is overdue, and no other member has been seen to upload for as long as a follower
+    /// waits.
     fn is_log_neglected(&self) -> bool {
         let Backlog { age_us, bytes } = self.backlog();
         let is_overdue =
@@ -273,8 +278,8 @@ impl<H: Host> Uploader<H> {
         is_overdue && self.now() - self.log_progress_at >= self.takeover_delay_us
     }
 
-    /// Whether a base is needed, and no other member seems to upload one. The wait is longer than for the log, because
-    /// a base takes longer and only checks show its progress.
+    /// Whether a base is needed, and no other member seems to upload one. The wait is longer than for the
+    /// log, because a base takes longer and only checks show its progress.
     fn is_base_neglected(&self) -> bool {
         let lacks_base = self.head.is_none() || self.jobs.lacks_base;
         let delay_us = 4 * self.takeover_delay_us + self.check_period_us();
@@ -293,14 +298,15 @@ impl<H: Host> Uploader<H> {
         if let Some(head) = self.head {
             self.check_keys(Some(head.history))?;
         }
-        // A stopping follower flushes its tail too, since the whole cluster may be stopping. It begins no chain.
+        // A stopping follower flushes its tail too, since the whole cluster may be stopping. It begins no
+        // chain.
         let may_flush = self.is_stopping && is_linked && self.chain_fits_keys();
         if !self.is_active && !may_flush {
             return Ok(self.defer());
         }
         if !is_linked {
-            // The member may merely lag behind the head. Once it has caught up, a head that is still ahead of it belongs
-            // to another cluster.
+            // The member may merely lag behind the head. Once it has caught up, a head that is still ahead of
+            // it belongs to another cluster.
             if !self.catch_up().await? {
                 self.is_active = self.host.is_leader();
                 return Ok(self.defer());
@@ -320,14 +326,15 @@ impl<H: Host> Uploader<H> {
         Ok(Outcome::Uploaded)
     }
 
-    /// Ends a round without uploads, and delays the next so that a waiting member does not list at every tick.
+    /// Ends a round without uploads, and delays the next so that a waiting member does not list at every
+    /// tick.
     fn defer(&mut self) -> Outcome {
         self.next_round = self.now() + (self.settings.interval_us / 2).min(SECOND);
         Outcome::Deferred
     }
 
-    /// Proposes an entry if the tail has no anchor, as after a snapshot from the leader. Only an entry with a request
-    /// id lets the tail start again, and an idle cluster may never log one.
+    /// Proposes an entry if the tail has no anchor, as after a snapshot from the leader. Only an entry with a
+    /// request id lets the tail start again, and an idle cluster may never log one.
     async fn announce_if_unanchored(&mut self) {
         let is_unanchored = self.host.tail().start().is_none();
         if is_unanchored && self.now() >= self.next_announcement && !self.is_stopping {
@@ -336,13 +343,15 @@ impl<H: Host> Uploader<H> {
         }
     }
 
-    /// Waits for the entries committed so far. Returns whether the tail has reached them, which needs a quorum.
+    /// Waits for the entries committed so far. Returns whether the tail has reached them, which needs a
+    /// quorum.
     async fn catch_up(&self) -> Result<bool, Error> {
         let Some(applied) = self.host.catch_up().await? else { return Ok(false) };
         Ok(self.host.tail().last().is_some_and(|last| last.index >= applied))
     }
 
-    /// Uploads and publishes the tail up to its present end. Later entries wait, so that a round ends under load too.
+    /// Uploads and publishes the tail up to its present end. Later entries wait, so that a round ends under
+    /// load too.
     async fn upload_backlog(&mut self) -> Result<(), Error> {
         let Some(end) = self.host.tail().last() else { return Ok(()) };
         let mut has_uploaded = false;
@@ -359,8 +368,8 @@ impl<H: Host> Uploader<H> {
         Ok(())
     }
 
-    /// Uploads one segment that continues `head`, up to the index `end` at most. Returns `None` if the tail has no such
-    /// records.
+    /// Uploads one segment that continues `head`, up to the index `end` at most. Returns `None` if the tail
+    /// has no such records.
     async fn upload_segment(&mut self, head: Segment, end: u64) -> Result<Option<Segment>, Error> {
         // Records are compared with the store's clock, which the member learns by writing a marker.
         if self.host.tail().store_clock.is_none() && head.last.index < end {
@@ -385,8 +394,8 @@ impl<H: Host> Uploader<H> {
         Ok(Some(segment))
     }
 
-    /// Writes the marker of `head`, and confirms that a listing shows it: a restore finds only listed objects. The
-    /// marker's modification time also gives the store's clock.
+    /// Writes the marker of `head`, and confirms that a listing shows it: a restore finds only listed
+    /// objects. The marker's modification time also gives the store's clock.
     async fn put_marker(&mut self, head: Segment) -> Result<(), Error> {
         let before = self.host.now();
         self.host.store().put_head(head).await?;
@@ -415,8 +424,8 @@ impl<H: Host> Uploader<H> {
         Ok(())
     }
 
-    /// Deletes the markers before `head`. The newest of them stays, so that a listing that is not atomic finds at least
-    /// one marker. A failure does not stop the uploads.
+    /// Deletes the markers before `head`. The newest of them stays, so that a listing that is not atomic
+    /// finds at least one marker. A failure does not stop the uploads.
     async fn delete_old_markers(&mut self, head: Segment) {
         let is_older = |marker: &Segment| marker.last.index < head.last.index;
         let mut old: Vec<_> = self.markers.of(head.history).filter(is_older).map(Object::Head).collect();

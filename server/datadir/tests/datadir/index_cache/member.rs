@@ -1,4 +1,5 @@
-//! A store on a data directory, opened with its index cache or without. Dropping it is a kill: uncommitted changes are lost.
+//! A store on a data directory, opened with its index cache or without. Dropping it is a kill: uncommitted
+//! changes are lost.
 
 use oxetcd_api::{LeaseId, etcdserverpb::RangeRequest};
 use oxetcd_datadir::{

@@ -1,4 +1,5 @@
-//! The gate on real raft replicas, in one thread and from one seed. `docs/design/gate.md` says what happens, and what is checked.
+//! The gate on real raft replicas, in one thread and from one seed. `docs/design/gate.md` says what happens,
+//! and what is checked.
 //!
 //! `SIM_SEEDS` and `SIM_FIRST` select the seeds, and `SIM_TRACE` prints the events.
 

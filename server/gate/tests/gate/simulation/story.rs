@@ -1,4 +1,5 @@
-//! One run: a cluster is bootstrapped and used, some disks have an accident, the members return in any order, and then the faults end.
+//! One run: a cluster is bootstrapped and used, some disks have an accident, the members return in any order,
+//! and then the faults end.
 
 use super::{
     member::change,
@@ -153,7 +154,8 @@ impl Story {
         ids.into_iter().map(copy).collect()
     }
 
-    /// Lets some disks have `accident`, and returns them as they were. The survivors may be down or cut off for a while.
+    /// Lets some disks have `accident`, and returns them as they were. The survivors may be down or cut off
+    /// for a while.
     fn strike(&mut self, accident: Accident, old_disks: &BTreeMap<u64, Disk>) -> BTreeMap<u64, Disk> {
         let world = &mut *self.cluster.world();
         let random = &mut self.random;
@@ -192,7 +194,8 @@ impl Story {
         victims.iter().map(strike).collect()
     }
 
-    /// Copies the real data over those of the victims that have never got a leader, as `cp` does: the refusals stay.
+    /// Copies the real data over those of the victims that have never got a leader, as `cp` does: the
+    /// refusals stay.
     fn copy_back(&mut self, real_disks: BTreeMap<u64, Disk>) {
         let world = &mut *self.cluster.world();
         for (id, real) in real_disks {

@@ -1,11 +1,11 @@
 //! The handle for watches: one bidirectional stream, many watchers.
 //!
-//! The hub matches events to watchers. Here a stream's requests become calls of the hub, and the replies that the hub
-//! queues become frames. Events were encoded once, when they were applied.
+//! The hub matches events to watchers. Here a stream's requests become calls of the hub, and the replies that
+//! the hub queues become frames. Events were encoded once, when they were applied.
 //!
-//! A stream has two halves. The [`RequestLoop`] is a task that serves the client's requests. The [`WatchStream`]
-//! runs only when the connection has room: it takes a batch of replies from the queue, checks the
-//! [permissions] again, adds the [previous] values, and yields one message after another.
+//! A stream has two halves. The [`RequestLoop`] is a task that serves the client's requests. The
+//! [`WatchStream`] runs only when the connection has room: it takes a batch of replies from the queue, checks
+//! the [permissions] again, adds the [previous] values, and yields one message after another.
 
 mod later;
 mod meter;
@@ -191,7 +191,8 @@ impl Stream for WatchStream {
 }
 
 impl WatchStream {
-    /// The same responses in bounded memory. A frame that comes with [`LaterEvents`] supplies only [`Frame::encode_fields`].
+    /// The same responses in bounded memory. A frame that comes with [`LaterEvents`] supplies only
+    /// [`Frame::encode_fields`].
     #[doc(hidden)]
     pub fn in_parts(mut self) -> impl Stream<Item = Result<(Frame, Option<LaterEvents>), Error>> + Send {
         self.lookups.is_in_parts = true;

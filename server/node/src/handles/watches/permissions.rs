@@ -1,10 +1,10 @@
 //! Permission checks for the watchers of one stream.
 //!
-//! A watcher outlives its permission check, so the check is repeated whenever users or roles change: by the stream's
-//! receiving half, which is notified of changes, and by its sending half, before it sends anything. The second check
-//! is the one that guarantees safety: a permission change precedes later events in the log, so a task that holds such an event sees the change
-//! too, and events queued for a cancelled watcher are dropped. Only the watchers of users whose rights have changed are
-//! checked.
+//! A watcher outlives its permission check, so the check is repeated whenever users or roles change: by the
+//! stream's receiving half, which is notified of changes, and by its sending half, before it sends anything.
+//! The second check is the one that guarantees safety: a permission change precedes later events in the log,
+//! so a task that holds such an event sees the change too, and events queued for a cancelled watcher are
+//! dropped. Only the watchers of users whose rights have changed are checked.
 
 use crate::{
     Error, ErrorKind,
@@ -37,7 +37,8 @@ struct Watchers {
     allowed: HashMap<i64, (String, KeyRange)>,
     /// The users of those watchers, and the revision of each one's rights when they were last checked.
     users: HashMap<String, Option<u64>>,
-    /// The ids of watchers that have ended, until the client has been notified. An id may be in `allowed` again meanwhile.
+    /// The ids of watchers that have ended, until the client has been notified. An id may be in `allowed`
+    /// again meanwhile.
     ending: HashMap<i64, Ending>,
     /// Whether a watcher was created while auth was disabled.
     has_anonymous: bool,
@@ -143,8 +144,8 @@ impl Permissions {
 
     /// Cancels a watcher at its client's request.
     ///
-    /// No later check covers the watcher, but its events may still be queued. So its permission is checked once
-    /// more, after its last event was queued.
+    /// No later check covers the watcher, but its events may still be queued. So its permission is checked
+    /// once more, after its last event was queued.
     pub(super) fn cancel(&self, stream: &Stream, id: i64) {
         let mut watchers = self.watchers.lock();
         let allowed = watchers.allowed.remove(&id);
@@ -156,7 +157,8 @@ impl Permissions {
         }
     }
 
-    /// Whether the client could create its watchers again on a new stream. It opened this stream with `token`.
+    /// Whether the client could create its watchers again on a new stream. It opened this stream with
+    /// `token`.
     pub(super) fn can_recreate_watchers(&self, token: Option<&str>) -> bool {
         let machine = self.authorizer.machine();
         let auth = machine.auth();
@@ -164,7 +166,8 @@ impl Permissions {
         if !auth.is_enabled() {
             return true;
         }
-        // A client with a password logs in again. But clientv3 can be given a JWT instead, and then has nothing else.
+        // A client with a password logs in again. But clientv3 can be given a JWT instead, and then has
+        // nothing else.
         let can_log_in = self.authorizer.logins().are_simple()
             && watchers
                 .login
@@ -213,7 +216,8 @@ impl Permissions {
     pub(super) fn allows(&self, reply: &WatchReply) -> bool {
         let mut watchers = self.watchers.lock();
         let Watchers { allowed, ending, .. } = &mut *watchers;
-        // Replies are in order, so this one belongs to the id's present watcher only if no earlier one is ending.
+        // Replies are in order, so this one belongs to the id's present watcher only if no earlier one is
+        // ending.
         let Entry::Occupied(mut ending) = ending.entry(reply.watch_id) else {
             if matches!(reply.body, ReplyBody::Compacted(_) | ReplyBody::Ended(_)) {
                 allowed.remove(&reply.watch_id);

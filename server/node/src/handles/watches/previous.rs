@@ -1,12 +1,14 @@
 //! Adds the previous values to a stream's replies. Their size is first measured in the key index.
 //!
-//! * **Shared.** If they are few and the hub has room, they are read once and kept with the events, for all watchers.
-//! * **Private.** Otherwise the stream reads them for itself: a small reply at once, any other as it is sent, like a large range.
+//! * **Shared.** If they are few and the hub has room, they are read once and kept with the events, for all
+//!   watchers.
+//! * **Private.** Otherwise the stream reads them for itself: a small reply at once, any other as it is sent,
+//!   like a large range.
 //!
 //! A reply usually has one event, and its previous value may cost a wait for the disk or the network. So a
-//! shared lookup also reads the previous values of later replies, in the same pass over the engine. The further a
-//! stream is behind, the larger its batches get. If the writers are faster even so, the lookup delays them: see
-//! [`StreamLag`].
+//! shared lookup also reads the previous values of later replies, in the same pass over the engine. The
+//! further a stream is behind, the larger its batches get. If the writers are faster even so, the lookup
+//! delays them: see [`StreamLag`].
 
 use super::later::{Feed, Message};
 use crate::{
@@ -89,8 +91,8 @@ impl Lookups {
         }
     }
 
-    /// Starts the lookup for the first of `replies`; `None` if that reply lacks no previous value. If the engine
-    /// cannot read a value, the stream fails, and the client resumes after its last complete response.
+    /// Starts the lookup for the first of `replies`; `None` if that reply lacks no previous value. If the
+    /// engine cannot read a value, the stream fails, and the client resumes after its last complete response.
     pub(super) fn begin(
         &mut self,
         replies: &VecDeque<WatchReply>,
@@ -165,8 +167,8 @@ fn first_revision(events: &EventSet) -> Option<i64> {
     Some(events.iter().next()?.0.revision.main)
 }
 
-/// Moves a lookup that has to wait to a task, which ends with this future. A stream is polled only as its client reads, and must
-/// not keep a pin, a lock or a turn on a thread meanwhile.
+/// Moves a lookup that has to wait to a task, which ends with this future. A stream is polled only as its
+/// client reads, and must not keep a pin, a lock or a turn on a thread meanwhile.
 async fn detached_if_pending(mut lookup: PendingLookup) -> Result<Vec<Message>, Error> {
     if let Some(outcome) = (&mut lookup).now_or_never() {
         return outcome;
@@ -190,9 +192,11 @@ struct Lookup {
     revision: i64,
     /// `events`, followed by the events of the later replies that want previous values.
     sets: Vec<EventSet>,
-    /// The reader for `sets`. Its pin may be older than that of `previous`, which a large reply holds while it is sent.
+    /// The reader for `sets`. Its pin may be older than that of `previous`, which a large reply holds while
+    /// it is sent.
     all_previous: Arc<PreviousReader>,
-    /// Whether values that cannot be shared are first fetched into a remote engine's cache, with those of the next replies.
+    /// Whether values that cannot be shared are first fetched into a remote engine's cache, with those of the
+    /// next replies.
     prefetches: bool,
 }
 
@@ -229,8 +233,9 @@ impl Lookup {
             false => (0, bytes),
         };
         let is_short = self.events.len() <= EVENTS_PER_YIELD && batch_bytes <= SHORT_BYTES;
-        // Watchers of the same events wait for the first watcher's lookup, and then find the values shared. Small
-        // lookups have a separate lock, so that they never wait for a lookup that queues behind long reads.
+        // Watchers of the same events wait for the first watcher's lookup, and then find the values shared.
+        // Small lookups have a separate lock, so that they never wait for a lookup that queues behind long
+        // reads.
         let _exclusive = match !is_short && self.may_share(bytes) {
             true => {
                 Some(reads.admission().exclusive(("previous", self.revision, self.is_small(bytes))).await)
@@ -258,8 +263,8 @@ impl Lookup {
         })
     }
 
-    /// Reads on a background thread. A reply that is a small read never waits behind long reads: unless a thread
-    /// for long reads is idle, its batch stays small too.
+    /// Reads on a background thread. A reply that is a small read never waits behind long reads: unless a
+    /// thread for long reads is idle, its batch stays small too.
     async fn read_on_thread(
         self: Arc<Self>,
         reads: &Arc<ReadPath>,

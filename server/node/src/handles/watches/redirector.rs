@@ -1,7 +1,8 @@
-//! Ends a stream while this member [redirects](crate::health::Redirection), so that its client resumes it at another member.
+//! Ends a stream while this member [redirects](crate::health::Redirection), so that its client resumes it at
+//! another member.
 //!
-//! etcd never ends a stream for this reason, so a stream stays if the move could harm any of its watchers: see
-//! `docs/design/sick-members.md`.
+//! etcd never ends a stream for this reason, so a stream stays if the move could harm any of its watchers:
+//! see `docs/design/sick-members.md`.
 
 use super::Session;
 use crate::{
@@ -51,10 +52,10 @@ impl Redirector {
 
     /// Resolves when a watcher may be created here.
     ///
-    /// A watcher that asks for no stored history gains nothing at a degraded member. Without a start revision it would
-    /// even begin at this member's stale revision, and then get past events or end as compacted. So its creation
-    /// waits for the stream to be redirected. The exception is a client that keeps coming back: without a quorum,
-    /// its watcher must open here, as with etcd.
+    /// A watcher that asks for no stored history gains nothing at a degraded member. Without a start revision
+    /// it would even begin at this member's stale revision, and then get past events or end as compacted. So
+    /// its creation waits for the stream to be redirected. The exception is a client that keeps coming back:
+    /// without a quorum, its watcher must open here, as with etcd.
     pub(super) async fn admit(&self, create: &WatchCreateRequest) {
         let redirection = self.health.redirection();
         let start = create.start_revision;
@@ -72,7 +73,8 @@ impl Redirector {
         }
     }
 
-    /// Resolves once the stream was ended. A stream that stays is considered again whenever a redirection is due.
+    /// Resolves once the stream was ended. A stream that stays is considered again whenever a redirection is
+    /// due.
     pub(super) async fn run(&self) {
         loop {
             self.health.redirection().due(Retries::Promptly).await;
@@ -91,7 +93,8 @@ impl Redirector {
         let Session { stream, .. } = &*self.session;
         // The limit is for a client that never stops creating watchers.
         let _ = tokio::time::timeout(self.health.redirection().election_timeout(), self.until_idle()).await;
-        // Such a stream loses nothing, and its first watcher may wait for a login that this member has not applied.
+        // Such a stream loses nothing, and its first watcher may wait for a login that this member has not
+        // applied.
         if stream.is_empty() {
             return self.health.redirection().is_on();
         }
@@ -105,8 +108,8 @@ impl Redirector {
         self.health.redirection().is_on() && stream.resumption() == Resumption::Safe
     }
 
-    /// Waits until the client has stopped asking for stored history. A client resumes its watchers one by one, and without a quorum no
-    /// other member would keep the stream longer.
+    /// Waits until the client has stopped asking for stored history. A client resumes its watchers one by
+    /// one, and without a quorum no other member would keep the stream longer.
     async fn until_idle(&self) {
         let hold = self.health.redirection().shortest_hold();
         let idle_at = || self.history_requested.lock().map(|requested| requested + hold);
@@ -115,7 +118,8 @@ impl Redirector {
         }
     }
 
-    /// Whether every member that the client may pick would accept its watchers. clientv3 gives them up after a refusal.
+    /// Whether every member that the client may pick would accept its watchers. clientv3 gives them up after
+    /// a refusal.
     async fn would_be_admitted(&self) -> bool {
         !self.health.has_started_learner()
             && self.session.permissions.can_recreate_watchers(self.token.as_deref())

@@ -10,8 +10,8 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-/// A stream reacts to changes of users and roles at most this often, so that a burst of them does not wake every idle
-/// stream each time. No event is sent before the check in any case.
+/// A stream reacts to changes of users and roles at most this often, so that a burst of them does not wake
+/// every idle stream each time. No event is sent before the check in any case.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 type Requests = BoxStream<'static, Result<WatchRequest, ()>>;
@@ -48,8 +48,8 @@ impl RequestLoop {
         }
     }
 
-    /// Serves `requests` until the stream ends or is redirected. Both run in one task, so no watcher is created between the
-    /// redirector's last check and the end.
+    /// Serves `requests` until the stream ends or is redirected. Both run in one task, so no watcher is
+    /// created between the redirector's last check and the end.
     pub(super) async fn run(mut self, requests: Requests, redirector: Option<Redirector>) {
         let redirected = OptionFuture::from(redirector.as_ref().map(Redirector::run));
         tokio::select! {

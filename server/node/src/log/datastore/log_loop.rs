@@ -1,7 +1,7 @@
 //! The log loop: carries out the work of the protocol's replica.
 //!
-//! It has a thread and a runtime of its own, which also drives its connections to the database. So clients' work cannot
-//! delay a heartbeat, and an append wakes no other thread.
+//! It has a thread and a runtime of its own, which also drives its connections to the database. So clients'
+//! work cannot delay a heartbeat, and an append wakes no other thread.
 
 use super::{
     Calls, Inbox, Mail, Membership, calls::Outcome, halt, membership, peer_host::wrap, reader_id,

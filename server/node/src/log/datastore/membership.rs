@@ -27,7 +27,8 @@ pub(crate) fn reader_id(peer_urls: &[String]) -> u64 {
     oxetcd_datadir::member_id(peer_urls, "reader")
 }
 
-/// The members as of the last delivered entry. The state machine may be behind, and waiting for it would hold up heartbeats.
+/// The members as of the last delivered entry. The state machine may be behind, and waiting for it would hold
+/// up heartbeats.
 #[derive(Clone)]
 pub(crate) struct Membership {
     pub(super) members: BTreeMap<u64, Member>,

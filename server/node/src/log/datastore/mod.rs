@@ -1,6 +1,7 @@
 //! The log, stored in an external database.
 //!
-//! [`DatastoreLog`] passes each call to the [`LogLoop`], the thread that owns the protocol's replica and its connections.
+//! [`DatastoreLog`] passes each call to the [`LogLoop`], the thread that owns the protocol's replica and its
+//! connections.
 
 mod calls;
 mod forced;

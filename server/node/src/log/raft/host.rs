@@ -61,7 +61,8 @@ mod tests {
     use oxetcd_machine::MemberChange;
     use std::sync::atomic::Ordering;
 
-    /// The replica repeats a lost proposal only for a waiting client. A later repeat could undo that client's next request.
+    /// The replica repeats a lost proposal only for a waiting client. A later repeat could undo that client's
+    /// next request.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn no_client_waits_for_an_abandoned_request_of_any_kind() -> Outcome {
         let kinds: [fn(&mut InternalRaftRequest); 9] = [

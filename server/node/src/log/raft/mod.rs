@@ -1,6 +1,7 @@
 //! The log, replicated by raft over etcd's peer protocol and stored in etcd's write-ahead log.
 //!
-//! [`RaftLog`] passes each call to the [`RaftLoop`], the thread that owns the replica and the write-ahead log.
+//! [`RaftLog`] passes each call to the [`RaftLoop`], the thread that owns the replica and the write-ahead
+//! log.
 
 mod backlog;
 pub(crate) mod conf_change;

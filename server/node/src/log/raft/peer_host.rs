@@ -22,7 +22,8 @@ use std::{
     time::Duration,
 };
 
-/// Connects the transport to the raft loop and the member. After the member has stopped, messages are dropped.
+/// Connects the transport to the raft loop and the member. After the member has stopped, messages are
+/// dropped.
 pub(crate) struct MemberHost {
     /// Weak, because the member owns the transport.
     pub(crate) sink: Weak<dyn Sink>,

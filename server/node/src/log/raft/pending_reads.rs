@@ -1,4 +1,5 @@
-//! The reads that wait for a read index. They stay outside the raft loop, so that they can time out while it waits for the disk.
+//! The reads that wait for a read index. They stay outside the raft loop, so that they can time out while it
+//! waits for the disk.
 //!
 //! Reads are numbered in the order of their arrival, and the replica gets one number for each batch. A read
 //! index that is recent enough for one read also serves all earlier reads, so reads always leave from the

@@ -1,7 +1,7 @@
 //! The raft loop: the thread that hosts the [`Replica`] and owns the write-ahead log.
 //!
-//! It processes the queued input as one batch: one append, one `fdatasync`. Input that arrives during the sync forms the
-//! next batch, which is group commit without a timer.
+//! It processes the queued input as one batch: one append, one `fdatasync`. Input that arrives during the
+//! sync forms the next batch, which is group commit without a timer.
 
 use super::{
     PeerGate, PurgeStatus, conf_change,

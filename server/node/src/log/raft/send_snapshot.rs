@@ -1,8 +1,8 @@
 //! Streams the current state, as a database file, to a member that lags too far behind.
 //!
-//! Raft is offered only an index and a term. The database is read when the message is sent, so it may be newer, and its
-//! metadata replace the message's. Nothing is retained in between. Concurrent writes are not delayed: a low-priority thread
-//! reads from a checkpoint, with backpressure from the network.
+//! Raft is offered only an index and a term. The database is read when the message is sent, so it may be
+//! newer, and its metadata replace the message's. Nothing is retained in between. Concurrent writes are not
+//! delayed: a low-priority thread reads from a checkpoint, with backpressure from the network.
 
 use crate::{FatalError, log::Sink, overload::background};
 use bytes::Bytes;

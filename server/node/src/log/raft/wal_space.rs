@@ -1,4 +1,5 @@
-//! Bounds the disk space of the write-ahead log: how much is kept for lagging followers, and when segments are removed.
+//! Bounds the disk space of the write-ahead log: how much is kept for lagging followers, and when segments
+//! are removed.
 
 use super::PurgeStatus;
 use crate::overload::background;
@@ -63,7 +64,8 @@ fn limit_bytes(database_bytes: u64, available_bytes: u64) -> u64 {
     database_bytes.max(MIN_KEPT_BYTES).min(available_bytes / 2)
 }
 
-/// Closes unlinked WAL segments on another thread, with pauses, so that freeing their blocks does not delay syncs.
+/// Closes unlinked WAL segments on another thread, with pauses, so that freeing their blocks does not delay
+/// syncs.
 fn close_later(files: Vec<Box<dyn DiskFile>>) {
     const PAUSE: Duration = Duration::from_millis(100);
     if files.is_empty() {

@@ -1,7 +1,7 @@
 //! The updates of a group that some watcher has not read yet: one copy, and a cursor for each watcher.
 //!
-//! All backlogs share one memory limit. Beyond it a backlog drops its oldest updates, and the cursors that pointed at
-//! them are lost.
+//! All backlogs share one memory limit. Beyond it a backlog drops its oldest updates, and the cursors that
+//! pointed at them are lost.
 
 use oxetcd_client::WatchUpdate;
 use prost::Message;

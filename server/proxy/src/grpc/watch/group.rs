@@ -143,8 +143,8 @@ impl Subscription {
         }
     }
 
-    /// Whether [`Subscription::next`] yields all events from revision `next` on. A lost cursor starts again at the
-    /// group's current revision.
+    /// Whether [`Subscription::next`] yields all events from revision `next` on. A lost cursor starts again
+    /// at the group's current revision.
     pub(super) fn covers(&mut self, next: i64) -> bool {
         let mut state = self.group.state.lock();
         if state.backlog.is_lost(&self.cursor) {
@@ -159,7 +159,8 @@ pub(super) fn last_revision(response: &WatchResponse) -> i64 {
     // The header has the member's current revision, which can be ahead of the events.
     match response.events.last() {
         Some(event) => event.kv.as_ref().map_or(0, |kv| kv.mod_revision),
-        // etcd 3.5.1, for one, answers a progress request ahead of queued events. A watch's own notifications are in order.
+        // etcd 3.5.1, for one, answers a progress request ahead of queued events. A watch's own notifications
+        // are in order.
         None if response.created || response.canceled || response.watch_id == NO_WATCH_ID => 0,
         None => response.header.map_or(0, |header| header.revision),
     }

@@ -1,12 +1,14 @@
 //! The Watch service: coalesces watchers of the same keys into one upstream watch.
 //!
-//! Each watcher joins the [`group`] for its key range and token. A group has one upstream watch, and one [`backlog`] of
-//! the updates that its slowest watcher has not read. A watcher that needs older events than the backlog has reads them
-//! from a dedicated upstream watch, so it delays only itself, and returns to the group when it has caught up.
+//! Each watcher joins the [`group`] for its key range and token. A group has one upstream watch, and one
+//! [`backlog`] of the updates that its slowest watcher has not read. A watcher that needs older events than
+//! the backlog has reads them from a dedicated upstream watch, so it delays only itself, and returns to the
+//! group when it has caught up.
 //!
-//! Before a watcher joins, a member checks its permission and reports the current revision: in response to its dedicated
-//! watch, or else to a count-only read of its keys. Without a start revision, it gets only events after that revision.
-//! The group may be further, for example after a restore from a snapshot, and then the watcher too begins on a dedicated watch.
+//! Before a watcher joins, a member checks its permission and reports the current revision: in response to
+//! its dedicated watch, or else to a count-only read of its keys. Without a start revision, it gets only
+//! events after that revision. The group may be further, for example after a restore from a snapshot, and
+//! then the watcher too begins on a dedicated watch.
 //!
 //! [`progress`] answers progress requests, for all watchers of a stream together.
 

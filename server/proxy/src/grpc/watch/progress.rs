@@ -1,13 +1,14 @@
 //! Answers the progress requests of a client's stream.
 //!
-//! The response is a revision up to which the client has all events of all its watchers. Members report progress for the upstream
-//! watches, and each watcher records that report after it has sent the preceding events. Once all have, the lowest revision is sent.
+//! The response is a revision up to which the client has all events of all its watchers. Members report
+//! progress for the upstream watches, and each watcher records that report after it has sent the preceding
+//! events. Once all have, the lowest revision is sent.
 //!
-//! Meanwhile a watcher may have sent a later event. Go clients resume after the response's revision, and would get that event
-//! twice, so the members are asked again instead.
+//! Meanwhile a watcher may have sent a later event. Go clients resume after the response's revision, and
+//! would get that event twice, so the members are asked again instead.
 //!
-//! A member drops a progress request while any watcher of the upstream stream lags, which may be another client's. So a
-//! pending request is repeated on a timer: see [`Repeats`].
+//! A member drops a progress request while any watcher of the upstream stream lags, which may be another
+//! client's. So a pending request is repeated on a timer: see [`Repeats`].
 
 use parking_lot::Mutex;
 use std::{collections::HashMap, time::Duration};
@@ -15,7 +16,8 @@ use tokio::time::Instant;
 
 /// The delay before a pending request is first repeated.
 const FIRST_REPEAT_DELAY: Duration = Duration::from_millis(50);
-/// The delay doubles up to this. Some requests stay pending for long, such as those of a watcher of a future revision.
+/// The delay doubles up to this. Some requests stay pending for long, such as those of a watcher of a future
+/// revision.
 const MAX_REPEAT_DELAY: Duration = Duration::from_secs(5);
 
 /// When a pending progress request is sent to the members again.
@@ -118,8 +120,8 @@ impl Progress {
         }
     }
 
-    /// Records that all of this watcher's events up to `revision` were sent. If the response is due, calls `respond` with its
-    /// revision, under the lock.
+    /// Records that all of this watcher's events up to `revision` were sent. If the response is due, calls
+    /// `respond` with its revision, under the lock.
     pub(super) fn report(&self, watcher: i64, revision: i64, respond: impl FnOnce(i64)) -> Round {
         let mut state = self.0.lock();
         let Some(watcher) = state.watchers.get_mut(&watcher) else { return Round::Open };

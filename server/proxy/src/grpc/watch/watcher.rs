@@ -20,7 +20,8 @@ use std::{
 };
 use tonic::Status;
 
-/// How long a new watcher waits for a linearizable read. Without a quorum it then opens anyway, as it would at a member.
+/// How long a new watcher waits for a linearizable read. Without a quorum it then opens anyway, as it would
+/// at a member.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends a watcher's responses to its client.
@@ -41,12 +42,14 @@ impl Sink {
         self.send(WatchResponse { header: Some(header), created: true, ..Default::default() }).await
     }
 
-    /// Records a member's response to a progress request, and answers the client once all its watchers have reported.
+    /// Records a member's response to a progress request, and answers the client once all its watchers have
+    /// reported.
     async fn report_progress(&self, header: ResponseHeader) -> Round {
         if !self.progress.is_pending() {
             return Round::Open;
         }
-        // Reserves room first, so that no event of another watcher is queued between the decision and the response.
+        // Reserves room first, so that no event of another watcher is queued between the decision and the
+        // response.
         let Some(room) = self.responses.reserve(0).await else { return Round::Open };
         self.progress.report(self.id, header.revision, |revision| {
             let header = Some(ResponseHeader { revision, ..header });
@@ -162,8 +165,8 @@ impl Watcher {
         Ok((header, Source { subscription, dedicated, next }))
     }
 
-    /// Opens a dedicated upstream watch. It has no filters and asks for progress notifications, because every event and
-    /// notification shows how far the watcher has caught up.
+    /// Opens a dedicated upstream watch. It has no filters and asks for progress notifications, because every
+    /// event and notification shows how far the watcher has caught up.
     fn open_dedicated(&self, start_revision: i64) -> Box<Watch> {
         let filters = Vec::new();
         let progress_notify = true;
@@ -181,7 +184,8 @@ impl Watcher {
         }
     }
 
-    /// The next update from the group if that has all events that the watcher needs, or else from its dedicated watch.
+    /// The next update from the group if that has all events that the watcher needs, or else from its
+    /// dedicated watch.
     async fn next_update(&self, source: &mut Source) -> Option<Arc<WatchUpdate>> {
         loop {
             if let Some(watch) = &mut source.dedicated {
@@ -194,7 +198,8 @@ impl Watcher {
                     if !(update.is_progress() && source.subscription.covers(next)) {
                         return Some(Arc::new(update));
                     }
-                    // A notification that returns the watcher to its group is not sent: the group has its own.
+                    // A notification that returns the watcher to its group is not sent: the group has its
+                    // own.
                     source.next = next;
                 }
                 source.dedicated = None;
@@ -261,7 +266,8 @@ impl Watcher {
             }
             return true;
         }
-        // A progress revision below the events already sent would make a reconnecting client receive them twice.
+        // A progress revision below the events already sent would make a reconnecting client receive them
+        // twice.
         if last + 1 < from {
             return true;
         }
@@ -300,8 +306,8 @@ impl Watcher {
         if error.code() == Code::Unavailable && error.kind() == Some(ErrorKind::NoLeader) {
             return self.sink.responses.fail(crate::grpc::upstream::status(error));
         }
-        // The upstream watch was reopened with a token that no longer serves. Only the client can log in again, and it does
-        // so when its stream breaks, as it would have at the member.
+        // The upstream watch was reopened with a token that no longer serves. Only the client can log in
+        // again, and it does so when its stream breaks, as it would have at the member.
         let needs_login = matches!(
             error.kind(),
             Some(ErrorKind::InvalidAuthToken | ErrorKind::AuthOldRevision | ErrorKind::UserEmpty)

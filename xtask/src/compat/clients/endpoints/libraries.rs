@@ -17,7 +17,8 @@ pub(crate) enum Library {
     Python(&'static str),
 }
 
-/// Go's 3.5.0 sends `#initially=[...]`, 3.5.9 the endpoint as it was typed. 1.49 is the first grpcio for Python 3.11.
+/// Go's 3.5.0 sends `#initially=[...]`, 3.5.9 the endpoint as it was typed. 1.49 is the first grpcio for
+/// Python 3.11.
 pub(crate) const LIBRARIES: &[Library] = &[
     Library::Go("3.5.0"),
     Library::Go("3.5.9"),

@@ -1,7 +1,8 @@
-//! Old and new gRPC clients with every form of endpoint, with and without TLS, directly and through the gRPC proxy.
+//! Old and new gRPC clients with every form of endpoint, with and without TLS, directly and through the gRPC
+//! proxy.
 //!
-//! Clients derive HTTP/2's `:authority` from the endpoint, each release in its own way. The forms here all work against the
-//! official etcd, as `--ours` with its directory shows.
+//! Clients derive HTTP/2's `:authority` from the endpoint, each release in its own way. The forms here all
+//! work against the official etcd, as `--ours` with its directory shows.
 
 mod libraries;
 mod servers;

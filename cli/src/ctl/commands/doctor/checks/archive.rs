@@ -28,8 +28,9 @@ fn stale(cluster: &Cluster, report: &mut Report) {
 
 /// Reports an archive with revisions that the cluster has not reached, which can only be of another history.
 ///
-/// Only a leader that serves reads is judged, because any other member may merely lag. The archive's revision is the lower
-/// of both samples and the cluster's is the later, so that writes in between cannot put the archive ahead.
+/// Only a leader that serves reads is judged, because any other member may merely lag. The archive's revision
+/// is the lower of both samples and the cluster's is the later, so that writes in between cannot put the
+/// archive ahead.
 fn ahead(cluster: &Cluster, report: &mut Report) {
     let Some(leader) = cluster.nodes.iter().find(|node| node.is_leader() && !node.is_read_stuck) else {
         return;

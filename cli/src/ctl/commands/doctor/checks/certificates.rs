@@ -1,5 +1,5 @@
-//! Checks the expiry of the servers' certificates, of `--cert`, and of the CAs in `--cacert` that signed them.
-//! The dates of peer certificates come from the metrics, which etcd lacks.
+//! Checks the expiry of the servers' certificates, of `--cert`, and of the CAs in `--cacert` that signed
+//! them. The dates of peer certificates come from the metrics, which etcd lacks.
 
 use super::{
     super::{

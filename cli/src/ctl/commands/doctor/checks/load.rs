@@ -18,8 +18,8 @@ const ELECTIONS: &str = "etcd_server_leader_changes_seen_total";
 const SLOW_WATCHERS: &str = "etcd_debugging_mvcc_slow_watcher_total";
 pub(super) const METRICS: &[&str] = &["etcd_disk_wal_fsync_duration_seconds_count", ELECTIONS, SLOW_WATCHERS];
 
-/// Latency limits, as median and 99th percentile. 64 ms is the highest histogram bound below the 100 ms at which
-/// autopilot transfers leadership. The limit for peers is from etcd's alert rules.
+/// Latency limits, as median and 99th percentile. 64 ms is the highest histogram bound below the 100 ms at
+/// which autopilot transfers leadership. The limit for peers is from etcd's alert rules.
 const SYNC_LIMITS_S: [f64; 2] = [0.064, 0.5];
 const ROUND_TRIP_LIMITS_S: [f64; 2] = [0.15, 0.15];
 /// A total counts as recent in a process that is younger than this.
@@ -46,9 +46,9 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     }
 }
 
-/// Returns a severity and the evidence if a latency is too high; a single outlier does not count. Without observations
-/// between the samples, the histogram since startup is judged instead. For an old process that gives `Unknown`, because
-/// the problem may be over.
+/// Returns a severity and the evidence if a latency is too high; a single outlier does not count. Without
+/// observations between the samples, the histogram since startup is judged instead. For an old process that
+/// gives `Unknown`, because the problem may be over.
 fn latency(
     cluster: &Cluster,
     node: &MemberState,

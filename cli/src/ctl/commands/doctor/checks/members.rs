@@ -1,4 +1,5 @@
-//! Checks of the membership: leaders, members that are down, stuck or behind, links, voters, learners, versions and cluster ids.
+//! Checks of the membership: leaders, members that are down, stuck or behind, links, voters, learners,
+//! versions and cluster ids.
 
 use super::{
     super::{
@@ -12,8 +13,8 @@ use super::{
     Cluster, is_active, removal,
 };
 
-/// Warns that a member started with `--force-new-cluster` tells the others that they were removed, and they exit. Any
-/// member that does not answer may have been started that way.
+/// Warns that a member started with `--force-new-cluster` tells the others that they were removed, and they
+/// exit. Any member that does not answer may have been started that way.
 const FORCED: &str = "Only if a missing member was started with --force-new-cluster: copy all data directories \
                       first, because the others exit when it reaches them.";
 
@@ -37,7 +38,8 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
 
 fn cluster_ids(cluster: &Cluster, report: &mut Report) {
     let evidence = cluster.evidence;
-    // An advertised URL such as localhost may reach another cluster from this machine although its member is fine.
+    // An advertised URL such as localhost may reach another cluster from this machine although its member is
+    // fine.
     let is_of_member_down = |url: &str| {
         cluster
             .nodes
@@ -175,8 +177,8 @@ fn stuck(cluster: &Cluster, node: &MemberState) -> Option<&'static str> {
     }
 }
 
-/// Reports a lagging member: at the last sample, it has not applied the commit index of the first. This test works at
-/// any write rate.
+/// Reports a lagging member: at the last sample, it has not applied the commit index of the first. This test
+/// works at any write rate.
 fn progress(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     let Some([before, applied]) = node.applied().filter(|_| !node.is_leaderless()) else { return };
     let committed = committed(cluster);

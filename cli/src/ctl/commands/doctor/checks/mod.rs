@@ -1,7 +1,7 @@
 //! Turns evidence into findings, without I/O or a clock.
 //!
-//! Most thresholds are those of `packaging/prometheus/oxetcd.rules.yml`. Counters are judged by their increase between the
-//! samples, because no remedy undoes an old total.
+//! Most thresholds are those of `packaging/prometheus/oxetcd.rules.yml`. Counters are judged by their
+//! increase between the samples, because no remedy undoes an old total.
 
 mod archive;
 mod autopilot;
@@ -69,7 +69,8 @@ pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> R
         migration::check(&cluster, survey, &mut report);
     }
     if is_split {
-        // Any restart, repaired link or change of the membership may join the sides, and a compaction destroys evidence.
+        // Any restart, repaired link or change of the membership may join the sides, and a compaction
+        // destroys evidence.
         report.withhold_later_remedies("None until split-brain is resolved. Then run this again.");
     }
     report
@@ -136,7 +137,8 @@ impl Cluster<'_> {
         if peers().filter_map(|peer| peer.metrics).any(has_received) {
             return Some(true);
         }
-        // etcd counts a frozen peer as active. But a member that has started responds to every heartbeat of a leader.
+        // etcd counts a frozen peer as active. But a member that has started responds to every heartbeat of a
+        // leader.
         let leader = peers()
             .find(|peer| peer.is_leader())
             .filter(|_| !self.has_datastore() && !node.probes.is_empty());

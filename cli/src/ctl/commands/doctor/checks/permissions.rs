@@ -1,6 +1,7 @@
 //! What a migration changes for clients if authentication is enabled.
 //!
-//! etcd has tightened several calls in patch releases, and oxetcd has the latest rules. `docs/design/takeover.md` lists them.
+//! etcd has tightened several calls in patch releases, and oxetcd has the latest rules.
+//! `docs/design/takeover.md` lists them.
 
 use super::{
     super::{
@@ -18,7 +19,8 @@ struct Rule {
     text: &'static str,
 }
 
-/// The newest rule that members check while they apply a log entry. Members that have it cannot diverge from oxetcd.
+/// The newest rule that members check while they apply a log entry. Members that have it cannot diverge from
+/// oxetcd.
 const TXN_PUTS: Rule = Rule {
     since: [30, 11, 0],
     text: "a put in a transaction needs read permission for prev_kv, and write permission on its lease's keys (data can diverge)",

@@ -1,7 +1,8 @@
 //! The advice to remove a member, with the precaution that etcd 3.6 needs.
 //!
-//! That release can list members from before a restore. They have no vote, and are missing from its v2 store, so it crashes on
-//! their removal, and again at every start. A restart from a new raft snapshot fills the v2 store from the list.
+//! That release can list members from before a restore. They have no vote, and are missing from its v2 store,
+//! so it crashes on their removal, and again at every start. A restart from a new raft snapshot fills the v2
+//! store from the list.
 
 use super::{
     super::{evidence::MemberState, release::Release, report::Finding},
@@ -17,8 +18,8 @@ pub(super) fn advise(cluster: &Cluster, node: &MemberState, finding: &mut Findin
     finding.note(cluster.command_without(node.id, format_args!("member remove {:x}", node.id)));
 }
 
-/// Whether etcd 3.6 runs here, and `node` may date from before a restore. It does not if a peer has ever tried to send it a
-/// message, because raft sends only to its true members.
+/// Whether etcd 3.6 runs here, and `node` may date from before a restore. It does not if a peer has ever
+/// tried to send it a message, because raft sends only to its true members.
 pub(super) fn may_be_former(cluster: &Cluster, node: &MemberState) -> bool {
     const SENT: [&str; 2] = ["etcd_network_peer_sent_bytes_total", "etcd_network_peer_sent_failures_total"];
     let to = format!("To=\"{:x}\"", node.id);
@@ -30,7 +31,8 @@ pub(super) fn may_be_former(cluster: &Cluster, node: &MemberState) -> bool {
     !node.answers() && cluster.nodes.iter().any(runs_3_6) && !cluster.nodes.iter().any(has_sent)
 }
 
-/// Names the members that may date from before a restore, if there are any. A finding shows it once, where it is first added.
+/// Names the members that may date from before a restore, if there are any. A finding shows it once, where it
+/// is first added.
 pub(super) fn caution(cluster: &Cluster, finding: &mut Finding) {
     let former = cluster.nodes.iter().filter(|node| may_be_former(cluster, node));
     let ids: Vec<_> = former.map(|node| format!("{:x}", node.id)).collect();

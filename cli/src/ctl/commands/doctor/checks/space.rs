@@ -98,8 +98,8 @@ fn usage_text(node: &MemberState) -> Option<String> {
     ))
 }
 
-/// Reports a nearly used or exceeded quota, and returns whether the remedy compacts. `is_intact` is false if an alarm
-/// other than `NOSPACE` is active.
+/// Reports a nearly used or exceeded quota, and returns whether the remedy compacts. `is_intact` is false if
+/// an alarm other than `NOSPACE` is active.
 fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mut Report) -> bool {
     let is_full = |node: &MemberState| usage(node).is_some_and(|(used, quota)| used / quota > NEARLY_FULL);
     let mut full: Vec<_> = cluster.nodes.iter().filter(|node| !alarms.is_empty() || is_full(node)).collect();
@@ -117,7 +117,8 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
         finding.evidence(text);
     }
     if !is_intact {
-        // A compaction discards the history that shows which member is right, and `alarm disarm` clears every alarm.
+        // A compaction discards the history that shows which member is right, and `alarm disarm` clears every
+        // alarm.
         finding.note("Resolve alarm-corrupt first, and then run this again.");
         return false;
     }
@@ -138,7 +139,8 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
         if !node.is_learner() {
             finding.note(reason).run(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
         } else if node.engine().is_none() {
-            // Learners refuse the request. Ours need no stop: they defragment themselves if a compaction leaves them full.
+            // Learners refuse the request. Ours need no stop: they defragment themselves if a compaction
+            // leaves them full.
             finding.note(format!(
                 "Stop the learner {}, and run etcdutl defrag on its data directory.",
                 node.name()
@@ -152,7 +154,8 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
     revision.is_some()
 }
 
-/// Whether the member would be nearly full even after a defragmentation. RocksDB counts removed records until then.
+/// Whether the member would be nearly full even after a defragmentation. RocksDB counts removed records until
+/// then.
 fn is_full_of_records(node: &MemberState) -> bool {
     let share = node.value(SIZE_IN_USE).zip(usage(node)).map(|(used, (_, quota))| used / quota);
     share > Some(NEARLY_FULL) && node.engine().as_deref() != Some("rocksdb")
@@ -169,8 +172,8 @@ fn advise_on_current_keys(cluster: &Cluster, has_alarm: bool, finding: &mut Find
     }
 }
 
-/// The comment on a defragmentation, if a compaction alone may leave the member's quota used up. On the other engines, the
-/// quota ignores free pages.
+/// The comment on a defragmentation, if a compaction alone may leave the member's quota used up. On the other
+/// engines, the quota ignores free pages.
 fn reason_to_defragment(node: &MemberState) -> Option<&'static str> {
     match node.engine().as_deref() {
         None => Some(
@@ -183,8 +186,9 @@ fn reason_to_defragment(node: &MemberState) -> Option<&'static str> {
     }
 }
 
-/// The history may be the only copy of keys that were deleted by mistake, so it is discarded only once it is saved. A second
-/// paste must not replace that file by a snapshot without the history, nor may another remedy.
+/// The history may be the only copy of keys that were deleted by mistake, so it is discarded only once it is
+/// saved. A second paste must not replace that file by a snapshot without the history, nor may another
+/// remedy.
 fn compaction(cluster: &Cluster, revision: i64) -> String {
     let compaction = cluster.command(format_args!("compaction {revision} --physical {LONG_TIMEOUT}"));
     let file = format!("history-{:.0}.db", cluster.evidence.now_s);

@@ -1,7 +1,7 @@
 //! Finds endpoints that each have a quorum, and yet disagree: a split brain, or diverged data.
 //!
-//! The [views](super::super::views) of two endpoints alternate in time. So a value that is the same in all views of each, and
-//! differs between them, is not explained by an election or a change of the membership.
+//! The [views](super::super::views) of two endpoints alternate in time. So a value that is the same in all
+//! views of each, and differs between them, is not explained by an election or a change of the membership.
 
 use super::{
     super::{
@@ -65,7 +65,8 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) -> bool {
 
 fn disagreements(one: &Side, other: &Side) -> Vec<&'static str> {
     let voting = |view: &View| Some(view.members.iter().map(|at| (at.id, at.is_learner)).collect::<Vec<_>>());
-    // Members that were bootstrapped with the same peer URLs have the same id, and often the same index and revision too.
+    // Members that were bootstrapped with the same peer URLs have the same id, and often the same index and
+    // revision too.
     let own_entry = |view: &View| view.members.iter().find(|member| member.id == view.member_id).cloned();
     let id = |side: &Side| side.constant(|view| Some(view.member_id));
     let is_one_id = id(one).is_some() && id(one) == id(other);
@@ -84,8 +85,8 @@ fn differ<T: PartialEq>(one: &Side, other: &Side, value: impl Fn(&View) -> Optio
     one.constant(&value).zip(other.constant(&value)).is_some_and(|(one, other)| one != other)
 }
 
-/// Whether the revision goes back from one view to the next, more than once. That finds different revisions at one applied
-/// index without trusting the index, which a status does not read together with the revision.
+/// Whether the revision goes back from one view to the next, more than once. That finds different revisions
+/// at one applied index without trusting the index, which a status does not read together with the revision.
 fn has_diverged(one: &Side, other: &Side) -> bool {
     let revisions =
         one.views.iter().zip(&other.views).flat_map(|(one, other)| [one.revision, other.revision]);
@@ -99,8 +100,8 @@ impl Side<'_> {
         self.views.iter().all(|view| value(view).as_ref() == Some(&first)).then_some(first)
     }
 
-    /// The start time of the member's process; `None` if it restarted between the samples, or a gateway passed a scrape
-    /// to another member.
+    /// The start time of the member's process; `None` if it restarted between the samples, or a gateway
+    /// passed a scrape to another member.
     fn start_time(&self) -> Option<f64> {
         let id = self.constant(|view| Some(view.member_id));
         let [first, last] = [&self.probe.first, &self.probe.last].map(|sample| {

@@ -1,5 +1,5 @@
-//! Tests the checks on states that real members take too long to reach: old counters, large histories, and a learner
-//! that is catching up.
+//! Tests the checks on states that real members take too long to reach: old counters, large histories, and a
+//! learner that is catching up.
 
 use super::{
     super::{
@@ -238,7 +238,8 @@ fn a_missing_metric_is_unknown() {
     }
 }
 
-/// The report on views that alternate between two endpoints, each changed by `change` with its position in time.
+/// The report on views that alternate between two endpoints, each changed by `change` with its position in
+/// time.
 fn views_report(change: impl Fn(usize, &mut View)) -> Report {
     let view = |at: usize| {
         let members = [1, 2].map(|id| Member { id, ..Member::default() }).into();
