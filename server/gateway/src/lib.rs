@@ -168,7 +168,7 @@ async fn call(
     *inner.uri_mut() = path.map_err(|error| Status::internal(error.to_string()))?;
     let Ok(response) = (gateway.grpc)(inner, remote).await;
     // Released explicitly: a stream may keep its extensions, and so the charge, for as long as it is open.
-    for charge in &charge {
+    if let Some(charge) = &charge {
         charge.release();
     }
     Ok(response)

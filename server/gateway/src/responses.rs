@@ -117,7 +117,7 @@ impl Responses {
             let limit_bytes = text.len() + PIECE_BYTES;
             self.translate(&mut text, limit_bytes).await?;
             let bytes = if self.is_within_message() { text.len().max(expected_bytes) } else { text.len() };
-            for charge in &charge {
+            if let Some(charge) = &charge {
                 charge.lock().resize(bytes);
             }
         }

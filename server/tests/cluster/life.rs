@@ -133,7 +133,7 @@ impl Life {
             }
             self.load.more(CALLS).await;
             self.all_catch_up().await;
-            for lookout in &lookout {
+            if let Some(lookout) = &lookout {
                 lookout.follow(&self.cluster.running_urls());
             }
         }

@@ -482,7 +482,7 @@ fn directory(text: &str) -> Result<Option<PathBuf>, Error> {
     let url = if is_url {
         parse(text)?
     } else if text.is_empty() || text.starts_with('~') {
-        return Err(Error::Url("expected s3://BUCKET/PREFIX, file:///FOLDER or a directory's path"));
+        return Err(Error::Url("expected s3://BUCKET/PREFIX, file:///DIRECTORY or a directory's path"));
     } else {
         // Parsing it again resolves `..`, which object_store refuses.
         let url = Url::from_file_path(std::path::absolute(text)?);

@@ -15,7 +15,7 @@ use std::{env, sync::Arc, time::Duration};
 use url::Url;
 
 const UNSUPPORTED: Error =
-    Error::Url("expected s3://BUCKET/PREFIX, gs://..., az://..., https://... or file:///FOLDER");
+    Error::Url("expected s3://BUCKET/PREFIX, gs://..., az://..., https://... or file:///DIRECTORY");
 
 /// The archive's prefix in its store.
 pub(super) fn prefix(url: &Url) -> Result<Path, Error> {

@@ -7,7 +7,7 @@ use oxetcd_autopilot::{
 };
 use std::time::Duration;
 
-/// To whom member 1 hands over within a minute, given each member's priority, sync latency and connected
+/// To whom member 1 transfers its leadership within a minute, given each member's priority, sync latency and connected
 /// peers.
 fn successor(members: [(i64, u64, &[u64]); 3]) -> Option<u64> {
     let listed = |id| Listed { id, peer_urls: vec![format!("http://m{id}")], ..Listed::default() };
@@ -36,7 +36,7 @@ fn a_successor_reaches_every_member_that_the_leader_reaches() {
     assert_eq!(successor([(0, 5, &[2, 3]), (1, 5, &[1]), (0, 5, &[1])]), None);
 }
 
-/// The round in which a leader hands over, given the latency of its syncs and of a follower's in each round.
+/// The round in which a leader transfers its leadership, given the latency of its syncs and of a follower's in each round.
 /// 0 is no sync.
 fn round_of_handover(leader_ms: &[u64], follower_ms: &[u64], round_trip_ms: u64) -> Option<usize> {
     let observed = |rounds: &[u64]| {

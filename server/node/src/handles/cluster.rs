@@ -132,7 +132,7 @@ impl<'a> Cluster<'a> {
     /// Makes autopilot fetch the report of the process at these comma-separated peer URLs.
     #[doc(hidden)]
     pub fn autopilot_called_by(self, urls: &str) {
-        for pilot in &self.autopilot {
+        if let Some(pilot) = &self.autopilot {
             pilot.called_by(urls);
         }
     }

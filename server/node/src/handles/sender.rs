@@ -94,7 +94,7 @@ impl<E> Sending<E> {
             if self.may_spool && remainder.holds_back_cleanup() {
                 self.may_spool = false;
                 remainder = remainder.spool().await?;
-                for held in &mut self.held {
+                if let Some(held) = &mut self.held {
                     held.resize(remainder.working_bytes());
                 }
             }
@@ -132,7 +132,7 @@ impl<E> Sending<E> {
             let bytes = charge.bytes() + buffers.iter().map(Bytes::len).sum::<usize>();
             charge.resize(bytes);
         }
-        for held in &mut self.held {
+        if let Some(held) = &mut self.held {
             held.resize(remainder.working_bytes());
         }
         drop(reserved);

@@ -61,7 +61,7 @@ pub(super) async fn write(
     // A cancelled call frees its memory, but its entry stays in the log. So on cancellation the entry is
     // charged to the account, until it is applied or times out.
     let cancelled = scopeguard::guard((proposal.id, proposal.entry_bytes), |(id, bytes)| {
-        for account in &context.account {
+        if let Some(account) = &context.account {
             log.waiters().keep(id, account.charge(bytes));
         }
     });

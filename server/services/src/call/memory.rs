@@ -107,7 +107,7 @@ impl CallMemory {
 
     /// Turns the reservation of a sort into the charge of its response.
     fn sorted(&self, encoded: Encoded) -> Encoded {
-        for charge in &self.charge {
+        if let Some(charge) = &self.charge {
             charge.lock().resize(encoded.held_bytes());
         }
         encoded
@@ -124,7 +124,7 @@ impl CallMemory {
         let request = self.charge.take();
         let read = || async {
             let encoded = read().await;
-            for charge in &request {
+            if let Some(charge) = &request {
                 charge.release();
             }
             encoded
@@ -146,12 +146,12 @@ impl CallMemory {
         let account = self.account.as_ref().filter(|account| account.counts(bytes));
         let (Some(account), Some((idle_bytes, again))) = (account, encoded.again.take()) else {
             self.charge = account.map(|account| account.charge(bytes));
-            for charge in &request {
+            if let Some(charge) = &request {
                 charge.release();
             }
             return Ok(encoded);
         };
-        for charge in &request {
+        if let Some(charge) = &request {
             charge.release();
         }
         self.charge = account.try_reserve(bytes);

@@ -40,7 +40,7 @@ pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response
             }
             let Some(Page { message, rest }) = next_page(pages).await? else { return Ok(None) };
             let bytes = message.encoded_len();
-            for charge in &charge {
+            if let Some(charge) = &charge {
                 charge.lock().resize(bytes);
             }
             Ok(Some((Whole::of(&message).charged_to(charge), (rest, bytes, account))))

@@ -20,7 +20,7 @@ pub(super) async fn only_request<M: Message + Default>(
     let mut requests = streaming::requests(&head.headers, body, node.limits().max_message_bytes())?;
     let message = requests.next().await.ok_or_else(|| Status::internal("Missing request message."))??;
     // Releases the charge for a gateway request's JSON: no call may wait for memory while it holds some.
-    for charge in &head.extensions.remove::<Charge>() {
+    if let Some(charge) = &head.extensions.remove::<Charge>() {
         charge.release();
     }
     Ok((

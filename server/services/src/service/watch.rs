@@ -67,7 +67,7 @@ impl WatchService {
         let frames = self.node.watches().open_with(context, requests, self.closing, options);
         let frames = frames.map_err(status::of)?;
         let account = head.extensions.remove::<Account>().map(Account::detached);
-        for account in &account {
+        if let Some(account) = &account {
             account.inner().mark_as_watch();
         }
         let drops_reasons = head
@@ -117,7 +117,7 @@ impl WatchFrame {
                 (fields.len() + events.remaining_len(), Source::InParts(fields.into(), events))
             }
         };
-        for account in &account {
+        if let Some(account) = &account {
             account.inner().set_event_bytes(event_bytes);
         }
         let charge =

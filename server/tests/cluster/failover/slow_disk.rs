@@ -1,4 +1,4 @@
-//! Slow disks: a leader hands over, and renewals do not wait for them.
+//! Slow disks: a leader transfers its leadership, and renewals do not wait for them.
 
 use super::{NO_TIMEOUTS, SYNC, answered, leader_and_term, roles, start, start_controlled, until};
 use crate::cluster::harness::{
@@ -26,7 +26,7 @@ async fn depose(cluster: &mut Cluster, controls: &[Failpoints]) -> Index {
         ask::put(&url, "key", "").await.unwrap();
         cluster.leader().await != slow
     };
-    until("the leader hands over", has_moved).await;
+    until("the leader transfers its leadership", has_moved).await;
     cluster.member(slow).logs(HANDOVER, 1).await;
     slow
 }

@@ -89,7 +89,7 @@ impl Writer {
 
     /// Lets the consumers request progress, if the scenario has such requests.
     pub(super) fn request_progress(&self) {
-        for progress in &self.progress {
+        if let Some(progress) = &self.progress {
             progress.send_replace(());
         }
     }

@@ -49,7 +49,7 @@ impl Caller {
 
     /// Records an authenticated user for the audit log.
     fn note(&self, user: &str) {
-        for slot in &self.v3.seen {
+        if let Some(slot) = &self.v3.seen {
             slot.note(user);
         }
     }

@@ -104,7 +104,7 @@ impl RequestLoop {
                 let span = spans::watch(self.context.span.as_ref(), &create);
                 let created = permissions.create(stream, &self.context, &create).await;
                 self.spans.extend(created.ok().zip(span));
-                for on_create in &self.on_create {
+                if let Some(on_create) = &self.on_create {
                     on_create(&create, created.map(drop));
                 }
             }
