@@ -40,6 +40,8 @@
 //! | files, sockets, `block_on`, state that outlives a run | a fake that the test creates in each run |
 //!
 //! Async channels and locks work if they need no runtime, as those of `futures` and `tokio::sync` do.
+//! Use `#[test]`, not `#[tokio::test]`. Inside a runtime, tokio's channels and locks eventually yield to that
+//! runtime, which the simulation reports as a deadlock.
 
 mod cluster;
 mod describe;
@@ -69,7 +71,7 @@ const MAX_SHRINK_RUNS: u32 = 5000;
 /// The settings of a simulation, and the ways to run a test in it.
 ///
 /// A test is an async closure that gets a new, empty [`Cluster`] in each run. It fails if it or a client
-/// panics, or if it cannot finish.
+/// panics, or if it cannot finish. It returns `()`. A client that returns an `Err` does not fail the test.
 #[derive(Clone, Debug)]
 #[must_use = "a simulation does nothing until it is given a test"]
 pub struct Simulation {

@@ -79,7 +79,10 @@ pub struct Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "the simulation failed after these events:")?;
+        match self.trace.is_empty() {
+            true => writeln!(f, "the simulation failed before any request reached the store:")?,
+            false => writeln!(f, "the simulation failed after these events:")?,
+        }
         self.trace.fmt(f)?;
         f.write_str(&self.reason)?;
         match self.schedule.seed() {

@@ -347,6 +347,7 @@ impl World {
     pub(super) fn describe_waits(&self) -> String {
         let is_unfinished = |client: &Client| !client.has_returned && !client.has_crashed;
         let mut text = String::new();
+        let mut has_unknown_wait = false;
         for (id, client) in self.clients.iter().enumerate().filter(|(_, client)| is_unfinished(client)) {
             let watches =
                 self.idle_watches.iter().filter(|watch| watch.client == id && !watch.responses.is_closed());
@@ -355,6 +356,7 @@ impl World {
                 let awaited = self.clients.iter().filter(|other| other.is_awaited && is_unfinished(other));
                 waits.extend(awaited.map(|other| other.name.clone()));
             }
+            has_unknown_wait |= waits.is_empty();
             let waits = match waits.is_empty() {
                 true => {
                     "something other than a watch, such as a channel, a timer or its session's end".to_owned()
@@ -362,6 +364,10 @@ impl World {
                 false => waits.join(" and "),
             };
             text += &format!("\n  {} waits for {waits}", client.name);
+        }
+        if has_unknown_wait {
+            text += "\nReal timers, threads and runtimes cannot wake simulated code. Use `Kv::sleep` and \
+                `Kv::spawn`, forward `sleep` in a wrapper of `Kv`, and use `#[test]`, not `#[tokio::test]`.";
         }
         text
     }

@@ -208,6 +208,16 @@ fn a_deadlock_names_who_waits_for_what() {
 }
 
 #[test]
+fn a_wait_for_something_outside_the_simulation_names_the_likely_causes() {
+    let outcome = Simulation::new().run(&Schedule::default(), async |cluster| {
+        cluster.spawn("alice", |_| future::pending::<()>()).await;
+    });
+    let report = outcome.unwrap_err().to_string();
+    assert!(report.starts_with("the simulation failed before any request reached the store:"), "{report}");
+    assert!(report.contains("`Kv::sleep`") && report.contains("`#[tokio::test]`"), "{report}");
+}
+
+#[test]
 fn a_client_that_polls_forever_is_a_livelock_but_lets_the_cluster_settle() {
     let poll = async |kv: SimKv| loop {
         kv.range(RangeRequest::key("a")).await.unwrap();
