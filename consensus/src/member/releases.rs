@@ -1,8 +1,9 @@
 //! Detects peers that run an earlier release, so that a cluster can be upgraded one member at a time.
 //!
 //! An *earlier release* has a fixed membership, and knows only format 1 of the directory. It stops when it
-//! finds a membership change or an initial state in the log, so a leader must know of such peers before it
-//! proposes either.
+//! finds a membership change or an initial state in the log, so a leader proposes neither while it knows of
+//! such a peer. The *initial state* is the first leader's state machine, which all initial members adopt
+//! through the log.
 //!
 //! A current member therefore *marks* each message that it sends, and a message without a mark comes from an
 //! earlier release. The mark is in the field `vote`, which raft does not use between members. Its lower 32
@@ -22,10 +23,12 @@ pub(super) struct Releases {
     initial_members_checksum: u64,
     /// The peers whose last message had no mark.
     earlier: BTreeSet<u64>,
-    /// Whether the initial members agree on their initial state through the log. It becomes false for good
-    /// once any member is known to have begun on an earlier release. The marks spread that news to all
-    /// members; a follower would otherwise wait forever for an initial state that its leader will not
-    /// propose.
+    /// Whether the initial members agree on their initial state through the log. It becomes false once any
+    /// member is known to have begun on an earlier release. The marks spread that news to all members; a
+    /// follower would otherwise wait forever for an initial state that its leader will not propose.
+    ///
+    /// After a restart it is false only if this member's own directory began in format 1. Any other member
+    /// learns the news again from the marks.
     pub(super) shares_initial_state: bool,
 }
 
@@ -73,6 +76,9 @@ impl Releases {
     }
 
     /// The peers that ran an earlier release when they were last heard.
+    ///
+    /// A peer that has been silent since this member started is not among them, and so does not prevent a
+    /// membership change. If it returns on an earlier release, it stops at that change.
     pub(super) fn earlier(&self) -> &BTreeSet<u64> {
         &self.earlier
     }

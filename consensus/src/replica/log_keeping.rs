@@ -98,7 +98,7 @@ impl LogKeeping {
         node.compact(index);
     }
 
-    /// Enforces the limits in bytes.
+    /// Enforces the limits in bytes. Without a memory limit it enforces neither; the server always sets one.
     pub(super) fn limit_size(&self, node: &mut Node, applied: u64) {
         let Some(memory_bytes) = self.memory_bytes else { return };
         let Some(wal) = node.wal() else { return limit_without_wal(node, applied, memory_bytes) };
@@ -148,6 +148,9 @@ pub(super) fn handle_unreadable_entry(node: &mut Node) -> Result<(), NodeError> 
         error = cause,
         "cannot read an entry from the write-ahead log; members that lack it get a snapshot"
     );
+    // The entries up to this index have been handed to the state machine, which may not have applied them
+    // yet. That is safe: raft sends no snapshot that ends before the compacted index, and asks for a newer
+    // one.
     node.compact(queued_for_apply);
     Ok(())
 }

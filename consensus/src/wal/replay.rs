@@ -54,10 +54,15 @@ pub(crate) struct Tail {
     pub(crate) crc: u32,
     /// Where the next record goes in the last segment.
     pub(crate) offset: u64,
+    /// The index of the last entry read, or of a later snapshot record. The writer names its next segment
+    /// after it. It may be above the log's real end, for example after an uncommitted snapshot record. A name
+    /// that is too high only makes a later scan begin at an earlier segment.
     pub(crate) last_index: u64,
     /// Whether the last segment ends in a record of which only a part reached the disk.
     pub(crate) torn: bool,
-    /// Whether the last segment lacks the metadata or the hard state.
+    /// Whether the last segment lacks the metadata or the hard state. Our writer syncs that header before it
+    /// names the segment, so entries may have been lost too. The header must be written again, or a later
+    /// scan that begins at this segment would find neither the member's id nor its vote.
     pub(crate) lacks_header: bool,
 }
 
@@ -170,6 +175,8 @@ impl Collector {
                     found: snapshot.term(),
                 });
             }
+            // Only the first such record can discard entries. Those that follow it continue the snapshot and
+            // may be acknowledged, so a repeated record must leave them alone.
             if !self.has_found_start && self.conflicts_with_start() {
                 self.index.clear();
             }
@@ -244,7 +251,8 @@ pub(crate) fn scan(
     Ok((collector.replay, tail))
 }
 
-/// Refuses a log that another process is writing.
+/// Refuses a log that another process is writing. It takes no lock, so the answer holds only for this moment,
+/// and a reader calls it both before and after it reads.
 pub(crate) fn refuse_in_use(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
     let Some(last) = list_segments(disk, dir)?.pop() else { return Ok(()) };
     let path = dir.join(last.file_name());

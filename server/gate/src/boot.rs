@@ -12,6 +12,8 @@
 //! * A *refusal of the data* (`Disputed`, `OtherHistory`, `Outvoted`) lets the process start, but the
 //!   [`Gate`](crate::Gate) keeps it out of raft until a majority has the same hash.
 //!
+//! The remaining refusal, `Wiped`, concerns a member that has no log at all; see [`may_found`].
+//!
 //! In a refusal of the data, `Disputed` means that a voter differs and no majority has decided.
 //! `OtherHistory` means that the majority lacks writes which this member has. `Outvoted` means that the
 //! majority has other records, so that this member's may be damaged.
@@ -99,7 +101,9 @@ pub fn forget_replaced(stored: &mut Stored, log: &Log<'_>) {
         // the database. Another refusal may lack one because its file was torn, or an earlier release wrote
         // it.
         None => true,
-        // A log that reaches the index no longer lacks the acknowledged entries.
+        // A log that reaches the index no longer lacks the acknowledged entries. No term is stored, so this
+        // assumes that the log got its entries from the member's own cluster, as a copy or through etcd. A
+        // log that has grown as long in another cluster would lift the refusal too.
         Some(Subject::Lacks { index }) => log.last_index < index,
         // Another term at that index proves another log. An entry that is not in the log proves nothing.
         Some(Subject::Holds { index, term }) => (log.term_at)(index).is_none_or(|found| found == term),
@@ -225,6 +229,9 @@ pub fn note_start(stored: &mut Stored, flag: Option<ForceFlag<'_>>, start: Start
 /// Whether a cluster that has no leader now can still elect one, and so needs no forced start. `voters`
 /// counts all voters, and `others` those beside this member that are able to vote. A sole voter gets `false`,
 /// since forcing it drops no other voter.
+///
+/// This member is counted as a voter. If it is a learner, the count is one too high, which can only make it
+/// ignore a repeated flag.
 pub fn has_quorum(others: usize, voters: usize) -> bool {
     voters > 1 && others + 1 > voters / 2
 }

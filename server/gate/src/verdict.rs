@@ -16,9 +16,13 @@ use crate::Refusal;
 pub(crate) enum Outcome {
     /// The hashes at this member's revision are equal.
     SameHash,
-    /// No hashes were compared, and nothing shows that the peer lacks this member's revision.
+    /// No hashes were compared, and nothing shows that the peer lacks this member's revision. A refused
+    /// member always compares hashes, so this outcome never lifts a refusal.
     SameRevision,
     /// The peer lags, and the hashes at its revision are equal. It may lack the records that are in dispute.
+    ///
+    /// Only a member with [`Refusal::Disputed`] gets this outcome, and it can lift that refusal: the peer may
+    /// need this member's vote before it can catch up. The gate compares again afterwards.
     SamePrefix,
     /// The records differ, so either side may be damaged.
     OtherData,
@@ -51,7 +55,8 @@ pub enum Verdict {
     Unconfirmed,
     /// Some voters differ, neither side has a majority, and some voters could not be compared.
     Disputed,
-    /// All voters were compared, and neither side has a majority.
+    /// All voters were compared, and neither side has a majority. The caller also uses this verdict for a
+    /// learner whose records differ from a sole voter's, since either copy may be the damaged one.
     Tied,
     /// A majority has other data.
     Outvoted,
@@ -130,7 +135,9 @@ pub(crate) fn action(stage: Stage, verdict: Verdict, outcomes: &[Outcome], is_ov
         }
         // A silent voter may still complete a majority for this member, so it waits for that voter.
         (Refused(_), Unconfirmed | Disputed) if outcomes.contains(&Outcome::NoAnswer) => Action::Repeat,
-        // Asking again would change nothing. The refusal is already stored.
+        // Asking again would change nothing. The refusal is already stored. `OtherHistory` stays as it is
+        // even if the records now differ: the majority's later writes reuse the revisions that it has lost,
+        // so the difference is no sign of damage, and `Outvoted` would forbid a recovery from this member.
         (Refused(_), _) => Action::Stop(None),
         // A member without a refusal needs no proof that it is right.
         (_, Confirmed | Unconfirmed) => Action::Proceed,
@@ -144,8 +151,9 @@ pub(crate) fn action(stage: Stage, verdict: Verdict, outcomes: &[Outcome], is_ov
         (Starting, Disputed) => Action::Stop(Some(Refusal::Disputed)),
         // The same holds for a running member, which waits for the silent voters instead of exiting.
         (Admitting, Disputed) => Action::Withdraw,
-        // In a tie the other side has no quorum without this member, so it cannot compact. The evidence
-        // stays, and nothing has to be stored.
+        // In a tie among voters, the other side has no quorum of its own with which to compact the evidence,
+        // so nothing is stored. A sole voter can compact without its learner. That learner stores nothing
+        // either, because it may hold the only good copy; after a compaction its next start may go ahead.
         (Starting, Tied) => Action::Stop(None),
         // The member runs on. The caller drops the messages of the peer that differs.
         (Admitting, Tied) => Action::Proceed,

@@ -1,8 +1,9 @@
 //! `--force-new-cluster`: one member's log is rewritten so that it forms a single-member cluster.
 //!
-//! For recovery from permanent quorum loss. Uncommitted entries are dropped; then entries that remove all
-//! other members are appended and marked committed. That is safe only when the others are gone. A sole voter
-//! drops nothing.
+//! For recovery from permanent quorum loss. The entries that this member does not know to be committed are
+//! dropped, although the old cluster may have acknowledged some of them. Then entries that remove all other
+//! members are appended and marked committed. That is safe only when the others are gone. A sole voter drops
+//! nothing.
 //!
 //! Operators forget to remove the flag, and copy data directories. Forcing again beside a working cluster
 //! would split it, so [`boot::decide`] says whether the flag is obeyed, ignored or refused. It also says
@@ -120,6 +121,8 @@ pub(super) fn run(
         let voters = members().filter(|member| !member.is_learner).cloned().collect();
         (forcing.has_quorum)(Ids { member: id, cluster: log.cluster_id }, voters)
     });
+    // A new log is not rewritten, so it keeps all of its initial members. The startup still counts as forced,
+    // and the same flag at the next startup counts as repeated.
     if let (Start::Forced, Some(membership)) = (start, membership) {
         // A sole voter commits an entry by syncing it, and answers the client before it stores the commit
         // index. So any entry in its log may be acknowledged. The commit of a membership change is synced
@@ -175,6 +178,8 @@ fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), Fata
 
     let changes = changes_to_leave_only(log.member_id, membership);
     let hard_state = &mut log.restored.hard_state;
+    // The term is not raised, so the old members may hold other entries with the same index and term. Raft
+    // would not detect that difference, which is why they must never rejoin with their old data.
     let term = hard_state.term();
     let added: Vec<Entry> =
         (kept + 1..).zip(changes).map(|(index, change)| change_entry(term, index, change)).collect();

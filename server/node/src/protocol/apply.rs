@@ -5,8 +5,9 @@
 //! member therefore replays exactly the entries that the engine lacks. Nothing here waits for that commit,
 //! because a committed entry is already durable in the log.
 //!
-//! After the step, readers are released first, then watchers get their events, and last the proposers get
-//! their responses. A client that has an event or a response therefore reads its effect.
+//! After the step, the applied index is published and membership changes are answered. Then readers are
+//! released, then watchers get their events, and last the other proposers get their responses. A client that
+//! has an event or a response therefore reads its effect.
 
 use super::{DecidedChange, Entry, Payload};
 use crate::FatalError;
@@ -112,9 +113,16 @@ pub fn turn<O: TurnObserver>(
         // A request that fails on every member alike, such as a put with an unknown lease, is an `outcome`.
         // An error is a local failure: if this member continued, its data would differ from those of its
         // peers.
+        //
+        // Returning early drops `turn`, but stores no partial entry. If the entry may be half applied,
+        // `apply` has failed the step, and the write buffer never commits it. Otherwise the step holds only
+        // the earlier entries, with their applied index. `is_awaited` only saves the work for a response that
+        // nobody reads.
         let (id, outcome, effects) = turn.apply(at, data.clone(), &|id| host.is_awaited(id))?;
         observer.entry(at, &data, id, &outcome, &effects);
         events.extend(effects.events);
+        // This only queues the compaction. Its deletions have to wait for this step to close, so they cannot
+        // reach the engine ahead of the entry that has ordered them.
         if let Some(compaction) = effects.compaction {
             host.compact(machine, compaction);
         }

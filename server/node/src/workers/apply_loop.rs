@@ -148,12 +148,14 @@ impl ApplyLoop {
 
     /// Replaces this member's state by a snapshot from the leader.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), FatalError> {
+        // The received file of a skipped snapshot stays until a later local snapshot or a startup removes it.
         if !apply::needs_snapshot(self, snapshot.index) {
             return Ok(());
         }
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyBeforeOpenSnapshot");
-        // The archive will never see the entries that the snapshot replaces, and must know of that gap.
+        // The archive will never see the entries that the snapshot replaces, and must know of that gap before
+        // any reader can see the new state. This call only changes the archiver's memory.
         if let Some(archiver) = &self.archiver {
             archiver.skip();
         }
@@ -250,6 +252,8 @@ impl ApplyHost for ApplyLoop {
         }
     }
 
+    // `check_membership` only reports a member list that disagrees with raft's configuration. It changes no
+    // outcome.
     fn respond_to_changes(&self, outcomes: Vec<(u64, Outcome)>) {
         self.cluster.check_membership();
         for (id, outcome) in outcomes {
@@ -299,6 +303,8 @@ impl TurnObserver for Observer<'_> {
     }
 
     fn finish(self) {
+        // The role is cached. It is updated before the batch is published, so that a client that has seen
+        // this member's promotion is not refused by it as by a learner.
         if self.has_changed_members {
             self.cluster.update_role();
         }

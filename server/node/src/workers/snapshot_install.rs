@@ -7,6 +7,10 @@
 //!
 //! The new state machine is built while the old one still serves reads, and replaces it atomically. Reads in
 //! progress finish on the old one; its files are removed after the last of them.
+//!
+//! The commit loop and a compaction may still write to the old state machine meanwhile. They cannot touch the
+//! new data: the old bolt engine keeps the file that the rename has unlinked, and other engines are built in
+//! a new directory. Changes that stay in the old write buffer are dropped, since the snapshot covers them.
 
 use crate::{
     FatalError,
@@ -61,13 +65,18 @@ impl SnapshotInstall {
         // The bolt engine builds the key index while it installs the file, which saves a second pass.
         let mut keys = IndexBuilder::default();
         let installed = install::install_snapshot(&self.home, snapshot.index, Some(&mut keys))?;
+        // A new directory gets the Unix owner and mode of the one that it replaces.
         install::keep_ownership(self.dir.as_deref(), &installed);
         let buffer = Arc::new(Buffer::new(installed.engine));
+        // The sender may be etcd, which lets its stored membership go stale. The records are corrected before
+        // the state machine loads them. They are not committed here: the installation has marked the database
+        // as stale, so a startup after a crash corrects them again.
         members::establish_received(&buffer, self.home.snap_dir(), metadata)?;
         let (machine, compaction) =
             Machine::open_with(buffer, self.leases, |buffer, leased| keys.open(buffer, leased))?;
         machine.store().set_part_bytes(self.part_bytes);
         let old = database.replace_machine(machine);
+        // The role is cached from the member list, which has just been replaced.
         cluster.update_role();
         let old_dir = std::mem::replace(&mut self.dir, installed.dir);
         retire(&old, old_dir);

@@ -22,7 +22,9 @@
 //! As in etcd, a commit stores no list of free pages. They are found by a *sweep*, which reads all trees at
 //! opening or soon after, unless the list was [saved](saved_free) at closing.
 //!
-//! A meta page may also carry a *token*, which ties the member's cache of its key index to this file.
+//! A meta page may also carry a *token*, which ties the member's cache of its key index to this file. The
+//! token stays valid across this writer's commits, because startup reads the records that are newer than the
+//! cache. A commit by any other program invalidates it, as does the first commit after [`Store::open`].
 
 use super::{
     change::Change,
@@ -242,6 +244,10 @@ impl Store {
     /// removes only those that it has committed, and the caller calls again for the rest. `views` are the ids
     /// of the commits that have readers, in ascending order.
     ///
+    /// A commit that ends early holds only deletions of a compaction, whose record an earlier commit has
+    /// stored, so startup finishes that compaction after a crash. Puts stay in one commit with the applied
+    /// index. The exception is a defragmentation's copy, which a crash discards as a whole.
+    ///
     /// # Errors
     /// I/O errors and damaged pages. If the disk is full and `is_failed` is not set, the previous commit is
     /// intact and another may be tried. After any other error the file must not be written again.
@@ -267,6 +273,8 @@ impl Store {
                 if options.may_use_reserve { 0 } else { SPARE_BYTES.saturating_sub(unused_bytes) };
             let end = change.high_water * page_bytes;
             if options.may_use_reserve {
+                // Deletions copy pages too. A batch that would take the disk's last space is refused, so that
+                // it is committed in pieces, which reuse each other's pages.
                 self.space.check_deletions(self.file.locked.file(), end)?;
             }
             self.space.take(self.file.locked.file(), end, spare_bytes)?;
