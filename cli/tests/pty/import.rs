@@ -1,7 +1,7 @@
 //! What `import` checks, decides and reports.
 //!
 //! covers: etcdctl import --base64 --dest-prefix --dry-run --lease-ttl --leases --overwrite --prefix
-//! --skip-existing
+//! covers: etcdctl import --skip-existing
 
 use super::{
     deadline::{OutputInTime as _, in_time},

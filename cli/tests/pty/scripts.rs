@@ -3,8 +3,9 @@
 //!
 //! covers: etcdctl snapshot status
 //! covers: etcdctl snapshot restore --backend --bump-revision --data-dir --initial-advertise-peer-urls
-//! --initial-cluster covers: etcdctl snapshot restore --initial-cluster-token --initial-memory-map-size
-//! --mark-compacted --name covers: etcdctl snapshot restore --skip-hash-check --wal-dir
+//! covers: etcdctl snapshot restore --initial-cluster
+//! covers: etcdctl snapshot restore --initial-cluster-token --initial-memory-map-size --mark-compacted --name
+//! covers: etcdctl snapshot restore --skip-hash-check --wal-dir
 
 use super::{
     deadline::OutputInTime as _,

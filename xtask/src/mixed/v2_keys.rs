@@ -6,7 +6,8 @@
 //! directory for etcd 3.5.1.
 //!
 //! covers: etcdutl migrate-v2 --data-dir --wal-dir --from --from-user --endpoints --prefix --dest-prefix
-//! --dry-run covers: etcdutl migrate-v2 --overwrite --command-timeout --user
+//! covers: etcdutl migrate-v2 --dry-run
+//! covers: etcdutl migrate-v2 --overwrite --command-timeout --user
 
 use crate::command::output_of;
 use anyhow::{Context, Result, bail, ensure};
