@@ -86,6 +86,8 @@ impl<L: LogStore> Driver<L> {
             turn.soft_state = ready.soft_state.or(turn.soft_state);
             turn.read_states.append(&mut ready.read_states);
             let applied = machine.applied();
+            // The changes are recorded before the filter below. After a restart, raft needs those that the
+            // machine has applied already too, except the ones that the machine rejected then.
             self.node.expect_changes(&ready.committed, &|index| {
                 index <= applied && machine.rejected(index) == Some(true)
             });
@@ -106,7 +108,9 @@ impl<L: LogStore> Driver<L> {
                     Step::Work(Work::Apply(entries)) => machine.apply(entries)?,
                     Step::Work(Work::ChangeMembers(entry)) => machine.apply(vec![entry])?,
                     Step::Persisted(number) => self.node.persisted(number),
-                    // The machine reports its own progress, and the caller trims the log.
+                    // The machine reports its own progress, and the caller trims the log. The snapshot was
+                    // restored above. Nothing waits before a membership change, because raft gets the change
+                    // only once the machine's applied index has reached it.
                     Step::Work(_) | Step::QueuedForApply(_) => {}
                 }
             }

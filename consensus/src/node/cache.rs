@@ -9,6 +9,11 @@
 //!
 //! A WAL that is short of space may purge entries that are still in memory. Such entries are *unpinned*. They
 //! cannot be read from disk any more, so they are compacted instead of evicted when they leave memory.
+//!
+//! Nothing here writes or removes a file. `discard_to` only withdraws this log's claim on WAL segments, and
+//! the WAL keeps each segment until a durable snapshot covers it too. So a crash after any call here loses
+//! nothing. `Node` compacts and unpins only entries that it has passed on to be applied, and evicts only
+//! synced entries.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -54,7 +59,8 @@ pub(super) struct LogCache {
     bytes: usize,
     pub(super) append_content: AppendContent,
     /// The `raft` crate panics when its storage returns an error. So a failed read returns no entries, and
-    /// the failure is recorded here.
+    /// the failure is recorded here. The replica checks it before it carries out any work of the next
+    /// `Ready`, and stops the member if it has yet to apply the entry.
     unreadable: Cell<Option<UnreadableEntry>>,
     /// The snapshot for followers whose next entry is compacted.
     snapshot: Option<Snapshot>,
@@ -111,7 +117,8 @@ impl LogCache {
         self.entries.len().min(index.saturating_sub(self.evicted_index + 1) as usize)
     }
 
-    /// Appends entries, first truncating the log at the index of the first.
+    /// Appends entries, first truncating the log at the index of the first. Raft leaves no gap, and never
+    /// replaces a committed entry, so that index is above the base and at most one past the end.
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
         let kept = self.count_before(first.index);
@@ -124,7 +131,8 @@ impl LogCache {
         self.entries.extend(entries);
     }
 
-    /// Replaces the whole log with a snapshot.
+    /// Replaces the whole log with a leader's snapshot, which is not durable yet. The snapshot is also kept
+    /// for followers, in case this member becomes the leader.
     pub(super) fn restore(&mut self, snapshot: Snapshot) {
         self.base_index = snapshot.get_metadata().index;
         self.base_term = snapshot.get_metadata().term;
@@ -139,6 +147,8 @@ impl LogCache {
 
     /// Discards entries up to `index`, keeping the term of the last.
     pub(super) fn compact(&mut self, index: u64) {
+        // An index that is compacted already, or beyond the log, changes nothing. So the base never moves
+        // back.
         let Ok(term) = self.term(index) else { return };
         self.base_index = index;
         self.base_term = term;
@@ -170,6 +180,7 @@ impl LogCache {
             count += 1;
         }
         let last = self.evicted_index + count;
+        // Unpinned entries may be gone from the WAL, so they must leave the log when they leave memory.
         if self.unpinned_index > self.base_index {
             self.compact(last.min(self.unpinned_index));
         }
@@ -206,7 +217,7 @@ impl LogCache {
                 Some(max_bytes) if bytes > max_bytes && !taken.is_empty() => break,
                 Some(_) => {}
                 // Raft reads without a limit only to count membership changes. The payloads might not fit
-                // into memory.
+                // into memory. A caller that needs them passes `raft::NO_LIMIT`, which arrives as `Some`.
                 None => entry.data = Bytes::new(),
             }
             taken.push(entry);
@@ -322,6 +333,7 @@ impl Storage for LogCache {
         match self.snapshot.as_ref().filter(useful) {
             Some(snapshot) => Ok(snapshot.clone()),
             None => {
+                // Raft sends nothing, and asks again at its next attempt to reach this follower.
                 self.snapshot_wanted.set(true);
                 Err(StorageError::SnapshotTemporarilyUnavailable.into())
             }

@@ -9,6 +9,9 @@
 //!   replica has time to read.
 //! * Probes are empty appends, and read nothing. One goes out at each tick, which reveals lost appends and
 //!   acknowledgements, and one after each rejection that moves the follower's next index.
+//!
+//! This module only decides when appends are sent. It never changes a follower's match index, so it cannot
+//! commit an entry.
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{Progress, ProgressState, StateRole};

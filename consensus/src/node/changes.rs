@@ -24,6 +24,8 @@ impl Node {
     /// # Errors
     /// [`NodeError::ConfChangeRefused`]: nothing changed.
     pub fn apply_conf_change(&mut self, change: &raftpb::ConfChange) -> Result<raftpb::ConfState, NodeError> {
+        // Changes are applied in the order of the log, so this call is for the oldest pending one. Removing
+        // it keeps the driver from applying it again. Without a driver, the queue is always empty.
         self.changes.pending.pop_front();
         match convert::conf_change_in(change) {
             None => Ok(self.conf_state()),
@@ -45,7 +47,8 @@ impl Node {
         self.changes.pending.extend(changes.filter(|entry| !rejected(entry.index())).cloned());
     }
 
-    /// Like [`Node::applied_to`], but first applies the recorded changes up to `index`.
+    /// Like [`Node::applied_to`], but first applies the recorded changes up to `index`. In the other order,
+    /// raft would take the changes for applied while it still has the former voters.
     pub(crate) fn applied_with_changes(&mut self, index: u64) -> io::Result<()> {
         // A leader's snapshot sets the membership as soon as it arrives. The changes that it covers must not
         // be applied on top of that newer membership.

@@ -27,7 +27,8 @@ pub struct NodeConfig {
     /// Maximum size of the committed entries in one [`Ready`](super::Ready). At least one is always
     /// included.
     pub max_apply_bytes: u64,
-    /// The state machine's applied index. Later committed entries are emitted again.
+    /// The state machine's applied index. Later committed entries are emitted again. Earlier ones are not, so
+    /// `RestoredLog::conf_state` must include their membership changes.
     pub applied: u64,
     /// Replaces the random election timeout, for reproducible runs. At least `election_ticks`; members need
     /// different values, or their votes split forever.

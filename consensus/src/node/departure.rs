@@ -105,7 +105,8 @@ impl Node {
         }
     }
 
-    /// Whether this member is the leader and its own removal is pending.
+    /// Whether this member is the leader and its own removal is pending. That ends when the change is
+    /// applied: the leader has then departed, or takes proposals again if the change was rejected.
     pub(super) fn is_leaving(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader && self.own_removal_term == raft.term && raft.has_pending_conf()

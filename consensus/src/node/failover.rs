@@ -24,6 +24,9 @@ impl Node {
     ///
     /// The term and the addressee are read together, because etcd panics on a stamp of a term that another
     /// member leads.
+    ///
+    /// The caller has checked that there is a followed leader, and that it has declared support for stamps.
+    /// That leader appends the proposals in this term or not at all, which lets the replica prove them lost.
     pub(crate) fn forward_stamped(&mut self, payloads: Vec<Bytes>) -> u64 {
         let raft = &mut self.raw.raft;
         let message = Message {
@@ -48,6 +51,10 @@ impl Node {
 
     /// Makes this follower answer vote requests, until it hears from a leader. Its term, vote and election
     /// timer stay.
+    ///
+    /// With `check_quorum`, raft ignores vote requests for an election timeout after it has heard a leader.
+    /// That only protects a working leader from disruption. The vote still counts once a term, and ReadIndex
+    /// asks a quorum instead of relying on that time.
     pub(crate) fn forget_leader(&mut self) {
         self.raw.raft.leader_id = INVALID_ID;
     }
@@ -61,7 +68,8 @@ impl Node {
         })
     }
 
-    /// Ignores the answers to this member's pre-vote, if it runs one. The election timer keeps running.
+    /// Ignores the answers to this member's pre-vote, if it runs one. The election timer keeps running. A
+    /// pre-vote changes neither the term nor the vote, so only the role has to be reverted.
     pub(crate) fn withdraw_pre_vote(&mut self) {
         if self.raw.raft.state == StateRole::PreCandidate {
             self.raw.raft.state = StateRole::Follower;

@@ -18,6 +18,8 @@ impl Node {
         let Some(matched) = sender.map(|progress| progress.matched) else { return Some(message) };
         match message.msg_type {
             MessageType::MsgAppendResponse if message.reject && message.term == raft.term => {
+                // The follower has acknowledged this index in this term, so its rejection is outdated. A
+                // follower that has really lost the entry is detected by `loss_guard` instead.
                 if message.index <= matched {
                     return None;
                 }
@@ -40,7 +42,9 @@ impl Node {
         }
     }
 
-    /// Passes deferred ReadIndex requests to raft once the leader has committed an entry of its term.
+    /// Passes deferred ReadIndex requests to raft once the leader has committed an entry of its term. Before
+    /// that, its commit index may be behind writes that an earlier leader has acknowledged. Deferring a
+    /// request is safe, because raft takes the index and confirms the leadership only afterwards.
     pub(super) fn release_reads(&mut self) {
         if self.deferred_reads.is_empty() {
             return;

@@ -14,6 +14,10 @@
 //! other entries in their place, perhaps in the same term. Raft does not read appends below the commit index,
 //! so a member that still has the old entries would diverge without noticing. The node therefore compares
 //! such appends with its log, and halts if they differ.
+//!
+//! A halted node emits no `Ready`, so it sends and writes nothing more. The halt is only in memory: the host
+//! must stop the member, and must not let it vote with this log after a restart. The deferral is no proof
+//! either, because without a leader no heartbeat reveals the loss.
 
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{GetEntriesContext, INVALID_ID, StateRole};
@@ -117,6 +121,8 @@ impl Node {
     fn check_append(&mut self, message: &Message) -> Result<(), NodeError> {
         let raft = &self.raw.raft;
         let log = &self.raw.raft.raft_log;
+        // Raft takes no entries from an append of an earlier term, and a deposed leader's uncommitted entries
+        // may rightly differ from the committed ones.
         let from_leader =
             message.term > raft.term || message.term == raft.term && raft.state != StateRole::Leader;
         if message.msg_type != MessageType::MsgAppend || !from_leader {
@@ -141,7 +147,8 @@ impl Node {
         if low >= high {
             return None;
         }
-        // The local entries are fetched in one read, because they may be on disk.
+        // The local entries are fetched in one read, because they may be on disk. Compacted entries cannot be
+        // compared. Neither can unreadable ones, which the log records for the replica to handle.
         let own = log.slice(low, high, raft::NO_LIMIT, GetEntriesContext::empty(false)).ok()?;
         let overlap = sent.iter().skip_while(|entry| entry.index < low);
         own.iter().zip(overlap).find(|(own, sent)| !is_same(own, sent)).map(|(own, _)| own.index)

@@ -99,6 +99,7 @@ impl Node {
         if self.loss_guard.is_halted() {
             return;
         }
+        // A halted node has returned above, so it never answers the vote requests that it has deferred.
         for request in self.loss_guard.tick() {
             // These vote requests were deferred after startup. Raft may refuse one, because its candidate may
             // have been removed since.
@@ -156,6 +157,8 @@ impl Node {
     /// # Errors
     /// [`NodeError::ProposalDropped`]; [`NodeError::ConfChangePending`] while an earlier one is not applied.
     pub fn propose_conf_change(&mut self, change: &raftpb::ConfChange) -> Result<(), NodeError> {
+        // Raft allows one unapplied change at a time, and would silently log an empty entry instead of a
+        // second one. A follower cannot check this, so the leader may do that to a forwarded change.
         if self.raw.raft.state == StateRole::Leader && self.raw.raft.has_pending_conf() {
             return Err(NodeError::ConfChangePending);
         }
@@ -295,6 +298,8 @@ impl Node {
             let early = std::mem::take(&mut ready.messages);
             ready.persisted_messages.splice(0..0, early);
         }
+        // Raft now reads the snapshot and the entries from the store, although they are not on disk yet. It
+        // neither emits them as committed nor counts a leader's own copy until `persisted` is called.
         let store = self.raw.mut_store();
         if !raw.snapshot().is_empty() {
             self.snapshot_index = raw.snapshot().get_metadata().index;
@@ -318,7 +323,8 @@ impl Node {
         has_voted || self.emitted.commit < last_change && last_change <= state.commit
     }
 
-    /// Reports that the [`Ready`] of this number, and all earlier ones, are on disk.
+    /// Reports that the [`Ready`] of this number, and all earlier ones, are on disk. Call it only after the
+    /// sync that they ask for: a leader then counts its own copy of their entries towards the quorum.
     pub fn persisted(&mut self, number: u64) {
         self.persisted_number = self.persisted_number.max(number);
         // The `raft` crate would panic, because it has no progress record for a leader that was removed.
@@ -330,6 +336,10 @@ impl Node {
 
     /// Reports that the state machine has applied up to `index`. The applied index never decreases or
     /// exceeds the entries emitted.
+    ///
+    /// The membership changes up to `index` must have been passed to `apply_conf_change`, because raft may
+    /// now campaign, or accept the next change. Other entries may still wait in the state machine's queue; a
+    /// `Replica` reports them as soon as they are queued.
     pub fn applied_to(&mut self, index: u64) {
         let log = &self.raw.raft.raft_log;
         let index = index.min(log.committed).min(log.persisted);
@@ -349,7 +359,8 @@ impl Node {
         self.raw.store().snapshot_wanted()
     }
 
-    /// Discards entries up to `index`, or up to the applied index if that is lower.
+    /// Discards entries up to `index`, or up to the applied index if that is lower. A follower that lacks
+    /// them then needs a snapshot. It removes no file, so the applied state need not be durable.
     pub fn compact(&mut self, index: u64) {
         let index = index.min(self.raw.raft.raft_log.applied);
         self.raw.mut_store().compact(index);
@@ -371,6 +382,7 @@ impl Node {
     /// Drops the oldest durable entries from memory, but none after `index`, until the rest takes at most
     /// `kept_bytes`. Only for a node that has a [WAL](Node::wal).
     pub(crate) fn evict(&mut self, index: u64, kept_bytes: usize) {
+        // A later entry may still be in the WAL's buffer, or not appended at all, and could not be read back.
         let index = index.min(self.raw.raft.raft_log.persisted);
         self.raw.mut_store().evict(index, kept_bytes);
     }

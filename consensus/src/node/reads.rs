@@ -25,9 +25,13 @@ impl Node {
     /// [`NodeError::ReadIdReused`].
     pub fn read_index(&mut self, id: u64) -> Result<(), NodeError> {
         let raft = &self.raw.raft;
+        // A departed leader has applied its own removal. With one voter left, raft would take it for that
+        // voter, and would respond without confirming its leadership.
         if raft.leader_id == 0 || departure::departed(&self.raw) {
             return Err(NodeError::NoLeader);
         }
+        // Until its first commit, a leader's commit index may be behind writes that an earlier leader has
+        // acknowledged. Raft would drop the request without an error.
         if raft.state == StateRole::Leader && !raft.commit_to_current_term() {
             return Err(NodeError::NotReady);
         }
@@ -71,7 +75,8 @@ pub(super) fn strip_round_number(mut message: raftpb::Message) -> raftpb::Messag
     message
 }
 
-/// The result of one of this member's requests.
+/// The result of one of this member's requests. The id is the first eight bytes of the context. A leader's
+/// own request is answered without a message, so its round number still follows the id.
 pub(super) fn read_state(state: raft::ReadState) -> Option<ReadState> {
     Some(ReadState { id: u64::from_be_bytes(*state.request_ctx.first_chunk()?), index: state.index })
 }

@@ -42,9 +42,13 @@ impl Node {
     /// entries instead.
     pub(crate) fn check_log_covers(&self, applied: u64) -> io::Result<()> {
         let last = self.raw.store().last();
+        // A pending snapshot from the leader is about to replace both the log and the state.
         if applied <= last || self.raw.snap().is_some() {
             return Ok(());
         }
+        // The wait is hopeless if entries have arrived, or if there is no other voter to send a snapshot.
+        // While raft has work, the voters may still be incomplete, so the driver checks again after that
+        // work.
         let appends = !self.raw.raft.raft_log.unstable_entries().is_empty();
         let is_alone = !self.has_ready() && self.conf_state().voters.iter().all(|id| *id == self.id());
         // A member that joins knows no peers before its first snapshot.
@@ -61,6 +65,7 @@ impl Node {
     /// would be no leader, and with outdated ones there could be two.
     pub(crate) fn check_membership(&mut self, rejected: &dyn Fn(u64) -> Option<bool>) -> io::Result<()> {
         let applied = self.raw.raft.raft_log.applied;
+        // With nothing applied, raft emits every change again. A pending snapshot brings its own membership.
         if !self.changes.is_start_checked && applied > 0 && self.raw.snap().is_none() {
             let members = self.conf_state();
             let base = self.first_index() - 1;

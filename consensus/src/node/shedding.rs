@@ -15,6 +15,9 @@
 //!   shed is rejected, and the leader resends what is missing.
 //!
 //! To the leader, all this looks like lost messages.
+//!
+//! Shedding cannot acknowledge or commit an entry that the follower lacks. For an empty append, raft does
+//! both only up to the append's previous index, and only if the log matches there.
 
 use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};

@@ -64,6 +64,10 @@ impl Node {
     }
 
     /// Refuses the message of an unlisted peer before it can change a sole voter's term or log.
+    ///
+    /// The check applies only while this member listens or leads. No member can be added without an entry
+    /// that the sole voter commits, so a rival shows that this log is not the cluster's. In any other state,
+    /// this member may only be behind, and must accept a leader that it does not know yet.
     pub(super) fn check_sender(&mut self, message: &Message) -> Result<(), NodeError> {
         use MessageType::{MsgAppend, MsgHeartbeat, MsgSnapshot};
         let raft = &self.raw.raft;

@@ -30,8 +30,11 @@ impl Node {
         let base = log.snapshot_index;
         let last = check_entries(&log, wal.as_ref())?;
         let applied = config.applied.max(base);
-        // The commit index is written lazily, so the applied index may be higher.
+        // The commit index is written lazily, so the applied index may be higher. Only committed entries are
+        // applied, so that index is committed too.
         let commit = log.hard_state.commit().max(applied);
+        // A commit index is logged after the entries that it covers, and an entry is applied only once it is
+        // synced. So a shorter log has lost entries, which this member may have acknowledged.
         if commit > last {
             let text = format!("it ends at index {last}, but {commit} was committed or applied");
             return Err(NodeError::InvalidLog(text));

@@ -37,7 +37,8 @@ pub struct Status {
     pub role: Role,
     /// The highest index known to be committed.
     pub commit: u64,
-    /// The applied index, as reported by the state machine.
+    /// The index last reported by `Node::applied_to`. Under a `Replica`, the entries up to it are queued for
+    /// the state machine, which may not have applied them yet.
     pub applied: u64,
     /// The last index in the log.
     pub last_index: u64,

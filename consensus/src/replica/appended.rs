@@ -8,6 +8,10 @@
 //! Dropping a record is always safe, because the client then waits for the entry or for its timeout. Keeping
 //! the record of a proposal that has committed would apply that proposal twice. So **every committed entry
 //! must pass through [`Appended::settle`], in order**.
+//!
+//! A snapshot skips entries, so the caller drops all records when one arrives. Losing the leadership, or
+//! having the entry overwritten here, proves nothing: another member may have the entry, be elected, and
+//! commit it.
 
 use crate::pb::raftpb::Entry;
 use std::collections::VecDeque;

@@ -7,6 +7,9 @@
 //! * Every member gives its peers a few ticks to connect, and then skips most of the election timeout.
 //! * In a new cluster, the voter with the lowest id campaigns as soon as a quorum is connected. The others do
 //!   not, which avoids a split vote.
+//!
+//! Both shortcuts only start an ordinary election sooner, so they cannot elect a member that lacks committed
+//! entries.
 
 use super::{NO_LEADER, ReplicaConfig, Start};
 use crate::node::Node;

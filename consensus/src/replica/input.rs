@@ -51,11 +51,13 @@ pub enum Input<R> {
     ConfChange(raftpb::ConfChange),
     /// A linearizable read.
     Read(R),
-    /// A message from a peer. Duplicates are harmless, except those of a proposal.
+    /// A message from a peer. Duplicates are harmless, except those of a proposal, which would be applied
+    /// twice.
     Step(Box<raftpb::Message>),
     /// The last message to this peer may not have arrived.
     Unreachable(u64),
-    /// These proposals for the leader certainly never left this member.
+    /// These proposals for the leader certainly never left this member. They are proposed again, so a message
+    /// that may have been sent must not be reported: its proposals could be applied twice.
     Undelivered(Box<raftpb::Message>),
     /// The transfer of a snapshot has ended.
     SnapshotSent {
@@ -68,9 +70,11 @@ pub enum Input<R> {
     OfferSnapshot(Box<raftpb::Snapshot>),
     /// Transfers leadership to this member.
     TransferLeader(u64),
-    /// The state up to this record is durable without the log.
+    /// The state up to this record is durable without the log. The replica logs the record and releases the
+    /// log before it, so the snapshot must be synced before this input.
     SnapshotSaved(walpb::Snapshot),
-    /// Entries up to this index are applied, and may leave memory.
+    /// Entries up to this index are applied, and may leave memory. The result need not be durable, because
+    /// only a snapshot releases the log on disk.
     Applied(u64),
 }
 

@@ -129,6 +129,7 @@ fn unneeded_index(wal: &WalEntries, status: &Status, applied: u64) -> u64 {
     if is_only_member {
         return applied;
     }
+    // Only a leader tracks progress. On any other member, only the spare bytes are kept for the peers.
     let slowest = status.progress.iter().map(|peer| peer.matched).min().unwrap_or(applied);
     wal.excess_over(SPARE_WAL_BYTES).unwrap_or(0).min(slowest).min(applied)
 }

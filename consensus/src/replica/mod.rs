@@ -114,6 +114,7 @@ impl<R> Replica<R> {
         Replica {
             timer: Timer::new(&mut node, &config),
             reads: ReadRound::new(config.first_read_id),
+            // Nothing is compacted yet, so the log begins right after the record from which it was read.
             snapshot_index: node.first_index() - 1,
             phase: Phase::Replaying,
             steps: Steps::default(),
@@ -244,6 +245,8 @@ impl<R> Replica<R> {
                 Some(Step::Work(work)) => return Ok(Some(work)),
                 // The host has finished all earlier work, so the append before this step is done.
                 Some(Step::Persisted(number)) => self.node.persisted(number),
+                // Raft counts queued entries as applied. It needs that index only to know that their
+                // membership changes are in effect, and the host has made those by now.
                 Some(Step::QueuedForApply(index)) => self.node.applied_to(index),
                 None if self.phase == Phase::TakingInput => self.begin_round(now, host)?,
                 None if self.phase == Phase::Finishing => {
@@ -269,7 +272,8 @@ impl<R> Replica<R> {
     }
 
     /// Logs the record of a local snapshot, and then releases the log before it. In the opposite order, a
-    /// crash could leave neither the entries nor the record that replaces them.
+    /// crash could leave neither the entries nor the record that replaces them. The host has made the
+    /// snapshot itself durable before it reports `Input::SnapshotSaved`.
     fn record_snapshot(&mut self, record: walpb::Snapshot) {
         // The leader may have sent a newer snapshot meanwhile. A restart uses the last record, so an older
         // one must not follow.
@@ -291,11 +295,15 @@ impl<R> Replica<R> {
             // This member's queued proposals go first. They may include the revocation of a lease, which
             // would otherwise be appended after a later grant of the same id, and revoke the new lease.
             self.proposals.flush(&mut self.node, now, host)?;
+            // A proposal that is stamped with another term is dropped without a response. Its sender proposes
+            // it again once the log proves that it cannot commit.
             let Some(admitted) = stamped::admit(message, &self.node) else { return Ok(()) };
             message = admitted;
         }
         let kind = message.r#type();
         let from = message.from();
+        // A refused message is like a lost one, which raft tolerates. If the message has shown that this
+        // member's log is unfit, the node has also halted, and the check at the end stops the member.
         match self.node.step(message) {
             Ok(()) | Err(NodeError::ProposalDropped) => {}
             Err(error) => self.steps.report(Event::Ignored(kind, error)),
@@ -374,7 +382,9 @@ impl<R> Replica<R> {
         if let Some(state) = ready.soft_state {
             self.report_leader(state, now, host)?;
         }
-        // A quorum has confirmed these read indexes, so the reads need not wait for this member's disk.
+        // A quorum has confirmed these read indexes, so the reads need not wait for this member's disk. An
+        // index may be ahead of this member's state; the host holds the reads until it has applied that
+        // index.
         for state in std::mem::take(&mut ready.read_states) {
             if let Some(reads) = self.reads.complete(state.id) {
                 self.steps.push(Work::ServeReads { index: state.index, reads });
@@ -384,7 +394,8 @@ impl<R> Replica<R> {
             self.snapshot_index = order::snapshot_record(snapshot).index();
         }
         self.pace_evicted_entries(&ready);
-        // This must see every committed entry, so it runs before `apply_early` takes them out of `ready`.
+        // This must see every committed entry, so it runs before `apply_early` takes them out of `ready`. A
+        // proposal whose entry it missed would later count as lost, and be applied twice.
         self.proposals.settle(&ready);
         self.steps.apply_early(&mut ready);
         self.steps.add(ready);
@@ -450,6 +461,8 @@ impl<R> Replica<R> {
         if self.node.snapshot_wanted() {
             self.steps.push(Work::OfferSnapshot);
         }
+        // Raft has no work left, so every committed membership change has been applied, and the test for a
+        // sole voter uses the current voters.
         self.serve_without_quorum(host);
         Ok(())
     }
@@ -459,6 +472,7 @@ impl<R> Replica<R> {
         self.leader == Some(self.node.id())
     }
 
+    /// Whether this member is the only voter as of the last applied membership change. There may be learners.
     fn is_sole_voter(&self) -> bool {
         self.node.conf_state().voters == [self.node.id()]
     }

@@ -47,6 +47,10 @@ impl<R> Steps<R> {
     /// There are two exceptions. A membership change must wait for the sync: a member that acted on the
     /// change and then lost the commit index would restart with the former voters. Entries that follow a
     /// snapshot must wait until the snapshot is restored.
+    ///
+    /// The commit index of ordinary entries need not be durable. If a crash loses it, the entries are still
+    /// in the log, and the node restarts with a commit index of at least the state machine's applied index.
+    /// Without a sync there is no wait to save, and `add` queues everything.
     pub(super) fn apply_early(&mut self, ready: &mut Ready) {
         if ready.must_sync && ready.snapshot.is_none() && !ready.committed.iter().any(changes_members) {
             self.send(std::mem::take(&mut ready.messages));
@@ -57,6 +61,8 @@ impl<R> Steps<R> {
     /// Queues the network, disk and state machine work of `ready`.
     pub(crate) fn add(&mut self, ready: Ready) {
         let Ready { entries, hard_state, snapshot, .. } = ready;
+        // The node puts only a leader's messages here, and none that would reveal an unsynced vote or an
+        // unsynced commit of a membership change. All others are in `persisted_messages`.
         self.send(ready.messages);
         if let Some(snapshot) = &snapshot {
             self.push(Work::SaveSnapshot(Box::new(snapshot.clone())));
@@ -69,12 +75,15 @@ impl<R> Steps<R> {
             self.push(Work::Append { entries, hard_state, sync });
         }
         // Votes and acknowledgements follow the append, and so does the report that lets a leader count its
-        // own copy towards the quorum.
+        // own copy towards the quorum. New entries, a new term and a new vote all set `must_sync`. So without
+        // a sync, these messages promise only what an earlier `Ready` has made durable.
         self.send(ready.persisted_messages);
         self.0.push_back(Step::Persisted(ready.number));
         if let Some(snapshot) = snapshot {
             let index = snapshot_record(&snapshot).index();
             self.push(Work::Restore(Box::new(snapshot)));
+            // The restore is only queued, but the release need not wait for it. The snapshot and its record
+            // are durable, and after a crash the state machine is restored from them.
             self.push(Work::ReleaseLog(index));
             self.0.push_back(Step::QueuedForApply(index));
         }
@@ -122,6 +131,8 @@ impl<R> Steps<R> {
     }
 }
 
+/// Whether `entry` is a membership change. Joint consensus (`EntryConfChangeV2`) is not supported, and the
+/// node refuses proposals of that type.
 pub(super) fn changes_members(entry: &Entry) -> bool {
     entry.r#type() == EntryType::EntryConfChange
 }

@@ -34,7 +34,8 @@ const HELD_LIMIT: usize = 1024;
 const HELD_FOR: Duration = Duration::from_secs(3);
 /// Proposals that did not reach the leader are tried again after this time, or with the next leader.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long undelivered proposals are retried.
+/// How long an undelivered proposal without a stamp waits for its next attempt. Each return starts the time
+/// anew.
 const RETURNED_FOR: Duration = Duration::from_secs(5);
 
 /// One request for the log.
@@ -157,6 +158,9 @@ impl Proposals {
     }
 
     /// Queues another member's proposal until there is a leader.
+    ///
+    /// Dropping a held message is safe: to its sender that is a message lost in the network. A stamp stays on
+    /// the message, and is checked only when the message is passed to raft.
     pub(super) fn hold(&mut self, message: raftpb::Message, now: Duration) {
         if self.held.len() == HELD_LIMIT {
             self.held.pop_front();
@@ -164,7 +168,8 @@ impl Proposals {
         self.held.push_back((now, message));
     }
 
-    /// Requeues proposals that did not reach the leader.
+    /// Requeues proposals that did not reach the leader. The transport returns only messages that certainly
+    /// never left this member, so proposing them again cannot apply them twice.
     pub(super) fn requeue(&mut self, message: raftpb::Message, node: &Node, now: Duration) {
         if stamped::has_stamp(&message) {
             // The pause applies to the term of the stamp, so that a late report about a former leader does
@@ -174,6 +179,7 @@ impl Proposals {
             return self.put_back(requests);
         }
         self.failed_delivery = Some(FailedDelivery { term: node.term(), at: now });
+        // Raft keeps the original sender when it forwards a proposal, so this tests whose proposal it is.
         if message.from() != node.id() {
             return self.hold(message, now);
         }
@@ -219,7 +225,7 @@ impl Proposals {
         }
     }
 
-    /// Frees the payloads of sent requests that are too old to be repeated.
+    /// Frees the payloads of sent requests that are too old to be repeated. Such a request may still commit.
     pub(super) fn expire_records(&mut self, now: Duration) {
         self.stamped.retain(|request| now < request.deadline);
         self.appended.retain(|request| now < request.deadline);
@@ -271,6 +277,8 @@ impl Proposals {
                 let _ = node.step(message);
             }
         }
+        // These proposals need no `mark_sent`. They were marked before their first attempt, and have stayed
+        // marked, so the host cannot have withdrawn them.
         while !self.returned.is_empty() {
             let batch = self.next_returned_batch();
             let count = batch.len();
@@ -281,6 +289,8 @@ impl Proposals {
             }
         }
         self.waiting.retain(|request| !request.is_late_repeat(now, host));
+        // A request that raft then drops stays queued and marked. That errs on the safe side: the host only
+        // loses the chance to withdraw it.
         self.mark_sent(host);
         self.flush_requests(node, host)?;
         self.flush_changes(node, awaited)
@@ -310,7 +320,8 @@ impl Proposals {
         batch
     }
 
-    /// Proposes the waiting requests in batches, and rejects those that have missed their term.
+    /// Proposes the waiting requests in batches, and rejects those that have missed their term. Raft takes a
+    /// batch whole or not at all, and sends nothing of a dropped batch, which can therefore stay queued.
     fn flush_requests<R>(&mut self, node: &mut Node, host: &dyn Host<R>) -> Result<(), NodeError> {
         while !self.waiting.is_empty() {
             let mut batch = Vec::new();

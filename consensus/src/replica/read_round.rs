@@ -96,6 +96,7 @@ impl<R> ReadRound<R> {
         let is_overdue = self.rounds.front().is_some_and(|round| round.is_overdue(now));
         let is_unsent = self.rounds.back().is_some_and(|round| round.sent_at.is_none());
         let repeats = is_overdue || is_unsent || resend == Resend::Now;
+        // Without a repetition, only the new round that may start below needs a request.
         let first_to_send = if repeats { 0 } else { self.rounds.len() };
         for round in self.rounds.range_mut(first_to_send..) {
             round.waiters.retain(|waiter| !is_abandoned(waiter));
@@ -152,6 +153,9 @@ impl<R> ReadRound<R> {
 
     /// Ends the rounds that began before request `id` was sent, and returns their reads. An id from before a
     /// restart is outside the range of this process's ids, and ends no round.
+    ///
+    /// A late response, even from a leader that has been deposed since, is still valid: that leader confirmed
+    /// its leadership after it had received the request.
     pub(super) fn complete(&mut self, id: u64) -> Option<Vec<R>> {
         let last_id = self.last_id;
         self.take_oldest(|round| (round.first_id..=last_id).contains(&id))

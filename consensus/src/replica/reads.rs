@@ -33,6 +33,8 @@ impl<R> Replica<R> {
         now: Duration,
         host: &dyn Host<R>,
     ) -> Result<(), NodeError> {
+        // A sole voter's reads stay queued, and `serve_without_quorum` completes them when raft has no more
+        // work.
         if self.reads.is_empty() || self.is_sole_voter() {
             return Ok(());
         }
@@ -45,6 +47,10 @@ impl<R> Replica<R> {
 
     /// Completes the reads that need no ReadIndex round: a removed member fails them, and a sole voter serves
     /// them. Also enables local reads once they are safe.
+    ///
+    /// The replica calls this when raft has no more work, so every committed membership change is applied. A
+    /// further voter can be added only by an entry that the sole voter itself commits. No other leader can
+    /// therefore exist without this member's knowledge.
     pub(super) fn serve_without_quorum(&mut self, host: &dyn Host<R>) {
         let has_reads = !self.reads.is_empty();
         let may_begin_local_reads = self.is_leader() && !self.local_reads;
@@ -57,6 +63,7 @@ impl<R> Replica<R> {
         if !self.is_leader() || !self.is_sole_voter() {
             return;
         }
+        // The reads stay queued until this leader's first entry has committed.
         let Some(index) = commit_in_current_term(&self.node) else { return };
         if may_begin_local_reads && self.applies_every_write_first(index, host) {
             self.local_reads = true;
@@ -75,6 +82,10 @@ impl<R> Replica<R> {
     }
 
     /// Turns local reads off before a change of role or membership in `ready` takes effect.
+    ///
+    /// The event is queued ahead of the messages and entries of `ready`. So the host has stopped its local
+    /// reads before a new member can receive an entry and acknowledge a write. `serve_without_quorum` turns
+    /// them on again if they are still safe.
     pub(super) fn suspend_local_reads_on_change(&mut self, ready: &Ready) {
         if !self.local_reads {
             return;

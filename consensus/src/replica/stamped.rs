@@ -8,6 +8,9 @@
 //! Dropping a record is always safe: the client then waits for the entry or its timeout. Keeping the record
 //! of a proposal that has committed would apply it twice, so **every committed entry must pass through
 //! [`Stamped::settle`], in order**.
+//!
+//! A snapshot skips entries, so the caller drops all records when one arrives. The records are only in
+//! memory: after a restart, nothing is proposed again.
 
 use crate::node::Node;
 use crate::pb::raftpb::{Entry, Message};
@@ -22,11 +25,15 @@ pub(super) fn has_stamp(proposal: &Message) -> bool {
 /// Removes the stamp from a peer's proposal, so that raft accepts it. Returns `None` if the stamp names a
 /// term in which `node` does not lead. The result must be passed to raft at once: if it were queued, it could
 /// be appended in another term.
+///
+/// The sender of a dropped proposal gets no response. It finds the proposal lost when an entry of a later
+/// term commits.
 pub(super) fn admit(proposal: Message, node: &Node) -> Option<Message> {
     (!has_stamp(&proposal) || node.leads_in(proposal.term())).then(|| Message { term: None, ..proposal })
 }
 
-/// Identifies a proposal by its payload, because a committed entry carries no proposal id. The checksum comes
+/// Identifies a proposal by its payload, because a committed entry carries no proposal id. A host that
+/// enables stamps gives each proposal a unique payload; see `Host::declares_failover`. The checksum comes
 /// first to keep comparisons short.
 type Key = (u32, Bytes);
 

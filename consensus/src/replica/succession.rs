@@ -7,6 +7,10 @@
 //!
 //! A split vote would cost a whole election timeout. So the followers ask one after the other, in the order
 //! of their ids, and give way to a member to which they have granted a pre-vote.
+//!
+//! A wrong suspicion costs at most an election. The votes follow raft's usual rules, and linearizable reads
+//! are confirmed by a quorum, not by the time that a leader has left. The replica begins a succession only
+//! after a leader that has declared that it may be replaced early; see `Host::declares_failover`.
 
 use crate::node::Node;
 use std::time::Duration;

@@ -24,17 +24,22 @@ pub enum Work<R> {
         /// Whether to wait for the disk.
         sync: bool,
     },
-    /// Log files that end before this index may be removed.
+    /// Log files that end before this index may be removed. Earlier work has made the record of a snapshot at
+    /// this index durable, and a restart begins there.
     ReleaseLog(u64),
     /// Queue the saved snapshot for the state machine, whose state it replaces.
     Restore(Box<Snapshot>),
-    /// Queue committed entries for the state machine. None of them changes the members.
+    /// Queue committed entries for the state machine. None of them changes the members. They are durable in
+    /// this member's log, but the commit index that covers them may not be yet.
     Apply(Vec<Entry>),
     /// Wait until the state machine has applied this index.
     AwaitApplied(u64),
     /// Validate this committed change against the state machine. If it is valid, pass it to
     /// [`Replica::change_members`](super::Replica::change_members). Then queue the entry for the state
     /// machine.
+    ///
+    /// All earlier entries are applied by now, so every member reaches the same verdict. Do not defer the
+    /// call: raft is told next that the change is in effect, and may then campaign or accept another change.
     ChangeMembers(Entry),
     /// A peer needs a snapshot. Pass the replica an [`Input::OfferSnapshot`](super::Input::OfferSnapshot)
     /// soon.
