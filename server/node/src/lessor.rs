@@ -164,7 +164,8 @@ impl LeaseManager {
     }
 
     /// Calls `answer` with the leader (`None` for this member), retrying until the request timeout. A call
-    /// that still waits when the leader is replaced starts again at its successor.
+    /// that still waits when the leader is replaced starts again at its successor. An abandoned attempt may
+    /// have taken effect, which is harmless: a repeated renewal can only prolong its lease.
     async fn at_leader<'a, T>(
         &'a self,
         answer: impl Fn(Option<u64>) -> BoxFuture<'a, Result<T, LessorError>>,
@@ -250,7 +251,8 @@ impl LeaseManager {
         Ok(TimeToLive { response, keys })
     }
 
-    /// A removed member never learns of a new leader.
+    /// Fails on a removed member, which never learns of a new leader and may still take itself for the
+    /// leader.
     fn check_not_removed(&self) -> Result<(), LessorError> {
         let is_removed = self.cluster.is_removed(self.log.member_id());
         if is_removed { Err(LessorError::Failed(Error::Stopped)) } else { Ok(()) }
@@ -290,6 +292,9 @@ impl LeaseHost for LeaseManager {
         let term = self.log.leadership().seen().term;
         let asked = Instant::now();
         // Raft is asked first, because it needs no other connection, and official members answer only that.
+        // Its answers wait behind slow disks, so the voters are also polled for their terms. A majority that
+        // still follows this member in `term`, when asked after `asked`, proves as much as raft's heartbeats:
+        // a member publishes a new term before it votes in it.
         let polled = Box::pin(async move {
             tokio::time::sleep(self.log.leadership().election / 10).await;
             self.health.is_confirmed_by_poll(term, asked).await

@@ -41,6 +41,9 @@ impl Sink for LogSink {
                 if let Payload::Change(decided) = &entry.payload
                     && let Ok(change) = &decided.verdict
                 {
+                    // Raft already uses the new configuration, although the member list does not. So the
+                    // transport follows at once, and `note_change` keeps a leader from confirming itself with
+                    // a majority of the outdated list.
                     self.log.note_change(entry.index);
                     self.cluster.update_peers(change);
                 }
@@ -57,6 +60,8 @@ impl Sink for LogSink {
         match event {
             Event::Progress => self.health.note_progress(),
             Event::LeaderMoved => self.health.pin_leader(),
+            // This blocks until the refusal is durable, or has failed to be stored. The log stops the member
+            // only afterwards.
             Event::Refused(refusal, subject) => self.database.store_refusal(refusal, subject),
             Event::Cleared(refusal) => self.database.clear_refusal(refusal).unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot remove an outdated refusal; the next start repeats its check");
@@ -75,6 +80,7 @@ impl Sink for LogSink {
     }
 
     fn proposal_failed(&self, id: u64) {
+        // The log calls this only for a proposal that was bound to a term which has ended.
         self.log.waiters().lose(id, Lost::LeaderFailed);
     }
 
@@ -135,6 +141,7 @@ impl Sink for LogSink {
     }
 
     fn close(&self) {
+        // Nothing more is committed here, so reads may no longer assume that this member's state is current.
         self.report(Event::LocalReads(false));
         // The apply loop may have stopped first.
         let _ = self.apply_queue.send(None);

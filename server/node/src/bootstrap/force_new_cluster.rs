@@ -62,7 +62,9 @@ impl Address {
         }
     }
 
-    /// Whether `member` has published this name and these client URLs, or none.
+    /// Whether `member` has published this name and these client URLs, or none. It is the fallback for a
+    /// previous forced startup whose address was not stored. A member that has published nothing gives no
+    /// evidence of a copy.
     fn is_listed(&self, member: &Member) -> bool {
         member.client_urls.is_empty()
             || member.name == self.name && BTreeSet::from_iter(member.client_urls.clone()) == self.client_urls
@@ -161,6 +163,7 @@ fn membership_after(
     mut membership: Membership,
     max_learners: usize,
 ) -> Result<Membership, FatalError> {
+    // `boot` has brought the engine up to the snapshot, so `membership` includes all changes before `first`.
     let first = (log.restored.snapshot_index + 1).max(*indexes.start());
     for entry in log.entries.read(first..=*indexes.end()) {
         let entry = entry?;
@@ -174,6 +177,8 @@ fn membership_after(
 /// Drops the entries after `kept`, and appends those that leave only this member of `membership`.
 fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), FatalError> {
     let logged = log.last_index();
+    // This forgets the entries only in memory. The append below makes that durable, by overwriting index
+    // `kept + 1`. It has no entries only for a member that is alone, which drops nothing.
     log.entries.truncate_after(kept);
 
     let changes = changes_to_leave_only(log.member_id, membership);
@@ -183,7 +188,9 @@ fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), Fata
     let term = hard_state.term();
     let added: Vec<Entry> =
         (kept + 1..).zip(changes).map(|(index, change)| change_entry(term, index, change)).collect();
-    // The changes are marked as committed, because the quorum that could commit them is gone.
+    // The changes are marked as committed, because the quorum that could commit them is gone. The hard state
+    // follows the entries in the WAL. If a crash tears the write, they are uncommitted, and the next forced
+    // startup drops and writes them again, or keeps them on a sole voter.
     hard_state.commit = Some(kept + added.len() as u64);
     log.wal.append(&added, Some(hard_state), true)?;
     tracing::warn!(

@@ -148,6 +148,8 @@ fn open_existing_generation(
 ) -> Result<State, FatalError> {
     let state = State::from(home.open_latest()?);
     let applied = state.applied()?.index;
+    // Without a WAL, any newer file is imported. `boot` then refuses data that have no WAL, and removes the
+    // import.
     let needed = log.map_or(0, |log| needed_index(home, log));
     // If the log continues the engine, it has every entry by which the file could be ahead, so a damaged file
     // loses nothing. Otherwise the file may be the only copy of some entries, and its damage is an error.
@@ -229,6 +231,8 @@ fn install(
         commit_notes(&*opened.engine)?;
         opened
     } else {
+        // `build` fills a temporary directory, syncs it, and only then renames it to the newest generation. A
+        // crash therefore leaves either the old generation as the newest, or a complete new one.
         home.build(notes.applied.index, |engine| {
             database.copy_into(engine).and_then(|()| commit_notes(engine))
         })?
@@ -253,7 +257,8 @@ pub(crate) fn catch_up(
     if applied >= index {
         return Ok(state);
     }
-    // The entries up to the snapshot are gone from the log, and no received database has them.
+    // The entries up to the snapshot are gone from the log, and no received database has them. A volatile
+    // engine is always behind the log, so its error names the missing file instead, in `install_snapshot`.
     if applied < needed_index(home, log) && !home.is_volatile() {
         let snapshot = snapshot_path(home.snap_dir(), index);
         return Err(DataError::EngineBehindWal { path: path.to_owned(), applied, index, snapshot }.into());
@@ -265,7 +270,7 @@ pub(crate) fn catch_up(
     }
     // The export in `db` is emptied to make room for the installation, but only if the engine existed before
     // this startup. If this startup has imported `db`, a failure would remove the import, and `db` must
-    // survive.
+    // survive. `OldExport::find` returns only a file whose data the engine has, and syncs the engine first.
     if state.dir.as_deref() == Some(path)
         && let Some(export) = OldExport::find(home, &**state.buffer.engine())?
     {

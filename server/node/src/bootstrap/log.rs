@@ -26,6 +26,7 @@ pub(super) struct Log {
 }
 
 impl Log {
+    /// The index at which the log ends: that of its snapshot if no entry follows it.
     pub(super) fn last_index(&self) -> u64 {
         self.entries.last_index().unwrap_or(self.restored.snapshot_index)
     }
@@ -46,7 +47,9 @@ fn configured_initial_members(options: &BootOptions) -> Result<(Vec<Member>, u64
     Ok((members, me))
 }
 
-/// Creates a WAL with this member's identity, and the initial members as its first entries.
+/// Creates a WAL with this member's identity, and the initial members as its first entries. The caller has
+/// checked that the engine has applied nothing. After a crash between the two writes, `reopen` adds the
+/// entries.
 pub(super) fn create(
     disk: &Arc<dyn Disk>,
     dir: &Path,
@@ -109,6 +112,8 @@ pub(super) fn reopen(
     let is_unfinished = replay.hard_state.term() == 0 && replay.start.index() == 0;
     let mut restored = RestoredLog::from(replay);
     if is_unfinished && let Some(members) = initial_members_of(metadata.cluster_id(), options)? {
+        // The append overwrites the log from index 1. That loses nothing, because a member stores a term
+        // before it votes or acknowledges an entry.
         restored = write_first_entries(&mut wal, &members)?;
     }
     Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })

@@ -25,6 +25,9 @@ pub(crate) fn marker(refusal: Refusal) -> Option<Marker> {
     MARKERS.into_iter().find(|(known, _)| *known == refusal).map(|(_, marker)| marker)
 }
 
+/// Reads the markers. A file's existence is the record. Its note is written afterwards, and may be missing or
+/// torn: a refusal then stands without a subject. The address of a forced startup counts only if its final
+/// newline shows that it is complete, and is otherwise empty, which means unknown.
 pub(crate) fn read(snap_dir: &Path) -> Stored {
     let read =
         |(refusal, marker): (Refusal, Marker)| Some((refusal, Subject::parse(&marker.note(snap_dir)?)));
@@ -90,6 +93,7 @@ pub(crate) fn error(id: u64, refusal: Refusal) -> MembershipError {
 
 /// An entry of the member list, as the integrity gate sees it.
 pub(crate) fn peer(member: &oxetcd_machine::Member) -> oxetcd_gate::Peer {
+    // A member publishes its client URLs through the log, so they prove that it has taken part in raft.
     let has_served = !member.client_urls.is_empty();
     oxetcd_gate::Peer {
         id: member.id,

@@ -53,7 +53,9 @@ impl MemberStart {
         }
     }
 
-    /// Establishes the membership of member `id` in `buffer`, without committing it.
+    /// Establishes the membership of member `id` in `buffer`, without committing it. The changes reach the
+    /// engine with the next commit. A crash before that leaves the same inputs, so the next startup repeats
+    /// them. After an error the caller must drop the buffer uncommitted.
     ///
     /// # Errors
     /// When the data is another cluster's, names no voter, or cannot be taken over from etcd.
@@ -90,6 +92,8 @@ impl MemberStart {
     fn check_owner(&self, buffer: &Buffer, id: u64) -> Result<(), FatalError> {
         let members = Members::open(buffer)?;
         let is_known = members.get(id).is_some() || members.is_removed(id);
+        // A removed member still owns its data, and an empty list proves nothing. A member that may be
+        // joining is checked against its log instead, by `follows_from_log`.
         if !is_known && !self.may_be_joining && !members.list().is_empty() {
             return Err(DataError::OtherCluster { id, wal_dir: self.wal_dir.clone() }.into());
         }
@@ -115,6 +119,8 @@ fn follows_from_log(
     if is_known(&id) {
         return Ok(true);
     }
+    // The database does not know this member. That is right only if the log has not added it by `applied`
+    // either, and the database knows a member that the log has added. A log that adds none proves nothing.
     let mut added = [&log.conf_state.voters[..], &log.conf_state.learners[..]].concat();
     for entry in entries.read(log.snapshot_index + 1..=applied) {
         let entry = entry?;
@@ -128,7 +134,8 @@ fn follows_from_log(
     Ok(!added.contains(&id) && (added.is_empty() || added.iter().any(is_known)))
 }
 
-/// Establishes the membership in `buffer`, which holds the database of a leader's snapshot.
+/// Establishes the membership in `buffer`, which holds the database of a leader's snapshot. It checks no
+/// owner, because the transport accepts snapshots only from this member's cluster.
 ///
 /// # Errors
 /// When the database or the snapshot's file cannot be read.

@@ -55,7 +55,7 @@ pub struct BootOptions {
     pub wal_dir: Option<PathBuf>,
     /// The member's name.
     pub name: String,
-    /// The initial cluster; used only when there is no data yet.
+    /// The cluster's settings. The initial members are used only to write the first entries of a WAL.
     pub cluster: ClusterConfig,
     /// The existing cluster to join, when there is no data yet.
     pub joining: Option<Joining>,
@@ -195,17 +195,22 @@ pub(crate) fn boot(
     if !has_data {
         leftovers::remove(&snap_dir)?;
     }
-    // A volatile engine is empty at this point, but its records still exist if the WAL does.
+    // A volatile engine may be empty at this point, but its records still exist if the WAL does. This also
+    // lifts the refusal of a wiped member: before the server boots without a WAL, it has checked with its
+    // peers that it may bootstrap or join.
     forget_missing(&snap_dir, applied > 0 || has_wal && home.is_volatile(), has_wal)?;
     let (established, machine, compaction) =
         load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
+    // This runs at every startup, because it also enforces the stored refusals. It may rewrite the end of the
+    // WAL, so it comes before the raft node reads the log.
     let membership = has_wal.then_some(established.membership);
     let is_forced = force_new_cluster::run(options, &mut log, applied, membership, forcing)?;
     let snapshot_index = log.restored.snapshot_index;
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;
-    // The data have passed every check, so the files that they replace are no longer needed.
+    // The data have passed every check, so the files that they replace are no longer needed. A new generation
+    // was synced when it was built, so a power cut cannot leave the member without either.
     rollback.commit(state.dir.as_deref());
     release_databases(&snapshots, &home, snapshot_index, applied);
     // An engine that works on etcd's database in place has nothing to export.
@@ -250,7 +255,8 @@ fn prepare_dirs(options: &BootOptions) -> Result<(PathBuf, PathBuf), FatalError>
     Ok((snap_dir, wal_dir))
 }
 
-/// Removes the received databases that are installed. A failure costs only disk space.
+/// Removes the received databases that are installed. An installation syncs the engine, so a database at or
+/// below `applied` is not needed after a crash either. A failure costs only disk space.
 fn release_databases(snapshots: &SnapStore, home: &EngineHome, snapshot_index: u64, applied: u64) {
     // A volatile engine needs the snapshot's database again at the next start.
     let oldest_needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
@@ -286,6 +292,8 @@ fn load(
     let established =
         MemberStart::of_boot(options).establish(&buffer, &log.restored, &log.entries, log.member_id)?;
     members::log_warnings(&established);
+    // Raft delivers only the entries after the applied index, so it needs the configuration as of that index.
+    // The WAL's snapshot has an older one if the members have changed since.
     log.restored.conf_state = established.membership.raft.to_conf_state();
     let (machine, compaction) =
         Machine::open_with(buffer, options.leases, |buffer, leased| index_cache.open_store(buffer, leased))

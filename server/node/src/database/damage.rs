@@ -46,7 +46,8 @@ impl Database {
     }
 
     /// Whether `error` says that a record is not as the index lists it, and that index is cached. A read may
-    /// find this before the cache's own check does.
+    /// find this before the cache's own check does. The engine's *token* is the value that ties an index
+    /// cache to this database.
     fn contradicts_index_cache(&self, error: &StoreError) -> bool {
         matches!(error, StoreError::Corrupt(_))
             && self.machine().buffer().engine().resumable().is_some_and(|engine| engine.token().is_some())
@@ -102,6 +103,7 @@ impl Database {
         }
     }
 
+    /// Removes a stored refusal, once the integrity gate or raft has disproved it.
     pub(crate) fn clear_refusal(&self, refusal: Refusal) -> io::Result<()> {
         self.dir.as_ref().map_or(Ok(()), |dir| markers::clear(refusal, dir.path()))
     }
@@ -111,6 +113,7 @@ impl Database {
     }
 }
 
+/// Stops member `id` for damage, unless it is already stopping for an earlier failure.
 pub(super) fn stop(shutdown: &Shutdown, id: u64, error: &dyn Display) {
     if shutdown.failure().is_none() {
         shutdown.fail(DataError::Damaged { id, message: error.to_string() });
@@ -122,6 +125,8 @@ pub(crate) fn is_unavailable(error: &StoreError) -> bool {
     matches!(error, StoreError::Storage(error) if error.is_unavailable())
 }
 
+/// Whether `error` means that the store is damaged. A deterministic error, such as a compacted revision, is
+/// the request's fault, and every member would return it.
 pub(crate) fn is_store_damage(error: &StoreError) -> bool {
     match error {
         StoreError::Storage(error) => is_engine_damage(error),

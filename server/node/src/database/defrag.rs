@@ -19,6 +19,8 @@ impl Database {
         let disk = &self.metrics.disk;
         let began = Instant::now();
         disk.defrag_inflight.set(1);
+        // The engine replaces its files by path, so the directory must still be this member's. The buffer
+        // commits and syncs before the copy begins; entries are still applied meanwhile.
         let done =
             self.check_files().map_err(Error::from).and_then(|()| self.machine().buffer().defragment());
         self.measure();

@@ -113,7 +113,8 @@ impl Database {
         self.machine.clone()
     }
 
-    /// Replaces the state machine by that of a snapshot, and returns the old one.
+    /// Replaces the state machine by that of a snapshot, and returns the old one. Only the apply loop calls
+    /// this, between two batches, so no entry is applied to the old one afterwards.
     pub(crate) fn replace_machine(&self, machine: Machine) -> Arc<Machine> {
         self.meter(&machine);
         let machine = Arc::new(machine);
@@ -203,11 +204,13 @@ impl Database {
     }
 
     /// Records that the compactions up to `revision` have finished, and wakes the clients that wait for them.
+    /// The revision never falls: a compaction of a replaced state machine may report after a newer snapshot.
     pub(crate) fn note_compacted(&self, revision: i64) {
         self.compacted.send_if_modified(|done| std::mem::replace(done, revision.max(*done)) < revision);
     }
 
-    /// Resolves when the data of a compaction up to `revision` is gone from this member's disk.
+    /// Resolves when a compaction up to `revision` has durably deleted its records on this member. A
+    /// compaction that was unfinished at startup, or in a leader's snapshot, counts as finished at once.
     pub(crate) fn compaction_finished(&self, revision: i64) -> BoxFuture<'static, Result<(), Error>> {
         let mut compacted = self.compacted.subscribe();
         async move {

@@ -14,7 +14,8 @@ use std::{io, ops::Deref, sync::Arc, time::Instant};
 /// A view as a database that can be written out.
 pub struct OpenView {
     export: Export,
-    /// The view keeps the engine's files open, so it counts as a user of the buffer.
+    /// The view keeps the engine's files open, so it counts as a user of the buffer. After a leader's
+    /// snapshot, the old engine's directory is removed only when its buffer has no user left.
     _buffer: Arc<Buffer>,
     open: IntGauge,
     times: Histogram,
@@ -22,7 +23,8 @@ pub struct OpenView {
 }
 
 impl OpenView {
-    /// A view of `buffer` as of now.
+    /// A view of `buffer` as of now. It commits the buffer first, so the view holds whole batches of entries
+    /// with their applied index. That commit is not synced, so the view may be ahead of what is durable.
     ///
     /// # Errors
     /// When the engine fails.

@@ -44,6 +44,8 @@ impl AppliedWaits {
             drop(waiting);
             answer(waiters);
         } else if !self.closed.load(Ordering::SeqCst) {
+            // After `close` the waiters are dropped instead, which fails them. `close` sets the flag before
+            // it takes the lock, so it clears any waiter that is added here.
             waiting.entry(index).or_default().extend(waiters);
         }
     }
@@ -55,7 +57,8 @@ impl AppliedWaits {
         receiver
     }
 
-    /// Entries up to `index` have been applied.
+    /// Notifies the waiters for all indexes up to `index`. Only startup and then the apply loop call this,
+    /// once the entries' effects are readable, so `index` never falls.
     pub(crate) fn reached(&self, index: u64) {
         self.applied.store(index, Ordering::SeqCst);
         if self.next.load(Ordering::SeqCst) > index {

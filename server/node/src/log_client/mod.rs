@@ -119,6 +119,8 @@ impl LogClient {
     /// Resolves once the state here is at least as new as any write that was acknowledged by any member
     /// before the call.
     pub(crate) fn read_barrier(&self) -> ReadBarrier {
+        // A member without any peer, not even a learner, has applied each write before anyone could
+        // acknowledge it. The log clears this flag before a change of role or membership takes effect.
         let is_local = self.position.sole_leader.load(Ordering::Acquire);
         // Goes through the log while these failpoints are set. In etcd a sleep there stalls reads too, and
         // its robustness suite relies on that to keep histories checkable.
@@ -143,6 +145,7 @@ impl LogClient {
     /// loop.
     pub(crate) fn leader_confirmed(&self) -> ReadBarrier {
         if self.position.sole_leader.load(Ordering::Acquire) {
+            // The only member is a quorum by itself, and cannot have been deposed.
             return self.read_barrier();
         }
         let (sender, receiver) = oneshot::channel();
@@ -174,6 +177,8 @@ impl Future for ReadBarrier {
             ReadBarrier::Ready => Poll::Ready(Ok(())),
             ReadBarrier::Unavailable => Poll::Ready(Err(Error::DatastoreUnavailable)),
             ReadBarrier::Waiting(receiver) => {
+                // The waiter is dropped if no quorum has answered in time, or if the log or the apply loop
+                // has stopped. The read must then fail, because the state may be stale.
                 Pin::new(receiver).poll(context).map(|done| done.map_err(|_| Error::Timeout))
             }
         }

@@ -106,13 +106,16 @@ impl LogClient {
         };
         self.position.committed.fetch_max(last, Ordering::Relaxed);
         self.position.unapplied_bytes.fetch_add(Entry::total_bytes(entries), Ordering::Relaxed);
+        // Raft has announced the entries that it appended in this run. Those that it replays after a restart
+        // are first seen here.
         self.note_revocations(&mut entries.iter().filter_map(|entry| match &entry.payload {
             Payload::Data(data) => Some((entry.index, &data[..])),
             Payload::Change(_) => None,
         }));
     }
 
-    /// Records that the entry at `index` is a committed membership change.
+    /// Records that the entry at `index` is a committed membership change. The sink calls this before it
+    /// queues the entry, and before raft sends another message under the new configuration.
     pub(crate) fn note_change(&self, index: u64) {
         self.position.last_change.store(index, Ordering::SeqCst);
     }
@@ -125,6 +128,8 @@ impl LogClient {
     /// Records an event about the term, the leader or the availability of the log.
     pub(crate) fn note_event(&self, event: &Event) {
         match *event {
+            // Raft reports a term before it sends a vote or an acknowledgement in it. A leader that polls
+            // this value to confirm itself relies on that order.
             Event::Term(term) => self.position.term.store(term, Ordering::Relaxed),
             Event::Leader { leader, term } => {
                 let previous = self.position.leader.swap(leader, Ordering::Relaxed);

@@ -24,7 +24,8 @@ const APPLY_BACKLOG_LIMIT: u64 = 5000;
 /// How a proposal is treated when the member cannot keep up.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
-    /// Never refused, because it frees space or ends what has expired. Renewals bypass the log.
+    /// Never refused for a long apply backlog, because it frees space or ends what has expired. Renewals
+    /// bypass the log.
     Vital,
     /// A change of keys: dropped if its client gives up before it is appended or forwarded.
     Write,
@@ -100,7 +101,7 @@ impl LogClient {
         Ok(Proposal { answer, id, entry_bytes: 0 })
     }
 
-    /// An id that no other request, lease or member has.
+    /// A new id for a request or a lease, from the sequence of `RequestIds`.
     pub(crate) fn next_id(&self) -> u64 {
         self.ids.next()
     }
@@ -136,6 +137,8 @@ impl LogClient {
             self.metrics.queues.refuse(Refused::Size);
             return Err(Error::RequestTooLarge);
         }
+        // The waiter is registered before the log gets the proposal. The log drops a proposal that has no
+        // waiter, and the apply loop may finish it before `propose` returns.
         let handling = Handling { is_cancellable: class == Class::Write, is_sent: !self.log.marks_sent() };
         let answer = self.waiters.register(id, handling);
         let entry_bytes = data.len();
@@ -148,7 +151,8 @@ impl LogClient {
     }
 }
 
-/// A pending proposal.
+/// A pending proposal. An error from a timeout or a shutdown does not mean that the request has failed: its
+/// entry may still commit. Only the `Waiters` can tell that a proposal was withdrawn.
 pub(crate) struct Proposal {
     pub(crate) answer: oneshot::Receiver<Settled>,
     pub(crate) id: u64,
@@ -171,6 +175,10 @@ impl Future for Proposal {
 
 /// Generates unique request ids: 16 bits of the member id, then 40 bits of the start time in milliseconds and
 /// an 8-bit counter that carries into them, so that ids also differ across restarts.
+///
+/// The apply loop matches entries to waiters by id alone, including other members' entries and replayed ones.
+/// As in etcd, that assumes that no two members share both those 16 bits and a value of the counter, and that
+/// the clock is not set back to a range that an earlier run has used.
 #[derive(Debug)]
 pub(super) struct RequestIds(AtomicU64);
 

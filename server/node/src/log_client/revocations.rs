@@ -3,6 +3,9 @@
 //! Applying can wait for as long as this member's database hangs, while other members apply a revocation and
 //! acknowledge it. A renewal normally does not wait for the apply loop, and would then promise a lease that
 //! is gone. So the renewal of a lease that is listed here does wait.
+//!
+//! Raft lists an entry before it syncs it, and so before it is known to commit. If a new leader overwrites
+//! the entry, it stays listed until its index is applied, which costs a renewal only a needless wait.
 
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseRevokeRequest};
 use parking_lot::Mutex;

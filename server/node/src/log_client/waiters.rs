@@ -105,7 +105,9 @@ impl Waiters {
         gone
     }
 
-    /// Notes that no attempt of request `id` so far can commit.
+    /// Notes that no attempt of request `id` so far can commit, so that it may be withdrawn again. The log
+    /// calls this for a proposal that it has queued again, because it was undelivered or is proved lost. It
+    /// marks the proposal again before the next attempt.
     pub(crate) fn mark_unsent(&self, id: u64) {
         if let Some(waiter) = self.open.lock().get_mut(&id) {
             waiter.handling.is_sent = false;
@@ -143,6 +145,8 @@ impl Waiters {
     pub(crate) fn expire(&self, deadline: Instant, why: impl Fn(Instant) -> Lost) -> usize {
         let late: Vec<_> = self.open.lock().extract_if(|_, waiter| waiter.since < deadline).collect();
         let now = Instant::now();
+        // The withdrawals are recorded before the answers are sent, because a request asks `was_withdrawn` as
+        // soon as it has its answer. A missing record is safe: the request then counts as possibly applied.
         let mut withdrawn = self.withdrawn.lock();
         withdrawn.retain(|_, at| *at >= deadline);
         withdrawn
@@ -162,7 +166,8 @@ impl Waiters {
         }
     }
 
-    /// Fails all requests, because nothing more will be applied.
+    /// Fails all requests, because nothing more will be applied here. The other members may still commit
+    /// those that were sent.
     pub(crate) fn close(&self) {
         self.open.lock().clear();
     }

@@ -145,12 +145,16 @@ impl Lessor {
             self.primary_in.store(0, Ordering::Relaxed);
         }
         let term = leads_in?;
+        // After a failure this member stays demoted, and the lease loop calls again at its next tick.
         host.read_barrier().await.ok()?;
         // Leadership may have changed during the wait. The barrier then proves nothing about the new term.
         (host.leads_in() == Some(term)).then_some(Promotion { term })
     }
 
     /// Starts the deadlines. This sorts all leases, and so can take long.
+    ///
+    /// The promotion's term may have ended meanwhile. That is harmless: requests use the deadlines only in
+    /// that term, and the log drops the proposals of a term that has ended.
     pub fn promote(&self, host: &impl LeaseHost, Promotion { term }: Promotion) {
         let machine = host.machine();
         // An official etcd member may have led since the checkpoints were logged, and may have renewed leases
@@ -170,6 +174,9 @@ impl Lessor {
     }
 
     /// Proposes to revoke up to `limit` expired leases. Returns their number.
+    ///
+    /// It needs no confirmation of leadership, because a deposed leader's revocations are bound to its term
+    /// and are never forwarded. The book renews no expired lease, so no renewal overtakes a revocation.
     pub fn revoke_expired(&self, host: &impl LeaseHost, limit: usize) -> usize {
         let Some(term) = self.primary_in() else { return 0 };
         let machine = host.machine();
@@ -212,6 +219,8 @@ impl Lessor {
             book.demote();
             Ok(due)
         });
+        // An error means that this member is not the primary of this term, and has no deadlines to log.
+        // Otherwise `primary_in` stays set, so `follow_leadership` does not promote it again in this term.
         for part in due.unwrap_or_default().chunks(CHECKPOINTS_PER_ENTRY) {
             host.propose(checkpoint(part.to_vec()), term)?.await?;
         }
@@ -228,6 +237,7 @@ impl Lessor {
         host.failpoint("beforeCheckpointInLeaseRenew").await;
         let (renewal, renewed_ms) =
             self.with_deadlines(host, term, |book, now_ms| Ok((book.renew(now_ms, id)?, now_ms)))?;
+        // The book asks for this if the lease has a stored checkpoint, or a proposed one that may commit.
         if renewal.clear_checkpoint {
             // Otherwise the next leader would resume from the checkpoint taken before the renewal.
             let request = checkpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }]);
@@ -310,8 +320,9 @@ async fn wait_for_grant(host: &impl LeaseHost, id: LeaseId) -> Result<(), Lessor
     host.read_barrier().await.map_err(LessorError::Failed)
 }
 
-/// Proposes a revocation or a checkpoint, and ignores the outcome. If the proposal is lost, the book reports
-/// it as due again later.
+/// Proposes a revocation or a checkpoint, and ignores the outcome. The loss of the proposal can only prolong
+/// a lease. The book reports a lost revocation or periodic checkpoint as due again later. If the checkpoints
+/// of a promotion are lost, the stored ones keep their earlier term, and the next leader does not use them.
 fn propose_without_waiting(host: &impl LeaseHost, request: InternalRaftRequest, term: u64) {
     if let Err(error) = host.propose(request, term) {
         tracing::warn!(%error, "failed to propose a lease revocation or checkpoint");

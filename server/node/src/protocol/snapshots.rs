@@ -27,7 +27,8 @@ pub trait SnapshotHost {
     /// Writes and syncs the snapshot file that describes `view`.
     fn save_file(&mut self, view: &Export) -> Result<(), FatalError>;
 
-    /// Lets the log discard the entries that the file just saved covers.
+    /// Lets the log discard the entries that the file just saved covers. The log may do so later. It first
+    /// makes its record of the snapshot durable.
     fn release_log(&mut self) -> Result<(), FatalError>;
 }
 
@@ -64,6 +65,10 @@ impl Snapshots {
         // The view is opened before the sync, because the apply loop keeps running. A view opened after the
         // sync could include entries that the sync missed, and a power cut would lose them from both the
         // engine and the log.
+        //
+        // A leader's snapshot may replace the engine between the two calls, so that the view's engine is not
+        // synced. That is safe: the new engine is durable at a higher index, and the log ignores a snapshot
+        // that is older than the leader's.
         let view = host.view()?;
         host.buffer().engine().sync()?;
         let index = view.applied().index;
@@ -72,7 +77,7 @@ impl Snapshots {
             return Ok(());
         }
         // The file is saved before the log records the snapshot. Startup begins at the newest record, and
-        // needs that record's file.
+        // etcd 3.6 and older read the membership from that record's file.
         host.save_file(&view)?;
         (self.index, self.is_outdated) = (index, false);
         host.release_log()

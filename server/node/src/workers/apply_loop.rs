@@ -92,6 +92,8 @@ impl ApplyLoop {
     fn run(mut self, shutdown: &Shutdown) {
         let mut alarms = AlarmLog::default();
         alarms.update(self.database.machine().alarms());
+        // The log sends `None` behind its last entries, so a clean shutdown applies all that it has
+        // delivered.
         while let Ok(Some(committed)) = self.committed.recv() {
             let done = match committed {
                 Committed::Entries(entries) => self.apply(entries),
@@ -116,6 +118,8 @@ impl ApplyLoop {
 
     /// Applies all of `entries`, in as many batches as the limits require.
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), FatalError> {
+        // The sink records the commit index before it queues the entries. A removed member waits until it has
+        // applied that index, and would stop too early if the index lagged.
         assert!(
             entries.last().is_none_or(|entry| entry.index <= self.log.progress().committed),
             "an entry is recorded as committed before it is applied"
@@ -165,6 +169,8 @@ impl ApplyLoop {
         oxetcd_failpoints::hit("applyAfterOpenSnapshot");
         let machine = self.database.owned_machine();
         self.database.measure();
+        // The old state's compactions are abandoned, so the clients that wait for them are released here. A
+        // compaction that was in progress in the snapshot counts too, although it has yet to resume.
         self.database.note_compacted(machine.store().compacted());
         apply::publish_snapshot(self, &machine, compaction)?;
         let applied = self.applied();
@@ -194,6 +200,8 @@ impl ApplyLoop {
         Ok(())
     }
 
+    /// Lets the log free the memory of applied entries. They need not be durable in the engine: the log's
+    /// files keep them until a snapshot, which syncs the engine first.
     fn notify_log(&mut self, applied: u64) {
         if applied >= self.notified + Limit::NotifyEntries.cap(NOTIFY_AFTER) {
             self.notified = applied;
@@ -202,7 +210,8 @@ impl ApplyLoop {
     }
 
     /// Wakes the commit loop when the write buffer holds a full commit. If the buffer has outgrown its memory
-    /// limit, commits it on this thread, which delays all writes until the engine has caught up.
+    /// limit, commits it on this thread, which delays all writes until the engine has caught up. It runs
+    /// between batches, because a commit fails on a thread that has an open step.
     fn throttle(&self) -> Result<(), FatalError> {
         let machine = self.database.machine();
         let pending = machine.buffer().pending();

@@ -27,6 +27,9 @@ impl AutoCompact {
     pub(crate) async fn run(mut self) {
         loop {
             tokio::time::sleep(self.schedule.interval()).await;
+            // This may be out of date. A deposed leader's proposal is harmless, because its target is old
+            // enough whoever proposes it, and every member checks it against its store when it applies the
+            // entry.
             let leads = self.log.progress().leader == self.log.member_id();
             let current = self.database.machine().store().revision();
             if let Some(revision) = self.schedule.due(self.began.elapsed(), current, leads) {

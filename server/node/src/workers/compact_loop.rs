@@ -129,6 +129,8 @@ impl Worker {
 
     fn run_jobs(&mut self) {
         while let Some(mut job) = self.next_job() {
+            // A leader's snapshot has replaced that machine. Its installation has queued any compaction that
+            // the new state needs.
             let Some(machine) = job.machine.upgrade() else { continue };
             // A compaction can hash the records for the corruption check. Only a compaction whose hash nobody
             // wants may be skipped in favor of a later one.
@@ -158,8 +160,9 @@ impl Worker {
         loop {
             match self.queue.recv_deadline(end) {
                 Ok(job) => {
-                    // Updates the index cache although this compaction is only queued: after a crash, the
-                    // member could not tell that it had not begun.
+                    // Updates the index cache although this compaction is only queued. Its record may reach
+                    // the engine at any time, and a startup that found it beyond the cache's revision could
+                    // not use the cache, since it cannot tell that no record was deleted yet.
                     self.cache(IndexCaching::before_compaction);
                     self.waiting.push_back(job);
                 }
@@ -195,6 +198,7 @@ impl Worker {
         let commit_records = if is_tight { 1 } else { Limit::CompactionCommitRecords.cap(COMMIT_RECORDS) };
         if progress == Progress::More && job.removed() - removed >= commit_records {
             CodePath::CompactionBatchCommitted.taken();
+            // No sync is needed: if a power cut undoes these deletions, startup repeats them.
             machine.buffer().commit(Durability::Buffered)?;
         }
         Ok(progress)
@@ -207,7 +211,8 @@ impl Worker {
         let is_local = machine.buffer().engine().remote().is_none();
         if is_local {
             // The record of this compaction must be in the engine before any deletion, or a crash could leave
-            // a history with holes that startup would not know about.
+            // a history with holes that startup would not know about. On a remote engine, the first batch
+            // commits the buffer itself.
             machine.buffer().prepare_compaction()?;
         }
         let mut has_waited = false;
@@ -231,7 +236,8 @@ impl Worker {
                 return Ok(());
             }
         }
-        // A client that waits for a physical compaction expects it to survive a crash.
+        // A client that waits for a physical compaction expects it to survive a crash. `note_compacted`
+        // answers that client, so it comes after this sync.
         machine.buffer().commit(Durability::Synced)?;
         // This may free enough space to end a NOSPACE alarm.
         self.database.measure();

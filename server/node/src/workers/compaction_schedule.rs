@@ -3,7 +3,8 @@
 //!
 //! Revision mode compacts all but the newest revisions every five minutes. Revisions carry no timestamp, so
 //! periodic mode samples the current revision ten times per period (or per hour, if that is shorter). Its
-//! oldest sample is at least one period old, and is the revision to compact to.
+//! oldest sample is at least one period old, and is the revision to compact to. The samples are in memory
+//! only, so a restarted member proposes nothing for a whole period: history is kept longer, never shorter.
 
 use oxetcd_config::AutoCompaction;
 use std::{collections::VecDeque, time::Duration};

@@ -67,7 +67,8 @@ impl LeaseLoop {
         left.unwrap_or(INTERVAL).clamp(LEAST_WAIT, INTERVAL)
     }
 
-    /// Proposes the current time to the v2 store, which then deletes expired keys.
+    /// Proposes the current time to the v2 store, which then deletes expired keys. The time is part of the
+    /// entry, so all members delete the same keys, whatever their own clocks say.
     fn expire_v2(&self) {
         let Some(term) = self.leases.lessor().primary_in() else { return };
         if !self.leases.machine().v2().lock().has_ttl_keys() {
@@ -82,7 +83,8 @@ impl LeaseLoop {
     }
 }
 
-/// Logs the remaining TTL of every lease, if this member leads, so that it outlives the process.
+/// Logs the remaining TTL of every lease, if this member leads, so that it outlives the process. A clean
+/// shutdown calls this before it stops the log. A failure only makes the leases last longer.
 pub(crate) async fn checkpoint_leases(leases: &LeaseManager, log: &LogClient, timeout: Duration) {
     let writing = leases.lessor().resign(leases);
     let written = match log.is_sole_leader() {

@@ -2,7 +2,8 @@
 //!
 //! A change is validated after it has committed, against the member list as of the previous entry, so that
 //! all members reach the same verdict. A rejected change goes to raft without a node id, so that nothing
-//! changes, and its proposer gets the error.
+//! changes, and its proposer gets the error. As in etcd, the verdict on a new learner also depends on
+//! `--max-learners`, which must therefore be the same on all members.
 
 use crate::{ConfChangeError, FatalError, log::DecidedChange};
 use oxetcd_consensus::{
@@ -28,7 +29,11 @@ pub(crate) fn decode(entry: &Entry) -> Result<(ConfChange, MemberChange), FatalE
     })
 }
 
-/// Validates the change in a committed entry, and applies it to raft if it is valid.
+/// Validates the change in a committed entry, and applies it to raft if it is valid. `roster` is the member
+/// list with all earlier entries applied.
+///
+/// Raft's configuration changes now, and the database's only when the apply loop gets the result. A crash in
+/// between is harmless, because the WAL has synced the entry's commit, and startup decides it again.
 ///
 /// # Errors
 /// When the entry cannot be decoded, which means that the log is damaged.
@@ -46,6 +51,8 @@ pub(crate) fn decide<R>(
     let conf_state = match replica.change_members(&raft) {
         Ok(state) => state,
         Err(NodeError::ConfChangeRefused(_)) => {
+            // The roster does not check that a voter remains, but raft does. Raft has changed nothing, and
+            // refuses the same change on every member.
             verdict = Err(MemberRefusal::LastVoter);
             replica.node().conf_state()
         }

@@ -31,15 +31,20 @@ impl Host<ReadsUpTo> for ReplicaHost<'_> {
         self.sink.mark_unsent(id);
     }
 
+    /// Always true. The replica repeats only an entry that it has proved unable to commit, and never outside
+    /// the term to which a proposal is bound, so no request is applied twice.
     fn repeats_appended(&self) -> bool {
         true
     }
 
+    /// The replica then recognizes forwarded proposals in the log by their payloads. Those are unique,
+    /// because each contains its request id.
     fn declares_failover(&self, peer: u64) -> bool {
         self.peers.declares_failover(peer)
     }
 
-    /// Always false: the replica holds only a number for each batch of reads.
+    /// Always false: the replica holds only a number for each batch of reads. The reads themselves wait in
+    /// `PendingReads`, where they time out.
     fn is_abandoned(&self, _: &ReadsUpTo) -> bool {
         false
     }

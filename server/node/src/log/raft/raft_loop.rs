@@ -68,7 +68,10 @@ impl RaftLoop {
             }
             sink.fail(explain(self.replica.node(), error));
         }
+        // Without raft, this member can no longer know that its state is current.
         sink.report(Event::LocalReads(false));
+        // All that this member has promised is synced already, so a failure here loses no acknowledged entry.
+        // A WAL whose write has failed refuses the seal.
         if let Err(error) = self.wal.seal() {
             tracing::error!(error = %error, "failed to close the write-ahead log");
         }
@@ -93,6 +96,7 @@ impl RaftLoop {
                 self.has_met_unlisted_peer = false;
                 sink.report(Event::Cleared(Refusal::UnlistedPeer));
             }
+            // The loop stops only here, after the work for all earlier input, such as a snapshot's record.
             if stop {
                 return Ok(());
             }
@@ -133,6 +137,8 @@ impl RaftLoop {
             sink.announce(&mut entries.iter().map(|entry| (entry.index(), entry.data())));
         }
         let before_bytes = self.wal.written_bytes();
+        // This writes snapshots, their records and appends, and syncs them where the replica asks for it. It
+        // ignores other work. An error ends the loop, so no message promises a write that has failed.
         work.persist::<FatalError>(&mut self.wal, &self.snapshots)?;
         match work {
             // A member that the integrity gate has refused must not vote or acknowledge entries.
@@ -151,6 +157,9 @@ impl RaftLoop {
                 self.metrics.disk.wal_write_bytes.set(self.wal.written_bytes() as i64);
             }
             Work::ReleaseLog(index) => {
+                // The WAL's record of the snapshot at `index` is durable, and so is the state up to it: in
+                // the synced engine, or in the leader's database file, which startup installs if need be. The
+                // file of that snapshot and all newer files are kept, whatever `max_snapshots` is.
                 if self.max_snapshots > 0 {
                     self.snapshot_purge.record(self.snapshots.purge_before(index, self.max_snapshots));
                 }
@@ -158,6 +167,8 @@ impl RaftLoop {
                 self.space.purge(&mut self.wal);
             }
             Work::Restore(snapshot) => {
+                // The transport has stored the snapshot's database before raft saw the message, and the WAL
+                // has recorded it since. This only queues the installation, ahead of all later entries.
                 let metadata = snapshot.metadata.unwrap_or_default();
                 let conf_state = metadata.conf_state.as_ref().map(conf_change::encode_state);
                 sink.commit(Committed::Snapshot(Snapshot {
@@ -171,6 +182,8 @@ impl RaftLoop {
             }
             Work::AwaitApplied(index) => sink.wait_applied(index)?,
             Work::ChangeMembers(entry) => {
+                // The replica has waited until all earlier entries are applied, and no later entry is queued
+                // yet. So this is the member list as of the previous entry, as on every other member.
                 let roster = sink.state().members().roster();
                 let decided = conf_change::decide(&entry, &roster, self.max_learners, &mut self.replica)?;
                 let payload = Payload::Change(Box::new(decided));

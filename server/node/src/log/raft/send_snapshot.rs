@@ -25,7 +25,7 @@ pub(crate) struct Outgoing {
 /// Opens a snapshot of the current state.
 ///
 /// # Errors
-/// When the engine cannot be read: that stops the member as well.
+/// When no thread can be started, or the engine cannot be read. The member stops only if a scan finds damage.
 pub(crate) async fn open_snapshot(sink: Arc<dyn Sink>) -> io::Result<Outgoing> {
     let (opened, opening) = oneshot::channel();
     let (sender, chunks) = mpsc::channel(QUEUE_CHUNKS);
@@ -46,6 +46,8 @@ fn send(
     opened: oneshot::Sender<(Snapshot, u64)>,
     sender: &mpsc::Sender<io::Result<Bytes>>,
 ) -> Result<(), FatalError> {
+    // The metadata and the file come from one view, so they have the same index. The view needs no sync: it
+    // holds only committed entries, which this member would apply again after a crash.
     let export = sink.guarded_view()?;
     let snapshot = export.raft_snapshot()?;
     let file = export.snapshot_file()?;

@@ -97,8 +97,11 @@ impl SnapshotHost for Saving<'_> {
         let saved = self.saved.as_ref().expect("a snapshot's file is synced before the log is released");
         let record = snapshot_record(saved);
         let index = record.index();
-        // The synced engine has superseded any older database that a leader has sent.
+        // The synced engine has superseded any older database that a leader has sent, so those can go before
+        // the WAL has the new record. A database at `index` or later stays: it may await its installation.
         self.snapshotter.database_purge.record(self.snapshotter.store.release_databases(index));
+        // The raft loop syncs the record, and only then releases the log. If that loop has ended, or the
+        // process dies first, the log stays whole and the next startup ignores the new file.
         self.inbox.send(Input::SnapshotSaved(record));
         // As in etcd, a small `--snapshot-count` also trims the log in memory more often.
         self.inbox.send(Input::Applied(index));
