@@ -43,6 +43,7 @@ impl Drop for Locked {
 /// # Errors
 /// `WouldBlock` when another process, or another open file of this one, holds the lock.
 pub(super) fn take(mut file: File) -> io::Result<Locked> {
+    // This lock needs no retry, because `is_taken` only queries it.
     range::take(&file)?;
     let mut attempts = 1;
     loop {
@@ -101,7 +102,8 @@ mod range {
     }
 
     /// Whether `errno` means that these locks are unsupported, as on kernels before 3.15 and on some file
-    /// systems. etcd runs without them there too.
+    /// systems. etcd runs without them there too. The `flock` is never skipped, so a writer still holds one
+    /// lock.
     fn is_unsupported(errno: Errno) -> bool {
         matches!(errno, Errno::EINVAL | Errno::ENOSYS | Errno::EOPNOTSUPP)
     }

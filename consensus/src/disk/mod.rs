@@ -29,7 +29,7 @@ use std::path::Path;
 /// How [`Disk::open`] opens a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Open {
-    /// An existing file, for reading.
+    /// An existing file, for reading. It takes no lock, and a writer's lock does not prevent it.
     Read,
     /// An existing file, for reading and writing, under an exclusive lock.
     Write,
@@ -45,8 +45,8 @@ pub trait Disk: Send + Sync {
     /// `WouldBlock` when another process holds the lock; otherwise any I/O error.
     fn open(&self, path: &Path, how: Open) -> io::Result<Box<dyn DiskFile>>;
 
-    /// Whether another process has the file open for writing. The check neither changes the file nor locks
-    /// others out. Returns false if the disk cannot tell.
+    /// Whether any process, including this one, has the file open for writing. The check neither changes the
+    /// file nor locks others out. Returns false if the disk cannot tell.
     ///
     /// # Errors
     /// Any I/O error.
@@ -127,7 +127,8 @@ pub trait DiskFile: Send {
     fn set_len(&mut self, len: u64) -> io::Result<()>;
 
     /// Preallocates up to `len` bytes, which read as zeros, so that later writes below it cannot run out of
-    /// space and do not change the file's length.
+    /// space and do not change the file's length. A file system that cannot preallocate only sets the length,
+    /// and writes can then still find the disk full.
     ///
     /// # Errors
     /// `StorageFull` if the disk is full.

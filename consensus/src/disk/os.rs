@@ -119,7 +119,8 @@ impl DiskFile for OsFile {
     fn settle(&mut self) -> io::Result<()> {
         let synced = self.sync_data();
         // After a failed sync, pages count as clean although the disk lacks them. Dropping the clean pages
-        // makes later reads return what is really on disk.
+        // makes later reads return what is really on disk. The argument of `and` is evaluated even if the
+        // sync has failed. Other systems only sync, and lack this protection.
         let forget = nix::fcntl::PosixFadviseAdvice::POSIX_FADV_DONTNEED;
         synced.and(nix::fcntl::posix_fadvise(self.file(), 0, 0, forget).map_err(Into::into))
     }

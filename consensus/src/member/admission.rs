@@ -58,6 +58,8 @@ impl Admission {
         releases: &Releases,
         now: Duration,
     ) -> Vec<(u64, Note)> {
+        // Only a leader holds trials, so the code below never runs on a follower. The requesters need no
+        // note, because they repeat their requests to whichever member leads.
         if !node.leads_in(node.term()) {
             self.trials.clear();
         }
@@ -107,7 +109,8 @@ impl Trial {
     }
 
     /// Proposes `change`, and returns false if it has to wait. Raft accepts a change only when all earlier
-    /// changes are applied, so the change applies to exactly the membership that the trial has checked.
+    /// changes are applied, so the change applies to exactly the membership that the trial has checked. A
+    /// proposal may still be lost. The requester then asks again, which begins a new trial.
     fn propose(&self, change: Change, node: &mut Node) -> bool {
         if !node.takes_proposals() {
             return false;

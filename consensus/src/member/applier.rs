@@ -90,11 +90,15 @@ impl<S: Replicated> Applier<S> {
         self.deadlines.entry(id).or_insert(deadline);
     }
 
+    /// Notes the read index that the leader has confirmed for `reads`. They complete once it is applied here.
     pub(super) fn confirm_reads(&mut self, reads: Vec<u64>, index: u64) {
         self.read_indexes.extend(reads.into_iter().map(|id| (id, index)));
     }
 
     /// Applies an ordinary entry: a command, a part of the initial state, or a new leader's empty entry.
+    ///
+    /// The caller passes committed entries once each, in the order of the log. An error stops the member, and
+    /// the next startup restores a snapshot, so a half-applied command does not last.
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<(), MemberError> {
         let mut data = entry.data();
         if !self.initial_state.take_entry(data) {
@@ -113,7 +117,8 @@ impl<S: Replicated> Applier<S> {
             && self.own_state.take().is_some_and(|own| own != state)
         {
             // This is the first complete initial state, and it differs from this member's own. An equal state
-            // is not restored again, because a slow restore can cause an election.
+            // is not restored again, because a slow restore can cause an election. In both cases `take` has
+            // ended the bootstrap.
             self.state.restore(&state).map_err(MemberError::Machine)?;
         }
         self.applied = Position { term: entry.term(), index: entry.index() };
@@ -128,6 +133,8 @@ impl<S: Replicated> Applier<S> {
         let Ok(Some(members)) = self.members.after(change) else { return Ok(None) };
         self.members = members;
         self.last_change = entry.index();
+        // A change ends the bootstrap, as a command does. The member that it adds needs a snapshot, which
+        // only a bootstrapped member may take.
         self.own_state = None;
         Ok(Some(change))
     }
@@ -144,6 +151,9 @@ impl<S: Replicated> Applier<S> {
     }
 
     /// Replaces the state and the membership with those of `snapshot`.
+    ///
+    /// A pending command that the snapshot covers is never applied here. Its output is unknown, so its
+    /// request times out.
     pub(super) fn restore(&mut self, snapshot: &Snapshot) -> Result<(), MemberError> {
         let contents = snapshot::decode(snapshot)
             .ok_or_else(|| MemberError::ForeignEntry(snapshot_record(snapshot).index()))?;
@@ -152,7 +162,7 @@ impl<S: Replicated> Applier<S> {
         self.applied_bytes = 0;
         self.members = contents.members;
         // The first snapshot holds only this member's own state. That is the cluster's state if there is no
-        // other initial member to agree with.
+        // other initial member to agree with. Later snapshots are taken only by bootstrapped members.
         let is_bootstrapped = self.applied.index > FIRST.index || self.members.voters.len() == 1;
         self.own_state =
             snapshot.data.as_ref().filter(|_| !is_bootstrapped).map(|data| data.slice_ref(contents.state));
@@ -176,6 +186,8 @@ impl<S: Replicated> Applier<S> {
         std::mem::take(&mut self.replies)
     }
 
+    /// Completes request `id`, unless it has had its reply. A command that is applied after its timeout gets
+    /// no second one.
     fn reply(&mut self, id: u64, reply: Reply<S::Output>) {
         if self.deadlines.remove(&id).is_some() {
             self.replies.push((RequestId(id), reply));

@@ -53,6 +53,7 @@ impl Changes {
     /// request.
     pub(super) fn take_reply<T>(&mut self, id: RequestId, reply: &Reply<T>) -> bool {
         if let Some(pending) = self.pending.iter_mut().find(|pending| pending.id == id) {
+            // A read that has timed out is not repeated. Its change is never sent, and fails at its deadline.
             pending.has_read = matches!(reply, Reply::Readable);
         }
         self.reads.remove(&id)
@@ -77,6 +78,8 @@ impl Changes {
         }
         loop {
             let first = self.pending.front_mut()?;
+            // Only a membership that is as recent as the read can decide the result. A stale one might list a
+            // learner that has since been removed, or lack one that has been added.
             let result = match members.after(first.change) {
                 Ok(None) if first.has_read => Ok(()),
                 Err(error) if first.has_read => Err(error),
@@ -93,7 +96,8 @@ impl Changes {
     }
 
     /// Completes all changes, because this member was removed. A request for that removal succeeds, although
-    /// this member may never receive its entry.
+    /// this member may never receive its entry. The caller has a voter's confirmation that the removal is
+    /// committed. Any other change fails, but may still take effect if the leader has its request.
     pub(super) fn end_by_removal(&mut self, own_id: u64) {
         for Pending { id, change, obstacle, .. } in self.pending.drain(..) {
             self.results.push((id, if change == Change::Remove(own_id) { Ok(()) } else { Err(obstacle) }));

@@ -87,7 +87,8 @@ impl Files {
             return Err(MemberError::WrongDirectory { dir: dir.to_owned(), found, expected });
         }
         // An initial member's log has no snapshot record only if its creation is unfinished. A later snapshot
-        // file shows that the log was replaced instead.
+        // file shows that the log was replaced instead. A member that joins is exempt: it has no record until
+        // the leader's snapshot arrives, and a crash may leave that snapshot's file without one.
         if replay.start.index() == 0 && config.is_initial_member() {
             for store in extended_snaps.iter().chain([&snaps]) {
                 if store.positions()?.iter().any(|(_, index)| *index > FIRST.index) {
@@ -100,6 +101,7 @@ impl Files {
             // The file must be durable before the record that names it.
             snaps.save(&first)?;
             wal.save_snapshot(&snapshot_record(&first))?;
+            // The log is read again, so that this startup begins at the first snapshot as all later ones do.
             wal.close()?;
             (wal, replay) = Wal::open_newest(disk, &wal_dir, config.wal)?;
         }
@@ -111,6 +113,8 @@ impl Files {
         self.extended_snaps.is_some()
     }
 
+    /// Writes a snapshot's file durably. A restart ignores the file until `record` has logged it. A snapshot
+    /// is *extended* if it has a header, which an earlier release would take for a part of the state.
     pub(super) fn save(&self, snapshot: &Snapshot) -> Result<(), SnapError> {
         match &self.extended_snaps {
             Some(store) if snapshot::is_extended(snapshot) => store.save(snapshot),
@@ -134,6 +138,9 @@ impl Files {
 
     /// Removes the WAL segments and snapshot files that the recorded snapshot at `index` has made obsolete. A
     /// failure costs only disk space: it is logged once, and the next snapshot tries again.
+    ///
+    /// Followers do not need those segments, because a `Member` serves them from memory. Newer snapshot files
+    /// stay, since their records may be about to follow.
     pub(super) fn release(&mut self, index: u64) {
         assert!(index <= self.recorded_index, "the log is released only up to a synced snapshot record");
         self.wal.release_to(index);

@@ -42,6 +42,7 @@ impl Handovers {
         if self.requests.is_empty() {
             return Vec::new();
         }
+        // Only a member that does not lead when the attempt begins succeeds at once.
         let is_not_leader = self.attempt.is_none() && node.status().role != Role::Leader;
         let attempt = self.attempt.get_or_insert_with(|| Attempt {
             deadline: now.saturating_add(timeout),

@@ -70,7 +70,8 @@ impl Proposal {
     }
 }
 
-/// Puts an initial state together from applied entries.
+/// Puts an initial state together from applied entries. The parts are not stored. No snapshot is taken until
+/// the state is complete, so a restart applies the same entries again.
 #[derive(Default)]
 pub(super) struct Assembly {
     /// The length in the header entry, while a state is being received.
@@ -82,6 +83,7 @@ impl Assembly {
     /// Consumes the payload of the next entry if it is empty, a header or a chunk. Returns false if the entry
     /// is a command.
     pub(super) fn take_entry(&mut self, data: &[u8]) -> bool {
+        // Neither a chunk nor a command's entry is ever empty, so this is a new leader's first entry.
         if data.is_empty() {
             *self = Assembly::default();
         } else if self.has_begun() {

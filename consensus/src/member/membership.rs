@@ -41,6 +41,9 @@ impl Membership {
     }
 
     /// The membership after `change`; `None` if the change is already in effect.
+    ///
+    /// Every member calls this when it applies a committed change, and skips the change on an error. So the
+    /// result must depend on nothing but `self` and `change`, or members would disagree about the voters.
     pub(super) fn after(&self, change: Change) -> Result<Option<Membership>, ChangeError> {
         let mut next = self.clone();
         match change {

@@ -12,6 +12,9 @@ use crate::replica::{Input, NO_LEADER};
 
 impl<S: Replicated> Member<S> {
     /// Passes a peer's message to the replica, handles it as a note, or ignores it.
+    ///
+    /// Ignoring a message is as safe as losing it in the network. Raft's messages and notes are repeated, and
+    /// a forwarded command times out at its proposer.
     pub(super) fn receive(&mut self, message: Box<Message>, now: Duration) -> Result<(), MemberError> {
         let from = message.from();
         let note = Note::decode(&message).filter(|_| is_marked(&message) && message.to() == self.config.id);
@@ -60,9 +63,13 @@ impl<S: Replicated> Member<S> {
             Some("the sender has other initial members in MemberConfig::members")
         } else if asks_for_vote && self.applier.applied.index == 0 {
             // A learner is promoted only when it has the log. So a member without a log that is asked for its
-            // vote has lost its disk, and its vote could elect a leader that lacks committed entries.
+            // vote has lost its disk, and its vote could elect a leader that lacks committed entries. This
+            // catches only a member that was started with `Member::join`: an initial member begins at index
+            // 1, even in a new directory.
             Some("this member is taken for a voter, but has lost its log")
         } else if message.snapshot.as_ref().is_some_and(|snapshot| snapshot::decode(snapshot).is_none()) {
+            // The replica saves and records a snapshot before it is decoded. This one would stop the member,
+            // and then fail every startup.
             Some("invalid snapshot")
         } else {
             None

@@ -119,7 +119,7 @@ pub struct Member<S: Replicated> {
     applier: Applier<S>,
     inbox: Vec<Input<u64>>,
     last_request: u64,
-    /// The newest snapshot on disk.
+    /// The newest snapshot on disk. Its WAL record may still be pending, until the next round.
     snapshot: Position,
     /// The requests that wait for the cluster's initial state, by id.
     held: BTreeMap<u64, Input<u64>>,
@@ -237,6 +237,8 @@ impl<S: Replicated> Member<S> {
         let snapshot = Position { term: log.snapshot_term, index: log.snapshot_index };
         let run = RandomState::new().hash_one(config.id);
         let mut applier = Applier::new(state, run);
+        // Only a member that has yet to join has no snapshot. A damaged file fails the startup: older
+        // snapshots, and the log that continues them, are purged.
         if snapshot.index > 0 {
             applier.restore(&files.load(snapshot)?)?;
         }
@@ -248,7 +250,8 @@ impl<S: Replicated> Member<S> {
             start: Start::Joining,
             early_election: None,
             read_timeout: config.timeout,
-            // Halved, so that the ids cannot overflow.
+            // Halved, so that the ids cannot overflow. They begin at a random number, so that a late response
+            // to an earlier run's read cannot confirm a read of this run.
             first_read_id: run / 2,
             // `snapshot_if_due` decides which entries stay.
             catchup_entries: 0,
@@ -366,7 +369,8 @@ impl<S: Replicated> Member<S> {
         if self.removal.is_known_to_all() {
             return Err(MemberError::Removed);
         }
-        // The flag stays set after an error or a panic, which leave work half done.
+        // The flag stays set after an error or a panic, which leave work half done. The replica would take
+        // the failed write for finished, and send the votes and acknowledgements that depend on it.
         if std::mem::replace(&mut self.is_stopped, true) {
             return Err(MemberError::Stopped);
         }

@@ -56,6 +56,8 @@ impl Note {
         }
     }
 
+    /// Returns `None` for raft's own messages, and for a note that is malformed or of an unknown kind. The
+    /// node rejects such a note by its type, so the note cannot start an election.
     pub(super) fn decode(message: &Message) -> Option<Note> {
         if message.r#type != Some(CARRIER.into()) {
             return None;

@@ -7,7 +7,8 @@
 
 use std::collections::BTreeSet;
 
-/// What this member has heard of its own removal since it was opened.
+/// What this member has heard of its own removal since it was opened. It is not stored, because voters
+/// confirm again whenever the removed member contacts them.
 #[derive(Default)]
 pub(super) struct Removal {
     /// The remaining voters according to the last confirmation. This member's own log may not name them.
@@ -21,7 +22,9 @@ impl Removal {
         self.voters = voters;
     }
 
-    /// Whether any voter has confirmed the removal. A voter confirms only a removal that it has applied.
+    /// Whether any voter has confirmed the removal. A voter confirms only a removal that it has applied. It
+    /// has synced the commit index or the snapshot before that, so it still knows of the removal after a
+    /// crash. A confirmation always names at least its sender.
     pub(super) fn is_committed(&self) -> bool {
         !self.voters.is_empty()
     }

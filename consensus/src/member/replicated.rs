@@ -48,8 +48,8 @@ pub trait Replicated {
     /// Local I/O errors.
     fn apply(&mut self, command: &[u8]) -> io::Result<Self::Output>;
 
-    /// The whole state. A `Member` never compares snapshots. The simulator does, so there equal states must
-    /// give equal bytes.
+    /// The whole state. For a `Member`, equal states may give different bytes. The simulator compares
+    /// snapshots, so there they must give equal bytes.
     ///
     /// # Errors
     /// Local I/O errors.

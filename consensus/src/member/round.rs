@@ -11,6 +11,10 @@ use crate::replica::{Event, Host, Input, ReplicaError, Work};
 impl<S: Replicated> Member<S> {
     /// Runs one round of the replica: passes it the queued input, and carries out all its work in order. The
     /// round may leave input or work for another round.
+    ///
+    /// The order of the work is what makes votes and acknowledgements durable before they are sent. The
+    /// replica takes each piece as finished when it is asked for the next, so after an error `turn` runs no
+    /// further round.
     pub(super) fn round(
         &mut self,
         now: Duration,
@@ -101,7 +105,9 @@ impl<S: Replicated> Member<S> {
             Work::Append { entries, hard_state, sync } => {
                 self.files.wal.append(&entries, hard_state.as_ref(), sync)?;
             }
+            // The replica asks for this only after the `RecordSnapshot` of the same index.
             Work::ReleaseLog(index) => self.files.release(index),
+            // The snapshot is saved and recorded by now, so a restart would restore it too.
             Work::Restore(snapshot) => {
                 self.applier.restore(&snapshot)?;
                 self.snapshot = self.applier.applied;
@@ -109,7 +115,8 @@ impl<S: Replicated> Member<S> {
             Work::Apply(entries) => entries.iter().try_for_each(|entry| self.applier.apply(entry))?,
             Work::ChangeMembers(entry) => self.change_members(&entry)?,
             // A new member accepts only a snapshot that lists it, so a snapshot from before the last
-            // membership change may be useless.
+            // membership change may be useless. `can_snapshot` holds here: a change ends the bootstrap, and
+            // no initial state follows it.
             Work::OfferSnapshot if self.applier.last_change > self.snapshot.index => self.take_snapshot()?,
             Work::OfferSnapshot => {
                 self.inbox.push(Input::OfferSnapshot(Box::new(self.files.load(self.snapshot)?)))
@@ -122,6 +129,8 @@ impl<S: Replicated> Member<S> {
         Ok(())
     }
 
+    /// Applies a committed membership change, whose commit index is synced by now. Raft gets only the changes
+    /// that have an effect, so its voters stay equal to those that snapshots store.
     fn change_members(&mut self, entry: &Entry) -> Result<(), MemberError> {
         if let Some(change) = self.applier.apply_change(entry)? {
             self.replica.change_members(&change.to_raft()).map_err(ReplicaError::from)?;
@@ -139,6 +148,7 @@ impl<S: Replicated> Member<S> {
             self.take_snapshot()?;
             let node = self.replica.node_mut();
             let index = self.transfers.compactable(node, previous, self.config.catch_up_bytes);
+            // This frees only memory, so it need not wait for the snapshot's record.
             node.compact(index);
         }
         Ok(())
@@ -150,7 +160,8 @@ impl<S: Replicated> Member<S> {
         let applier = &mut self.applier;
         let snapshot =
             snapshot::encode(&applier.state, applier.applied, &applier.members, &self.config.members)?;
-        // The file is synced before `SnapshotSaved` makes the replica record it and release the log.
+        // The file is synced before `SnapshotSaved` makes the replica record it and release the log. A crash
+        // before the record restarts from the previous snapshot, whose file and log are still there.
         self.files.save(&snapshot)?;
         self.snapshot = applier.applied;
         applier.applied_bytes = 0;

@@ -22,6 +22,9 @@ pub(super) struct Position {
 }
 
 /// The position of the snapshot that each initial member takes of its own initial state.
+///
+/// The states may differ, but the positions are equal, so raft takes the logs for matching, and does not
+/// replace one state by another. The members agree on one state through the log; see `initial_state`.
 pub(super) const FIRST: Position = Position { term: 1, index: 1 };
 
 pub(super) struct Contents<'a> {
@@ -58,7 +61,8 @@ pub(super) fn encode(
     Ok(Snapshot { data: Some(data.into()), metadata: Some(metadata) })
 }
 
-/// Returns `None` if the header is cut short.
+/// Returns `None` if the header is cut short. Nothing else is checked here: a file has a checksum, and the
+/// node validates the metadata of a leader's snapshot.
 pub(super) fn decode(snapshot: &Snapshot) -> Option<Contents<'_>> {
     let mut state = snapshot.data();
     let mut removed = BTreeSet::new();

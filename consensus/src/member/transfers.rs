@@ -3,6 +3,8 @@
 //! A recipient needs all entries after its snapshot. If those entries were compacted during a slow transfer,
 //! it would need another snapshot, and might never catch up. A slow recipient is as silent as a dead one, so
 //! no timeout can tell them apart. The leader therefore keeps the entries until they exceed a size.
+//!
+//! Only the log in memory is concerned. Keeping too few entries costs another transfer, and never loses data.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -71,10 +73,13 @@ impl Transfers {
                     log_bytes,
                     "a peer has not caught up within catch_up_bytes, and needs another snapshot"
                 );
+                // The transfer is forgotten, so `end_waits` could no longer end raft's wait for it.
                 node.report_snapshot(id, true);
                 return false;
             }
             index = index.min(needs_after);
+            // A transfer is tracked until raft's wait has ended, and the recipient needs no more entries than
+            // any other follower gets.
             transfer.deadline.is_some() || matched < wanted.max(transfer.index)
         });
         index

@@ -1,9 +1,9 @@
 //! Snapshot files, in etcd's format.
 //!
 //! A file `<term>-<index>.snap` (both as 16 hex digits) holds a `raftpb::Snapshot` and its checksum. The
-//! caller defines the contents; for etcd they are the membership, while the keys are in the database. The
-//! WAL record is written after the file, so a file without a record is left over from a crash. A
-//! damaged file is renamed to `.broken` and skipped.
+//! caller defines the contents; for etcd they are the membership, while the keys are in the database. The WAL
+//! record is written after the file, so a file without a record is left over from a crash. `load_newest`
+//! renames a damaged file to `.broken` and skips it, whereas `load` and `read` report it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -69,6 +69,10 @@ impl SnapStore {
 
     /// Writes a snapshot, durably.
     ///
+    /// The file is written in place, so a crash can leave it incomplete. That is safe as long as the WAL has
+    /// no record of it, and the caller logs the record only after this call. Saving the same term and index
+    /// again first empties the earlier file.
+    ///
     /// # Errors
     /// [`SnapError::Io`]; then the file is removed as far as possible.
     pub fn save(&self, snapshot: &raftpb::Snapshot) -> Result<(), SnapError> {
@@ -81,7 +85,8 @@ impl SnapStore {
         let file = self.disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
         let done = self.write(file, &path, &wrapper.encode_to_vec());
         if done.is_err() {
-            // If the partial file cannot be removed, loading skips it.
+            // If the partial file cannot be removed, its checksum shows the damage, and `load_newest` skips
+            // it.
             let _ = self.disk.remove_file(&path);
         }
         done
@@ -95,6 +100,9 @@ impl SnapStore {
 
     /// Returns the newest snapshot that is not damaged. With `in_log`, only the snapshots that have one of
     /// those WAL records count.
+    ///
+    /// After a damaged file, the result is an older snapshot or none. The caller must check that its log
+    /// still continues that result.
     ///
     /// # Errors
     /// [`SnapError::Io`] if the directory cannot be listed, or a file cannot be read. Files that are damaged
@@ -172,6 +180,9 @@ impl SnapStore {
 
     /// Removes all but the newest `keep` files. Returns how many it removed.
     ///
+    /// It does not consult the WAL. If the newest `keep` files have no record yet, it removes the file that a
+    /// restart needs.
+    ///
     /// # Errors
     /// [`SnapError::Io`].
     pub fn purge(&self, keep: usize) -> Result<usize, SnapError> {
@@ -205,6 +216,9 @@ impl SnapStore {
     /// Removes received databases (`<index>.snap.db`) that are older than the snapshot at `index`. Returns
     /// how many it removed.
     ///
+    /// A received database is this member's only copy of that state until it is installed durably. The caller
+    /// must choose `index` so that a restart needs no older database.
+    ///
     /// # Errors
     /// [`SnapError::Io`].
     pub fn release_databases(&self, index: u64) -> Result<usize, SnapError> {
@@ -217,7 +231,8 @@ impl SnapStore {
     }
 
     /// Removes the files, and returns their number. A failure does not keep it from trying the other files;
-    /// the first error is returned at the end.
+    /// the first error is returned at the end. The directory is not synced: an obsolete file that returns
+    /// after a crash costs only space.
     fn remove<'a>(&self, names: impl Iterator<Item = &'a String>) -> Result<usize, SnapError> {
         let mut removed = 0;
         let mut outcome = Ok(());
@@ -236,7 +251,8 @@ impl SnapStore {
         self.disk.list(&self.dir).map_err(io_error("list", &self.dir))
     }
 
-    /// Names of the snapshot files, oldest first.
+    /// Names of the snapshot files, oldest first. The numbers have a fixed width, so the names sort by term
+    /// and then by index.
     fn names(&self) -> Result<Vec<String>, SnapError> {
         let mut names = self.list()?;
         names.retain(|name| position(name).is_some());

@@ -10,9 +10,13 @@
 //! aligned length field cannot tear, and the record's header repeats the length. So this decoder requires the
 //! zeros to begin at or before the first invalid byte, and otherwise reports corruption.
 //!
+//! One write holds many records, so intact records may follow a torn one, and are cut off with it. A disk
+//! that zeroes a synced sector therefore looks like a torn write too. So does damage to a record whose own
+//! data has a sector of zeros. The files cannot reveal such a loss.
+//!
 //! Bytes that do not form a frame may have overwritten acknowledged records. They are cut off as **junk**
-//! only if they follow a **seal**, which proves that the log ended there. A seal is a checksum record that a
-//! member writes at shutdown, and that the next startup removes.
+//! only if they follow a **seal**, which proves that the log ended there. A seal is a checksum record that
+//! the server writes at shutdown, and that the next startup removes.
 
 use std::path::{Path, PathBuf};
 
@@ -49,6 +53,8 @@ pub(crate) enum Next<'a> {
     /// The end of the file, or of its written part.
     End,
     /// Bytes that are safe to cut off: a record of which only a part reached the disk, or junk after a seal.
+    /// That holds only in the last segment. The earlier ones were synced whole, so a scan refuses this result
+    /// there.
     Torn,
 }
 
@@ -139,7 +145,8 @@ impl SegmentReader {
         let cut_short = available < padded_len;
         let found = match parsed {
             Ok(found) if !cut_short => found,
-            // The record is valid so far, but the file ends inside it.
+            // The record is valid so far, but the file ends inside it. A sync makes the file's length durable
+            // too, so the write of this record never completed, unless something else has shortened the file.
             Ok(_) => return Ok(Next::Torn),
             // The record's header is incomplete because the file ends, or a blank sector explains its first
             // invalid byte.
@@ -185,6 +192,9 @@ impl SegmentReader {
 
     /// Handles a length of zero. It marks the end of the log only if the rest of its sector is zero too.
     /// Sectors are written atomically, so other bytes there mean that the length was overwritten.
+    ///
+    /// Later sectors are not examined. They may hold parts of an incomplete write, which opening the log for
+    /// writing removes.
     fn end_of_records(&mut self) -> Result<Next<'_>, WalError> {
         let rest = SECTOR_BYTES - self.offset % SECTOR_BYTES;
         let range = self.bytes(self.offset, rest as usize)?;
@@ -315,7 +325,8 @@ fn get_varint(bytes: &[u8]) -> Result<(u64, usize), usize> {
     })
 }
 
-/// The position in `body`, which is at file offset `start`, of the first all-zero sector.
+/// The position in `body`, which is at file offset `start`, of the first all-zero sector. Only the part of a
+/// sector within `body` counts, because the rest belongs to other frames.
 fn first_blank_sector(start: u64, body: &[u8]) -> Option<usize> {
     let mut at = 0;
     while at < body.len() {

@@ -76,7 +76,8 @@ impl Encoder {
     }
 
     /// Appends a record that holds the rolling checksum. Such a record begins each segment, and seals the log
-    /// at shutdown.
+    /// at shutdown. It has no data, so it leaves the checksum unchanged, and a seal can be removed without
+    /// breaking the chain.
     pub(crate) fn crc_record(&mut self) {
         self.frame(CRC, &[], &[]);
     }

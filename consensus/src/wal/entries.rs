@@ -37,7 +37,7 @@ impl WalEntries {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The index of the last entry; `None` if none follows the snapshot.
+    /// The index of the last entry; `None` if none follows the snapshot, or all were discarded.
     pub fn last_index(&self) -> Option<u64> {
         self.lock().index.last_index()
     }
@@ -57,13 +57,17 @@ impl WalEntries {
         self.lock().index.runs().front().map(|run| run.extent.segment.sequence)
     }
 
-    /// Forgets the entries after `index`. They stay in the files until an append replaces them.
+    /// Forgets the entries after `index`. They stay in the files until an append replaces them. If the
+    /// process stops before that append, the next startup finds them again.
     pub fn truncate_after(&self, index: u64) {
         self.lock().index.truncate_after(index);
     }
 
     /// Reads the entries of `range`, a few at a time, and verifies their checksums. An error is the last
     /// item.
+    ///
+    /// An entry is indexed as soon as it is appended, and a read covers the neighboring entries too. So read
+    /// only while all appended entries are synced: one that is still buffered is reported as missing.
     pub fn read(&self, mut range: RangeInclusive<u64>) -> impl Iterator<Item = Result<Entry, WalError>> + '_ {
         let mut buffered = Vec::new().into_iter();
         let mut has_failed = false;

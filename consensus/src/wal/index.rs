@@ -59,7 +59,7 @@ pub(super) struct LogIndex {
     /// them.
     is_truncated: bool,
     /// The sequence number of the oldest segment that the last purge would have kept even if this index did
-    /// not refer to it.
+    /// not refer to it. It is 0 until the first purge, so nothing counts as purgeable before then.
     pub(super) retained_segment: u64,
 }
 
@@ -90,7 +90,8 @@ impl LogIndex {
         }
     }
 
-    /// Forgets the entries after `index`.
+    /// Forgets the entries after `index`. A shortened run keeps its extent, which is harmless because a
+    /// reader stops at the run's last index.
     pub(super) fn truncate_after(&mut self, index: u64) {
         while let Some(run) = self.runs.back_mut()
             && run.last > index
@@ -104,7 +105,8 @@ impl LogIndex {
         }
     }
 
-    /// Forgets the runs that hold nothing after `index`.
+    /// Forgets the runs that hold nothing after `index`. A run that spans `index` stays whole, because its
+    /// checksums can be verified only from its start.
     pub(super) fn discard_to(&mut self, index: u64) {
         self.runs.drain(..self.runs.partition_point(|run| run.last <= index));
     }

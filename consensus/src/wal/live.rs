@@ -19,7 +19,7 @@ use bytes::Bytes;
 use std::path::{Path, PathBuf};
 
 impl Wal {
-    /// Whether a process has the log open for writing.
+    /// Whether a process has the log open for writing. It is also `false` if an I/O error prevents the check.
     #[doc(hidden)]
     pub fn is_in_use(disk: &dyn Disk, dir: &Path) -> bool {
         matches!(replay::refuse_in_use(disk, dir), Err(WalError::Locked(_)))
@@ -48,6 +48,9 @@ impl Wal {
     /// The copy ends before the first record of a later snapshot, because a member would start from that
     /// snapshot, and the copied state is older. A damaged segment has the length `u64::MAX`, so that it is
     /// copied whole and the copy shows the damage too.
+    ///
+    /// The result may end before `applied`, for example if the writer begins a segment after the listing. The
+    /// caller must check that the copied log reaches its state.
     ///
     /// # Errors
     /// When a segment cannot be read, as after its owner has purged it.

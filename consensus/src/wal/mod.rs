@@ -17,7 +17,8 @@
 //!
 //! **Group commit.** [`Wal::append`] encodes a whole batch into one buffer; a synced append is one write and
 //! one `fdatasync` however many entries it has. An append that need not be durable yet (a moved commit index)
-//! stays in the buffer and is written with the next synced append.
+//! stays in the buffer and is written with the next synced append. Dropping the log loses that buffer, as a
+//! crash does. No entry is lost with a commit index, and raft establishes the index again.
 //!
 //! **Segments.** A segment is *cut* when it has reached its size: its file is truncated to the written bytes,
 //! and synced. The next segment then gets its header under a temporary name, is synced, and is renamed. So a
@@ -102,6 +103,9 @@ pub struct Wal {
 impl Wal {
     /// Appends entries, then the hard state. With `sync` everything appended so far is durable on return.
     ///
+    /// A restart keeps only the first records of a torn write. With the hard state last, a crash cannot leave
+    /// a commit index that is beyond the log's end.
+    ///
     /// # Errors
     /// [`WalError::Io`], after which the log is poisoned.
     pub fn append(
@@ -123,6 +127,7 @@ impl Wal {
         }
         let pending = self.encoder.pending().len();
         let is_segment_full = self.offset + pending as u64 >= self.options.segment_bytes;
+        // A cut syncs all buffered records, so it also satisfies `sync`.
         let done = if is_segment_full {
             self.cut()
         } else if sync {
@@ -137,9 +142,10 @@ impl Wal {
 
     /// Appends a snapshot record, durably. The snapshot itself must be durable before.
     ///
-    /// A record above the commit index belongs to a leader's snapshot. A restart ignores such a record, so a
-    /// hard state that commits it is part of the same write. If that hard state came only after further
-    /// entries, a torn write could keep those entries but not the hard state, and the log would have a gap.
+    /// A record above the commit index normally belongs to a leader's snapshot. A restart ignores such a
+    /// record, so a hard state that commits it is part of the same write. If that hard state came only after
+    /// further entries, a torn write could keep those entries but not the hard state, and the log would have
+    /// a gap.
     ///
     /// # Errors
     /// [`WalError::NoConfState`] for a record without membership; [`WalError::Io`], after which the log is
@@ -152,6 +158,8 @@ impl Wal {
         self.encoder.snapshot(record);
         self.last_index = self.last_index.max(record.index());
         let state = self.hard_state.unwrap_or_default();
+        // The hard state follows the record, so that a torn write cannot keep a commit index that neither an
+        // entry nor a snapshot reaches.
         if record.index() > state.commit() {
             self.put_hard_state(&hard_state_committing(record, state));
         }
@@ -177,6 +185,9 @@ impl Wal {
 
     /// Removes unlocked segments, oldest first, while there are more than `keep_files` segments in all.
     /// Returns how many it removed.
+    ///
+    /// A segment also stays while the log's `WalEntries` refers to it, because a follower may need its
+    /// entries.
     ///
     /// # Errors
     /// [`WalError::Io`]. The log stays usable.
@@ -223,6 +234,8 @@ impl Wal {
     /// As [`Wal::close`].
     #[doc(hidden)]
     pub fn seal(mut self) -> Result<(), WalError> {
+        // This only buffers the seal. A poisoned log, whose end is unknown, fails in `close` without writing
+        // it.
         self.encoder.crc_record();
         self.close()
     }
@@ -355,6 +368,8 @@ impl Wal {
         self.segments.last()?.truncate(self.offset)?;
         self.write_and_sync()?;
         assert_eq!(self.synced, self.offset, "only the last segment can have a torn end");
+        // A crash from here until the rename leaves a temporary file with at most a header. The next startup
+        // ignores that file, and appends to the full segment, which the first append cuts again.
         self.segments.take_next()?;
         self.offset = 0;
         self.synced = 0;

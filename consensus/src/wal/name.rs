@@ -1,7 +1,8 @@
 //! Names of segment files: `<sequence>-<first index>.wal`, both as 16 hex digits.
 //!
-//! Sequences count the files without a gap; the index is that of the first entry a segment may hold, so the
-//! names alone tell where to begin reading.
+//! Sequences count the files without a gap. The index follows the log's end at the time when the segment was
+//! begun, so the names alone tell where to begin reading. A new leader may then overwrite earlier entries, so
+//! a segment can hold lower indexes than its name says, and a later segment can have a lower index.
 
 use std::path::Path;
 
@@ -31,7 +32,8 @@ impl SegmentName {
     }
 }
 
-/// All segments in a directory, oldest first.
+/// All segments in a directory, oldest first. Only a missing directory counts as empty. If any other error
+/// did, a member would take itself for new, and forget its vote.
 pub(crate) fn list_segments(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentName>, WalError> {
     let names = match disk.list(dir) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
@@ -53,6 +55,9 @@ pub(crate) fn check_sequence(segments: &[SegmentName]) -> Result<(), WalError> {
 }
 
 /// The position of the last segment that begins at or before `index`.
+///
+/// When that segment was begun, the log ended before `index`. So the valid entries from `index` on, and the
+/// record of a snapshot at `index`, are all in that segment or in later ones.
 pub(crate) fn segment_of(segments: &[SegmentName], index: u64) -> Result<usize, WalError> {
     segments.iter().rposition(|name| name.first_index <= index).ok_or(WalError::NoSegmentFor(index))
 }

@@ -90,6 +90,7 @@ impl Wal {
         wal.put_header();
         wal.encoder.snapshot(&replay::initial_snapshot());
         wal.write_and_sync()?;
+        // The log exists only from this rename on. After an earlier crash, creation starts over.
         wal.segments.name_last(0)?;
         Ok(wal)
     }
@@ -141,6 +142,7 @@ impl Wal {
             last_index: tail.last_index,
             encoder: Encoder::new(tail.crc),
             offset: tail.offset,
+            // `truncate_tail` has synced the segment up to here.
             synced: tail.offset,
             written_bytes: 0,
             poisoned: None,
@@ -225,6 +227,8 @@ impl Wal {
 
     /// As [`Wal::read_newest`], but the entries stay on disk: the [`Replay`] has none.
     ///
+    /// The handle holds no lock, and keeps no segment. If a writer opens the log later, reads may fail.
+    ///
     /// # Errors
     /// As [`Wal::open`].
     #[doc(hidden)]
@@ -252,7 +256,8 @@ impl Wal {
 /// Replaces everything after the last valid record by preallocated zeros.
 ///
 /// Even if no record is torn, later sectors of an incomplete write may have reached the disk. They must be
-/// removed durably, or a later torn write in front of them would look like corruption.
+/// removed durably, or a later torn write in front of them would look like corruption. A final seal lies
+/// after `tail.offset`, and is removed too: the log no longer ends there once appends resume.
 fn truncate_tail(disk: &dyn Disk, dir: &Path, tail: &mut Tail, options: WalOptions) -> Result<(), WalError> {
     let Some((name, file)) = tail.segments.last_mut() else { return Ok(()) };
     let path = dir.join(name.file_name());
@@ -264,6 +269,7 @@ fn truncate_tail(disk: &dyn Disk, dir: &Path, tail: &mut Tail, options: WalOptio
     if options.fsync {
         file.sync_data().map_err(io_error("sync", &path))?;
     }
+    // The new length needs no sync: a reader takes both zeros and the end of the file for the end of the log.
     let mut allocate = || file.allocate(options.segment_bytes);
     let is_full =
         |error: &io::Error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);

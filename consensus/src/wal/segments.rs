@@ -108,7 +108,9 @@ impl Segments {
         self.held.last_mut().ok_or_else(|| WalError::NotFound(self.dir.clone()))
     }
 
-    /// Creates and preallocates the next segment's file, under a temporary name.
+    /// Creates and preallocates the next segment's file, under a temporary name. It empties a file that a
+    /// crash has left there. Such a file holds no entry, because a segment takes appends only after its real
+    /// name is durable.
     fn prepare(&self, need: Need) -> Result<(PathBuf, Box<dyn DiskFile>), WalError> {
         let [path, _] = temporaries(self.disk.as_ref(), &self.dir);
         let mut file = self.disk.open(&path, Open::Create).map_err(io_error("create", &path))?;
@@ -147,6 +149,9 @@ impl Segments {
     }
 
     /// Gives the last segment its real name, durably, and prepares another.
+    ///
+    /// The caller has synced the segment's header. The directory is synced before any append, or a power cut
+    /// could return acknowledged entries to the temporary name, where no reader looks.
     pub(super) fn name_last(&mut self, first_index: u64) -> Result<(), WalError> {
         let disk = Arc::clone(&self.disk);
         let dir = self.dir.clone();
@@ -161,7 +166,8 @@ impl Segments {
     }
 
     /// Unlocks the segments that precede the last segment whose first index is below `index`. That segment
-    /// stays locked, because a restart from `index` may have to read it.
+    /// stays locked, because a restart from `index` may have to read it. The caller has synced the record of
+    /// a snapshot at `index` or later, so no restart begins earlier.
     pub(super) fn release_to(&mut self, index: u64) {
         let keep_from = self.held.iter().rposition(|segment| segment.name.first_index < index).unwrap_or(0);
         self.held.drain(..keep_from);
@@ -175,7 +181,8 @@ impl Segments {
     }
 
     /// Removes released segments until `keep_files` remain, but none from the sequence number `pinned` on.
-    /// Returns the removed files, still open.
+    /// Returns the removed files, still open. `pinned` is the oldest segment from which entries may still be
+    /// read back. Segments that precede the startup's snapshot were never held, and count as released.
     pub(super) fn purge(
         &mut self,
         keep_files: usize,
@@ -196,6 +203,8 @@ impl Segments {
             }
             self.disk.remove_file(&path).map_err(io_error("remove", &path))?;
         }
+        // A crash before this sync may bring back any of the files, and so leave a gap among them. A restart
+        // does not notice, because it begins at a later segment.
         if !removed.is_empty() {
             self.disk.sync_dir(&self.dir).map_err(io_error("sync", &self.dir))?;
         }

@@ -18,6 +18,9 @@ use crate::disk::{Disk, DiskFile, Open};
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// Syncs the log, and drops cached data that is not on disk.
+///
+/// A killed process may also have left records that it never synced. The new process treats all that it reads
+/// as durable, and may acknowledge it to a leader, so those records are synced here.
 pub(super) fn settle(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
     let mut names = list_segments(disk, dir)?;
     let Some(last) = names.pop() else { return Ok(()) };
@@ -27,12 +30,15 @@ pub(super) fn settle(disk: &dyn Disk, dir: &Path) -> Result<(), WalError> {
         closed.map_err(io_error("sync", &path))?;
     }
     let path = dir.join(last.file_name());
+    // This fails if another process is writing the log. The lock ends with this function; the scan takes it
+    // again.
     let mut file = disk.open(&path, Open::Write).map_err(io_error("lock", &path))?;
     if let Err(error) = file.settle() {
         // The data that failed to sync was never reported as durable, so startup can continue without it. If
         // the disk still fails, the next sync reports that.
         tracing::warn!(path = %path.display(), %error, "failed to sync the WAL; some unacknowledged writes are not on disk");
     }
+    // A process may have died between renaming the last segment and syncing that name.
     disk.sync_dir(dir).map_err(io_error("sync", dir))?;
     sync_parent(disk, dir)
 }

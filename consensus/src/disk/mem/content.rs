@@ -28,7 +28,8 @@ impl Content {
         self.touch(low, high);
     }
 
-    /// Simulates a power cut: each dirty sector randomly keeps its new or its old bytes.
+    /// Simulates a power cut: each dirty sector randomly keeps its new or its old bytes. The file never
+    /// becomes shorter than its durable length, so an unsynced truncation is undone.
     pub(super) fn crash(&mut self, random: &mut SplitMix64) {
         let mut found = std::mem::take(&mut self.durable);
         for sector in std::mem::take(&mut self.dirty) {

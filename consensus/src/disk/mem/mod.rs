@@ -145,6 +145,8 @@ impl MemDisk {
         let mut guard = self.state();
         let state = &mut *guard;
         let mut random = SplitMix64::seed_from_u64(seed);
+        // The unsynced name changes survive in order, up to a random point. `Disk` promises no such order, so
+        // this simulation does not show every possible outcome.
         let kept = (random.next_u64() % (state.pending.len() as u64 + 1)) as usize;
         for (_, change) in state.pending.drain(..).take(kept) {
             state.durable_names.apply(&change);
