@@ -25,6 +25,9 @@
 //! * An aborted step ([`Step::fail`], or a panic) leaves a partial change in the open layer. That layer is
 //!   never sealed: all further commits fail, and the member recovers from its WAL.
 //!
+//! There is one exception to the atomic commit of a layer. The deletions of a compaction may reach the engine
+//! ahead of the rest; `Buffer::prepare_compaction` says why that is safe.
+//!
 //! The lock order is `commit`, `step`, `layers`.
 
 mod step;
@@ -138,6 +141,7 @@ pub struct Buffer {
     /// Held during a whole commit, so that layers reach the engine one at a time and in order.
     commit: Mutex<()>,
     /// Whether the engine got a buffered commit after the last sync. It changes only under the lock `commit`.
+    /// It covers only the commits of this buffer; whoever commits to the engine directly has to sync too.
     needs_sync: AtomicBool,
     /// Why a step was aborted, if one was. Once this is set, no layer is sealed again.
     failure: OnceLock<String>,
@@ -324,6 +328,8 @@ impl Buffer {
     /// As [`Buffer::commit`].
     #[doc(hidden)]
     pub fn prepare_compaction(&self) -> Result<()> {
+        // No sync is needed. A power cut loses only the latest commits, so no deletion survives without the
+        // marker.
         self.commit(Durability::Buffered)?;
         self.commits_in_pieces.store(true, Ordering::Relaxed);
         Ok(())
@@ -332,7 +338,8 @@ impl Buffer {
     /// Commits both layers, the older one first. The caller holds the lock `commit`.
     fn commit_locked(&self, durability: Durability) -> Result<bool> {
         // A layer that is still sealed is one whose commit has failed, for example on a full disk. It is
-        // retried on its own, and even after a step was aborted, because it holds only whole steps.
+        // retried on its own, and even after a step was aborted, because it holds only whole steps. Pieces
+        // that the failed attempt has committed are deletions, which are harmless to repeat.
         let has_retried = self.commit_sealed(durability)?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("beforeStartDBTxn");

@@ -255,7 +255,8 @@ pub struct Listening {
 pub fn listen_if_alone(stored: &mut Stored, node: &mut Node, snapshot_index: u64, listening: Listening) {
     if stored.has(Refusal::UnlistedPeer) {
         // This is a restored member that has met its old cluster before. Hearing no leader is not enough now,
-        // because the old members may be between two leaders. All of them must have stopped.
+        // because the old members may be between two leaders. All of them must have stopped. The host deletes
+        // the refusal once this member has listened in vain and has a leader.
         node.listen_before_leading(listening.election_ticks, Witness::AnyPeer);
     } else if let Some(ticks) = listening.ticks
         && is_fresh(node.term())

@@ -66,9 +66,14 @@ impl Round {
 
 impl Comparison<'_> {
     /// Compares with the other voters whose rank is at most `last`, cheapest first, until a majority agrees.
+    ///
+    /// The voters are those of the applied member list. A voter that is not asked counts for neither side, so
+    /// a difference in a minority may go unseen.
     pub(crate) async fn round(&self, last: Rank) -> Round {
         let host = self.host;
         let (peers, voters) = host.other_voters();
+        // Entries may be applied during the round. A hash covers only the records up to its revision, so they
+        // do not change it.
         let revision = host.revision();
         let scan_time = OnceLock::new();
         // The local scan runs while the first peers scan.
@@ -162,6 +167,7 @@ impl Comparison<'_> {
             Ok(sample) if own.accepted.contains(&sample.hash) => Outcome::SameHash,
             Ok(sample) if self.is_comparable(peer, own, *sample).await => Outcome::OtherData,
             Ok(_) | Err(NoSample::Behind | NoSample::Compacted) => Outcome::Incomparable,
+            // This includes a member of another cluster at the peer's address, whose data prove nothing.
             Err(_) => Outcome::NoAnswer,
         };
         if !by_hash.agrees() {
@@ -240,6 +246,8 @@ impl Comparison<'_> {
             return None;
         }
         let revision = host.hash_of(peer, NO_RECORDS, self.wait).await.ok()?.revision;
+        // A peer at revision 1 has no records, and would agree with any store. If the peer is ahead of this
+        // member instead, `own_hash` fails.
         let own = host.own_hash(Some(revision).filter(|revision| *revision > 1)?).await?;
         let sample = host.hash_of(peer, revision, self.wait).await.ok()?;
         let is_same = own.accepted.contains(&sample.hash);

@@ -151,6 +151,9 @@ impl Gate {
     /// Compares this member with `sender`, and delivers or drops the sender's held messages. If a lagging
     /// voter had to end a dispute on the way, this goes on comparing until a majority has confirmed all data.
     ///
+    /// Call it only after `open` has succeeded. The log's committed entries are applied by then, so the store
+    /// and the member list show all that this member has to protect.
+    ///
     /// # Errors
     /// When the member must exit because no majority has its data. Undecided messages then stay held.
     pub async fn admit(&self, host: &dyn Host, sender: Sender) -> Result<(), Stop> {
@@ -188,6 +191,8 @@ impl Gate {
         let members = host.members();
         let (other_voters, _) = host.other_voters();
         match members.iter().find(|member| member.id == sender.id) {
+            // Fresh data have no write to lose. A member that was restored beside its old cluster is stopped
+            // before raft runs, provided that a peer answers then; see `boot::is_fresh`.
             Some(_) if is_fresh => Ok(Admission::AsLeader),
             Some(peer) => self.admission_of_member(host, peer, sender).await,
             // Fresh data have nothing to lose, and raft itself guards a sole voter against unlisted peers.
@@ -366,11 +371,14 @@ impl Gate {
                 // a learner's data must not stop the writes of voters that can check each other. The learner
                 // asks again later, and the leader's own checks find any difference among the voters.
                 Action::Alarm if is_learner_of_several_voters(host) => {}
+                // The proposal may be lost. `check_until_confirmed` then makes it again in its next round.
                 Action::Alarm => host.raise_alarm(None),
                 // The gate opens only after the stored refusal is deleted, so that memory and disk agree.
                 Action::Lift if host.lift() => {
                     *self.refusal.lock() = None;
                     // For a refusal from before startup, `Gate::check_start` arranges the second comparison.
+                    // `must_compare_again` is not stored. After a restart, the ordinary startup check takes
+                    // its place.
                     if is_admitting && !round.is_fully_confirmed {
                         self.must_compare_again.store(true, Ordering::Relaxed);
                     }
@@ -384,7 +392,9 @@ impl Gate {
                     last_rank = Rank::Silent;
                     continue;
                 }
-                // The gate closes, and from the next round on this member has to prove that it is right.
+                // The gate closes, and from the next round on this member has to prove that it is right. The
+                // sender that is being admitted stays undecided meanwhile, so no held message of any peer is
+                // delivered.
                 Action::Withdraw => {
                     self.refuse(host, Refusal::Disputed);
                     comparison = self.comparison(host, Stage::Refused(Refusal::Disputed));

@@ -123,7 +123,8 @@ pub struct HeldMessages {
     contact: Contact,
     peers: BTreeMap<u64, PeerState>,
     /// The peers whose records were shown to be damaged. This outlasts their admission, because a later
-    /// comparison finds no evidence once they have compacted.
+    /// comparison finds no evidence once they have compacted. It is not stored, so a restart of this member
+    /// forgets the damage.
     damaged: BTreeSet<u64>,
     /// The latest term for which each peer has asked for this member's vote.
     campaigns: BTreeMap<u64, u64>,
@@ -148,6 +149,9 @@ impl HeldMessages {
 
     /// Delivers, holds or drops `message`. Returns its sender if the caller must begin a comparison, and then
     /// report the result to [`HeldMessages::decide`].
+    ///
+    /// Raft tolerates lost, late and reordered messages, so dropping or holding one costs only time. A
+    /// message that the contact covers passes even while others are held.
     pub fn receive(
         &mut self,
         message: Message,
@@ -192,6 +196,7 @@ impl HeldMessages {
 
     /// Ends the comparison with `peer`, and delivers or drops its held messages according to `admission`.
     pub fn decide(&mut self, peer: u64, admission: Admission, now: Duration, deliver: &dyn Fn(Message)) {
+        // `Once` expires immediately, so the next `receive` finds no state for this peer.
         let until = if admission == Admission::Once { now } else { now + self.silence };
         self.peers.insert(peer, PeerState::Decided { admission, until });
         if admission == Admission::WithoutSnapshots {

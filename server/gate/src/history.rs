@@ -73,6 +73,9 @@ impl LocalState {
     }
 
     /// Whether this member has applied an entry beyond a peer's `position`, by index or by term.
+    ///
+    /// The local term is that of the applied entry, and the peer's is its current term. A peer of the same
+    /// history has reached that term once it has the entry.
     fn is_ahead_of(&self, position: Position) -> bool {
         self.applied.is_some_and(|own| position.index < own.index || position.term < own.term)
     }
@@ -197,6 +200,7 @@ async fn gap(host: &dyn Host, peer: &Peer, own: LocalState, limit: Duration) -> 
                 return Some(Gap::Revision);
             }
         }
+        // etcd reports no position. That is no evidence, so only its revision and member list count.
         Some(if position.is_some_and(|position| own.is_ahead_of(position)) {
             Gap::Entries
         } else {
@@ -205,7 +209,8 @@ async fn gap(host: &dyn Host, peer: &Peer, own: LocalState, limit: Duration) -> 
     };
     let (listed, in_log) = join(host.members_of(peer, limit), in_log).await;
     let listed = listed?;
-    // The strongest evidence is reported: a gap that needs no read, then the member list, then the log.
+    // The strongest evidence is reported: a gap that needs no read, then the member list, then the log. A
+    // list that lacks this member proves nothing, because the peer may have applied its removal.
     if in_log != Some(Gap::RevisionBeyondLag)
         && own.has_served
         && has_served(&listed, host.id()) == Some(false)

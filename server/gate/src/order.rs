@@ -10,6 +10,9 @@ use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered}
 
 /// Runs `query` for each of the `peers` whose rank is at most `last`, and returns the answers. It stops as
 /// soon as `suffice` accepts the answers so far, so costly peers are often not asked at all.
+///
+/// The answers are in no fixed order. A peer that was skipped, or whose query was still running, has none, so
+/// the caller must count a majority against all voters and not against the answers.
 pub async fn collect<'a, T: Send>(
     host: &dyn Host,
     peers: &'a [Peer],

@@ -14,6 +14,9 @@
 //!
 //! A member may start with a stored [`Refusal`] from an earlier comparison. [`Gate::open`] then runs beside
 //! these steps, and keeps the member from joining until a majority agrees with it.
+//!
+//! A member *joins* by publishing its client URLs through the log, which a closed gate prevents. Raft already
+//! runs during step 1. These steps keep wrong data from clients; `Gate::admit` keeps them from raft.
 
 use crate::{
     Gate, Host, Rank, Refusal, Stop, Verdict, Wait,
@@ -48,7 +51,8 @@ impl Gate {
     pub async fn check_start(&self, host: &dyn Host) -> Result<StartCheck, Stop> {
         // `Gate::open` is comparing already. It lets a lagging voter end a dispute, although that voter may
         // lack the disputed records. `Unconfirmed` makes step 2 compare hashes again once the voter has
-        // caught up.
+        // caught up. If `open` has lifted the refusal before this call, only the ordinary check below
+        // compares again.
         if self.refusal() == Some(Refusal::Disputed) {
             return Ok(StartCheck::Unconfirmed);
         }

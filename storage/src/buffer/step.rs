@@ -36,6 +36,9 @@ impl Buffer {
 }
 
 /// One atomic group of writes; see [`Buffer::begin`]. Its writes are readable at once, also by others.
+///
+/// Dropping a step ends it, and its writes go into the next commit. That includes an early return with `?`,
+/// so a caller that leaves a change half written must call `fail` first.
 pub struct Step<'a> {
     buffer: &'a Buffer,
     /// Keeps commits from sealing the open layer, and other steps from starting.

@@ -44,6 +44,8 @@ impl Bolt {
         open: impl FnOnce(LockedFile) -> crate::Result<Store>,
     ) -> Result<Self> {
         let name = Name::new(path)?;
+        // Opening syncs the file and walks its trees. So the rename below never replaces the database with a
+        // file that is incomplete on disk.
         let store = LockedFile::open_alone(from).and_then(open).map_err(failed)?;
         let adopted = match name.take_over(from, &store.file.locked) {
             Ok(()) => {
@@ -68,6 +70,7 @@ impl Bolt {
             }
             Err(error) => return Err(error.into()),
         };
+        // Both ways of copying have synced the data at `path`, so `from` is no longer the only copy.
         fs::remove_file(from)?;
         Ok(adopted)
     }
@@ -75,6 +78,9 @@ impl Bolt {
 
 /// Replaces the records of `target` with those of `source`, in many commits. Table `meta` is replaced last
 /// and in one commit, because its applied index declares the copy complete.
+///
+/// A crash in between leaves a mix of both databases under the old applied index. A member never serves that
+/// mix: the index is below that of its log's snapshot, so startup adopts the source again.
 fn overwrite(target: &Bolt, source: &Bolt) -> Result<()> {
     for table in Table::ALL.into_iter().filter(|table| *table != Table::Meta).chain([Table::Meta]) {
         let mut batch = Batch::new();

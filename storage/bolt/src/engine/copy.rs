@@ -11,7 +11,8 @@
 //!
 //! The meta pages need the file's length and the root's id in advance. Both follow from the number of pages
 //! in use, which the engine counts. The meta pages are written afresh, so the copy has neither this file's
-//! signature nor its token. The unused end of a page is sent as zeros, because it may hold deleted records.
+//! signature nor its token, and a member that opens it treats it as another program's file. The unused end of
+//! a page is sent as zeros, because it may hold deleted records.
 
 use super::{error::failed, sweep::Sweep};
 use crate::{

@@ -16,6 +16,9 @@ use std::{
 const WRITE_BYTES: usize = 256 << 10;
 
 /// Writes every table and all buckets of `source`, those of other programs included, to `path`, durably.
+///
+/// The file is complete and synced on return, so it may be renamed over the database. The caller syncs the
+/// directory after that rename. The meta pages have neither a signature nor a token.
 pub(super) fn write(path: &Path, source: Option<&Reader<&LockedFile>>) -> Result<LockedFile> {
     let file = create(path)?;
     let mut writer = SeekWriter::new(Paced { file: &file, pace: SyncPace::default() })?;

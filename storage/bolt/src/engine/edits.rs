@@ -3,6 +3,10 @@
 //! A batch is normally committed as a whole. But the first changes of the key table may be *separable*: the
 //! engine may commit them ahead of the rest, which bounds the memory and disk space of one commit. A batch
 //! allows that for the deletions of a compaction, which startup resumes after a crash.
+//!
+//! The write buffer allows it only after it has committed the marker of that compaction. Separable changes go
+//! in key order, which is the order of revisions. So a key's puts are deleted before its tombstone, and a
+//! crash in between cannot bring a deleted key back.
 
 use super::{change::Edit, error::failed, node::Content};
 use crate::{Error, MAX_KEY_BYTES, MAX_VALUE_BYTES};

@@ -71,7 +71,9 @@ impl DbFile {
         let mut waiting = Vec::with_capacity(capacity);
         for (&id, page) in pages {
             // The page is being reused, so a cached copy is stale. No reader can cache it again meanwhile,
-            // because a page is free only when it is in no reader's tree.
+            // because a page is free only when it is in no reader's tree. Stale copies under the ids of its
+            // overflow pages may stay: no tree points to such an id before it is written, and so evicted, as
+            // a first page again.
             self.cache.evict(id);
             let offset = id * page_bytes;
             // Pages are padded to their full size, because the kernel would have to read a partly written

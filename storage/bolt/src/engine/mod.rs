@@ -18,6 +18,9 @@
 //! before the rename is durable. The same procedure restores a file that another program has removed or
 //! replaced while it was open.
 //!
+//! A replaced file is marked as *retired*. If it has no name left and a bbolt program is waiting for its
+//! lock, closing it destroys its meta pages, so that the program cannot go on with stale data.
+//!
 //! The lock order is `copying`, `writer`, `current`.
 
 mod adopt;
@@ -153,7 +156,8 @@ impl Bolt {
             std::mem::replace(&mut locked, made).set_retired();
             name.finish_rename(&locked)?;
         } else {
-            // Remove the copy that a killed defragmentation may have left behind.
+            // Remove the copy that a killed defragmentation may have left behind. Its name has this file's
+            // inode number, so its original is here, with every commit.
             let _ = fs::remove_file(temporary);
         }
         // The previous process may have been killed between a rename and its sync. Commits to this file would
@@ -214,6 +218,8 @@ impl Bolt {
         // A signed meta page tells startup that etcd has not written the file since we did. The copy must
         // give the same answer as the original, so it is signed only if the original was.
         if is_ours {
+            // This overwrites the newest meta page in place, which is safe only because a crash discards the
+            // copy. The last `flush` syncs it.
             store.write_meta(store.meta())?;
         }
         // The backlog's batches are merged into larger commits. With one commit per batch, the copy would be
@@ -266,11 +272,13 @@ impl Bolt {
         if self.name.is_pending() {
             return;
         }
+        // A failed store is not restored, because a defragmentation refuses to switch to a copy of it.
         let is_unlinked = {
             let store = &self.writer.lock().store;
             !store.is_failed
                 && store.file.locked.file().metadata().is_ok_and(|file| self.name.has_lost(&file))
         };
+        // A superseded engine has lost its path to a received snapshot, which must stay there.
         if !is_unlinked || self.name.is_superseded() {
             return;
         }
@@ -355,7 +363,8 @@ impl Engine for Bolt {
         let may_use_reserve = batch.may_use_reserve() && bytes(batch) <= SMALL_BYTES;
         let options = CommitOptions { may_use_reserve, durability };
         // One pass normally commits all edits. The loop repeats if the store has committed only a piece of a
-        // compaction, or if the disk was full and there is something else to try.
+        // compaction, or if the disk was full and there is something else to try. A reader that opens after
+        // `views` has listed them gets the newest tree, and the commit overwrites no page of that tree.
         while !edits.is_empty() {
             let Err(error) = writer.store.commit(&mut edits, &current.views(), options).map_err(failed)
             else {
@@ -380,6 +389,8 @@ impl Engine for Bolt {
             }
             edits.splits_all = true;
         }
+        // A batch that fails is not noted, even if some of its pieces were committed. Those hold only
+        // deletions of a compaction, which the caller or the next startup repeats, so the copy may lack them.
         if let Some(backlog) = &mut writer.backlog {
             backlog.note(batch);
         }
@@ -454,6 +465,8 @@ impl Drop for Bolt {
         if !self.is_backup() {
             self.restore_if_unlinked();
         }
+        // Closing need not sync: the last buffered commit stays as durable as its caller asked for, and the
+        // next open syncs the file.
         let store = &mut self.writer.get_mut().store;
         if self.name.is_superseded() {
             store.file.locked.set_retired();

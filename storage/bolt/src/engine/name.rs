@@ -5,7 +5,8 @@
 //! the old one. Whatever fails, one complete database must remain where the next open finds it.
 //!
 //! * **A superseded engine.** A member opens a new engine on a received snapshot while the old engine still
-//!   exists. The old one is then *superseded*, and must never rename anything to the path again.
+//!   exists. The old one is then *superseded*, and must never rename anything to the path again. Its later
+//!   commits go to the replaced file and are lost, which is harmless: the snapshot includes their entries.
 //! * **A pending rename.** A failed rename may have removed its target. An SMB client does that if the target
 //!   is open, and the target may even stay visible until it is closed. The new file is then the only one that
 //!   lasts, so the engine continues on it under the name `db.pending-rename`. The rename is repeated once the
@@ -70,7 +71,8 @@ impl Name {
         self.is_superseded.load(Ordering::Acquire)
     }
 
-    /// The temporary path for a copy of `file`.
+    /// The temporary path for a copy of `file`. It contains the file's inode number, so a superseded engine
+    /// and its successor never write the same copy.
     pub(super) fn temporary(&self, file: &LockedFile) -> io::Result<PathBuf> {
         Ok(self.target().with_file_name(format!("{TEMPORARY}.{}", file.file().metadata()?.ino())))
     }
@@ -149,6 +151,9 @@ impl Name {
     }
 
     /// Finishes a rename that an earlier process has left pending. A file that holds data is never replaced.
+    ///
+    /// If both files hold data, the engine may have stayed on the original, so the pending copy may be stale;
+    /// see `remove_original`. The rename is not synced here. Opening syncs the directory before any commit.
     pub(super) fn recover(path: &Path) -> io::Result<()> {
         let target = resolve(path);
         let pending = folder::pending_path(&target);
@@ -195,7 +200,9 @@ impl Name {
     }
 
     /// Renames `new` from `from` over whatever is at the path, and supersedes the engines open on it. The
-    /// caller must call [`Name::sync`]. After an error nothing was renamed.
+    /// caller must call [`Name::sync`]. After an error no engine is superseded. `new` is then still at
+    /// `from`, unless a failed rename may have deleted the old file: in that case it may have the pending
+    /// name.
     pub(super) fn take_over(&self, from: &Path, new: &LockedFile) -> io::Result<()> {
         let target = self.target();
         let old = if_exists(target.metadata())?;
@@ -233,6 +240,9 @@ impl Name {
     }
 
     /// Whether `file` is unlinked, or no longer at its path in a directory that still exists.
+    ///
+    /// A file that has moved along with its directory is not lost. The engine must not restore it into
+    /// whatever is at the old path now, and the member checks its directory separately.
     pub(super) fn has_lost(&self, file: &Metadata) -> bool {
         let is_elsewhere = match self.path.metadata() {
             Ok(named) => id(&named) != id(file),
@@ -284,6 +294,7 @@ fn keep_foreign(target: &Path, own: &Metadata) -> io::Result<()> {
     let kept = target.with_extension(format!("replaced.{}", foreign.ino()));
     match fs::hard_link(target, &kept) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+        // The name contains the file's inode number, so an earlier attempt has made this link.
         Err(_) => {}
         Ok(()) => tracing::warn!(path = %kept.display(), "kept the file that had replaced the database"),
     }

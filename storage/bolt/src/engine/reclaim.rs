@@ -47,7 +47,8 @@ impl Reclaimer {
             self.pages += run.1;
             self.pending.entry(commit).or_default().push((run, self.births.remove(&run.0).unwrap_or(0)));
         }
-        // Without a reader, all later readers have this commit or a newer one, so its id is not needed.
+        // Without a reader, the id is not kept, and counts as 0 later. A reader that has opened during this
+        // commit may then pin these runs needlessly, which is safe.
         if self.oldest_view.is_some() {
             self.births.extend(written.map(|first| (first, commit)));
         }
@@ -56,7 +57,8 @@ impl Reclaimer {
     /// Moves the reusable pages to `free`. `views` are the commits that have readers, in ascending order.
     ///
     /// A reader that opens after `views` was listed must get commit `durable` or a later one. Otherwise its
-    /// tree could contain pages that this call frees.
+    /// tree could contain pages that this call frees. The engine ensures that by publishing each commit
+    /// before it begins the next.
     pub(super) fn release(&mut self, durable: u64, views: &[u64], free: &mut FreePages) {
         assert!(views.is_sorted(), "readers are listed oldest first");
         let oldest_view = views.first().copied();

@@ -29,13 +29,18 @@ impl Resumable for Bolt {
     fn set_token(&self, token: Option<u128>) -> Result<()> {
         let mut writer = self.writer.lock();
         writer.store.set_token(token).map_err(failed)?;
+        // A new token is a commit too, and readers must have each commit before the next one frees pages.
         self.current.read().publish(&writer.store);
         Ok(())
     }
 
     fn finish_open(&self, visit: &mut Visit<'_>) -> Result<bool> {
         let mut unswept = self.unswept.lock();
+        // Without a view, the file had no token or was swept before, and its free pages are known. `false`
+        // only says that `visit` has not seen the records.
         let Some(view) = &*unswept else { return Ok(false) };
+        // Commits continue meanwhile. They use none of the pages that were free at opening unless the store
+        // knows those already, so the result is still valid when it is added.
         let swept = Sweep::plan(view.reader()).and_then(|sweep| sweep.find_free_pages(visit));
         let Some(free) = swept.map_err(failed)? else { return Ok(false) };
         // The store ignores these pages if it already knows its free ones, from a saved list or because it is

@@ -16,6 +16,9 @@
 //! A wrong list would cause live pages to be overwritten. So the list is valid only for the commit that it
 //! names, and only if it has as many pages as that commit's [`Stamp`] says. Any other list is ignored, which
 //! is also why writing it needs no sync.
+//!
+//! The list is not erased when it is read. It stays correct for as long as its commit is the newest: a later
+//! commit that a crash undoes has left that commit's tree intact, so the same pages are free again.
 
 use super::{free::FreePages, space::ALIGN_BYTES};
 use crate::{

@@ -3,6 +3,10 @@
 //! Allocating a commit's space first detects a full disk before anything is written. It also keeps a reserve
 //! for deletions: in a copy-on-write tree they need a few new pages before they free any, so without a
 //! reserve a full database could never be emptied.
+//!
+//! Nothing here is synced. The commit's sync before its meta page makes the new length durable. On a file
+//! system without preallocation, a full disk shows only when the pages are written or synced, which also
+//! precedes the meta page.
 
 use crate::{Result, has_trailer};
 use oxetcd_space::check_spare;

@@ -199,6 +199,7 @@ impl Store {
         if self.durable < self.meta.transaction {
             return self.sync().map(|()| true);
         }
+        // After `resume`, the pages that were free at opening may still be unknown.
         self.find_free_pages()
     }
 
@@ -213,6 +214,8 @@ impl Store {
 
     /// Durably commits the same tree with another token.
     pub(super) fn set_token(&mut self, token: Option<u128>) -> Result<()> {
+        // After `open`, the file may still carry a token although `self.token` is `None`. That token stays
+        // correct until the next commit, which erases it in the same meta page as it changes the tree.
         if self.token == token {
             return Ok(());
         }
@@ -284,12 +287,15 @@ impl Store {
         let (root, separated) = match written {
             Ok(changed) => changed,
             Err(error) => {
+                // Whatever was written went to free pages or beyond the high-water mark, so the previous
+                // commit is intact.
                 change.undo();
                 return Err(error);
             }
         };
         let Change { high_water, pages, freed, unused, .. } = change;
-        // Step 2: without this sync, the meta page could reach the disk before the pages that it points to.
+        // Step 2: without this sync, the meta page could reach the disk before the pages that it points to. A
+        // failure needs no undo, because it sets `is_failed` and no commit follows.
         self.sync()?;
         let meta = Meta { root, free_list: None, high_water, transaction, ..self.meta };
         // Update the accounting first, because the meta page stores the number of unused pages.

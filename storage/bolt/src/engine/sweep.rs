@@ -113,6 +113,9 @@ impl<'a> Sweep<'a> {
 
     /// Passes the key table's records to `visit`, and returns the pages that are in no tree; `None` if
     /// `visit` breaks.
+    ///
+    /// The pages of a free list that bbolt has stored are in no tree, so they are among the result. The
+    /// caller must not reuse them while a meta page names that list. Our own commits store none.
     pub(super) fn find_free_pages(&self, visit: &mut Visit<'_>) -> Result<Option<FreePages>> {
         let mut visit_leaf = |leaf: &Page| {
             (0..leaf.count()).map(|at| leaf.record(at)).try_for_each(|(key, value)| visit(key, value))
