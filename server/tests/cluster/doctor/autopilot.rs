@@ -26,5 +26,5 @@ async fn each_obstacle_is_reported_until_it_is_removed() {
 
     restart_with(&mut cluster, 0, &["--max-learners=0"]).await;
     let report = doctor.finds(&["autopilot-blocked"]).await;
-    report.assert_shows("autopilot-blocked", "warning", "m0 has no place under --max-learners");
+    report.assert_shows("autopilot-blocked", "warning", "m0 has reached --max-learners");
 }
