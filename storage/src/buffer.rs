@@ -413,8 +413,11 @@ impl Buffer {
         self.engine.checkpoint()
     }
 
-    /// Commits, then calls [`Engine::defragment`]. Steps and reads continue; whether commits do depends on
-    /// the engine.
+    /// Commits and syncs, then calls [`Engine::defragment`]. Steps and reads continue; whether commits do
+    /// depends on the engine.
+    ///
+    /// The commit lets the engine reclaim the space of pending deletions too. A change that misses this
+    /// commit is not at risk: it stays in a layer until a later commit.
     ///
     /// # Errors
     /// As [`Engine::defragment`].

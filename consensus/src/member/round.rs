@@ -26,9 +26,12 @@ impl<S: Replicated> Member<S> {
         while let Some(work) = self.replica.work(now, &self.applier)? {
             self.carry_out(work, now, transport)?;
         }
+        // Raft sends a follower no entries while it waits for a snapshot's delivery, and the transport
+        // reports no loss. So this member has to end those waits.
         self.transfers.end_waits(self.replica.node_mut(), now);
         self.snapshot_if_due()?;
         let mut replies = self.applier.take_replies(now);
+        // A membership change begins with a linearizable read of its own, whose reply is not for the caller.
         replies.retain(|(id, reply)| !self.changes.take_reply(*id, reply));
         self.exchange_notes(now, transport);
         let node = self.replica.node_mut();
@@ -60,7 +63,14 @@ impl<S: Replicated> Member<S> {
     }
 
     /// Whether requests must wait, because this member does not have the cluster's state yet. A member that
-    /// joins gets that state in a snapshot, and an initial member gets it through the log.
+    /// joins gets that state in a snapshot. Initial members may be opened with different states, so they all
+    /// adopt the leader's *initial state* through the log, and are then *bootstrapped*.
+    ///
+    /// A leader also holds requests while it proposes that state, because a command between the state's
+    /// entries would be taken for a part of the state.
+    ///
+    /// `shares_initial_state` is false if any member is known to have begun on an earlier release. A leader
+    /// that knows this does not begin to propose an initial state, so a request must not wait for one.
     fn awaits_initial_state(&self) -> bool {
         let is_joining = self.applier.applied.index == 0;
         is_joining
@@ -144,6 +154,8 @@ impl<S: Replicated> Member<S> {
         let previous = self.snapshot.index;
         let is_due = self.applier.applied.index - previous >= self.config.snapshot_entries
             || self.applier.applied_bytes >= self.config.snapshot_bytes;
+        // `can_snapshot` is false before the bootstrap, and while an initial state is partly received. A
+        // member that restored such a snapshot would take its contents for the cluster's state.
         if is_due && self.applier.can_snapshot() {
             self.take_snapshot()?;
             let node = self.replica.node_mut();
@@ -161,7 +173,8 @@ impl<S: Replicated> Member<S> {
         let snapshot =
             snapshot::encode(&applier.state, applier.applied, &applier.members, &self.config.members)?;
         // The file is synced before `SnapshotSaved` makes the replica record it and release the log. A crash
-        // before the record restarts from the previous snapshot, whose file and log are still there.
+        // before the record restarts from the previous snapshot, whose file and log are still there. Both
+        // callers have applied an entry since that snapshot, so its file is never overwritten.
         self.files.save(&snapshot)?;
         self.snapshot = applier.applied;
         applier.applied_bytes = 0;

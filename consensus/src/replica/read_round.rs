@@ -5,8 +5,11 @@
 //!
 //! A *round* is a batch of reads that share one request to the leader. A response serves the rounds that
 //! began before its request was sent. It must not serve a later round, because its index may predate that
-//! round's reads. An unanswered request is repeated under a new id, because raft would otherwise count the
-//! acknowledgements that it had collected for the old id.
+//! round's reads.
+//!
+//! An unanswered request is repeated under a new id, and the node refuses a reused id. Raft matches heartbeat
+//! acknowledgements by the request's context, so old acknowledgements could confirm a repeated id. An oxetcd
+//! leader also guards against that itself, by making each context unique; see `node::reads`.
 //!
 //! Reads that arrive during a round form the next round. If the members are close to each other, the next
 //! round begins when the response arrives, which makes large batches. If they are far apart, it begins after
@@ -58,8 +61,9 @@ impl<R> Round<R> {
 }
 
 impl<R> ReadRound<R> {
-    /// Ids begin after `start`, which must differ between runs so that a response to an earlier run is not
-    /// accepted.
+    /// Ids begin after `start`. A response is matched by its id alone, so the ids must not overlap with those
+    /// of another member or an earlier run, whose response could carry a stale index. The server derives
+    /// `start` from its member id and the time, and a `Member` chooses it at random.
     pub(super) fn new(start: u64) -> Self {
         ReadRound { last_id: start, waiting: Vec::new(), rounds: VecDeque::new() }
     }
@@ -74,7 +78,9 @@ impl<R> ReadRound<R> {
         self.waiting.is_empty() && self.rounds.is_empty()
     }
 
-    /// Removes all reads, for when they need no round.
+    /// Removes all reads, including those of the rounds in flight. A removed member fails them. A leader that
+    /// is the sole voter serves them at its commit index, once it has committed an entry of its term: no
+    /// other leader can exist, so there is nothing for a quorum to confirm.
     pub(super) fn drain(&mut self) -> Vec<R> {
         let mut all = std::mem::take(&mut self.waiting);
         all.extend(self.rounds.drain(..).flat_map(|round| round.waiters));

@@ -1,9 +1,14 @@
 //! Snapshot files, in etcd's format.
 //!
 //! A file `<term>-<index>.snap` (both as 16 hex digits) holds a `raftpb::Snapshot` and its checksum. The
-//! caller defines the contents; for etcd they are the membership, while the keys are in the database. The WAL
-//! record is written after the file, so a file without a record is left over from a crash. `load_newest`
-//! renames a damaged file to `.broken` and skips it, whereas `load` and `read` report it.
+//! caller defines the contents; for etcd they are the membership, while the keys are in the database.
+//!
+//! A snapshot counts only once the WAL has a record of it, which is written after the file. A file has no
+//! record if that record is still to come, if a crash came between the two, or if the leader's newer snapshot
+//! was recorded first.
+//!
+//! The server and `Member` take the snapshot's position from the WAL and call `load`, which reports a damaged
+//! file. Neither uses `load_newest`, which renames a damaged file to `.broken` and skips it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -70,8 +75,11 @@ impl SnapStore {
     /// Writes a snapshot, durably.
     ///
     /// The file is written in place, so a crash can leave it incomplete. That is safe as long as the WAL has
-    /// no record of it, and the caller logs the record only after this call. Saving the same term and index
-    /// again first empties the earlier file.
+    /// no record of it, and the caller logs the record only after this call.
+    ///
+    /// Saving the same term and index again first empties the earlier file. Nothing here checks whether that
+    /// file is recorded. If it is, a crash or a failed write leaves a record without a readable file, so a
+    /// caller that needs the file to restart must not save a recorded snapshot again.
     ///
     /// # Errors
     /// [`SnapError::Io`]; then the file is removed as far as possible.

@@ -59,6 +59,9 @@ impl WalEntries {
 
     /// Forgets the entries after `index`. They stay in the files until an append replaces them. If the
     /// process stops before that append, the next startup finds them again.
+    ///
+    /// This is for `--force-new-cluster`. Raft does not need it, because an append replaces conflicting
+    /// entries by itself.
     pub fn truncate_after(&self, index: u64) {
         self.lock().index.truncate_after(index);
     }
@@ -67,7 +70,9 @@ impl WalEntries {
     /// item.
     ///
     /// An entry is indexed as soon as it is appended, and a read covers the neighboring entries too. So read
-    /// only while all appended entries are synced: one that is still buffered is reported as missing.
+    /// only while all appended entries are synced: one that is still buffered is reported as missing. A
+    /// replica meets that condition, because it asks for a sync with every append of entries, and its host
+    /// finishes the append before it calls the replica again.
     pub fn read(&self, mut range: RangeInclusive<u64>) -> impl Iterator<Item = Result<Entry, WalError>> + '_ {
         let mut buffered = Vec::new().into_iter();
         let mut has_failed = false;

@@ -181,8 +181,11 @@ impl Segments {
     }
 
     /// Removes released segments until `keep_files` remain, but none from the sequence number `pinned` on.
-    /// Returns the removed files, still open. `pinned` is the oldest segment from which entries may still be
-    /// read back. Segments that precede the startup's snapshot were never held, and count as released.
+    /// `pinned` is the oldest segment from which entries may still be read back. Segments that precede the
+    /// startup's snapshot were never held, and count as released.
+    ///
+    /// Returns the removed files, still open. Closing one frees its blocks, which is slow, so the caller may
+    /// leave that to another thread.
     pub(super) fn purge(
         &mut self,
         keep_files: usize,

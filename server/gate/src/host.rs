@@ -28,7 +28,9 @@ pub struct Peer {
     pub urls: Vec<String>,
     /// Whether it has no vote.
     pub is_learner: bool,
-    /// Whether it has published its client URLs, which it does before it first serves.
+    /// Whether it has published its client URLs, which it does before it first serves. A member that has not
+    /// is expected to lack data, and is not compared while it only follows. The flag never goes back within
+    /// one history, so an up-to-date peer that lists a member without it has lost that entry.
     pub has_served: bool,
 }
 
@@ -83,7 +85,8 @@ pub struct OwnHash {
 pub struct Position {
     /// The index of the last applied entry.
     pub index: u64,
-    /// The term of that entry, or a later one.
+    /// For this member, the term of that entry. For a peer, its current term, which may be later. The gate
+    /// only asks whether a peer's term is below this member's, so a later term never accuses a healthy peer.
     pub term: u64,
 }
 
@@ -110,8 +113,9 @@ pub enum Wait {
     /// Waits up to this time.
     AtMost(Duration),
     /// Waits up to this time, while raft messages are held. Official members normally scan one at a time, but
-    /// this request queues behind another scan for only half the time, because a peer that gives no answer is
-    /// admitted unchecked.
+    /// this request queues behind another scan for only half the time, because a listed peer that gives no
+    /// answer is admitted unchecked. That is a known risk, which lets a member catch up over a bad link; see
+    /// "What cannot be detected" in `docs/design/gate.md`.
     Urgent(Duration),
     /// Waits for as long as the peer answers probes. No fixed timeout fits, because a scan's time grows with
     /// the store.
@@ -144,7 +148,8 @@ pub trait Host: Sync {
     fn revision(&self) -> i64;
     /// The last applied entry; `None` if it cannot be read.
     fn applied(&self) -> Option<Position>;
-    /// The commit index. No entry beyond it has changed the store.
+    /// The commit index. No entry beyond it has changed the store. It bounds the revisions that a lagging
+    /// peer can lack, so too low a value would make a healthy peer seem to have lost data.
     fn committed(&self) -> u64;
     /// Whether the store is hashed in about a second.
     fn has_small_store(&self) -> bool;
@@ -175,9 +180,13 @@ pub trait Host: Sync {
     fn gets_leader<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;
 
     /// Stores `refusal` durably. Except for [`Refusal::Outvoted`], which concerns the database, it gets a
-    /// [`Subject`](crate::Subject) that identifies the present log. A failure is only logged.
+    /// [`Subject`](crate::Subject) that identifies the present log.
+    ///
+    /// A failure is only logged. The gate stays closed in this process, but a restart does not know of the
+    /// refusal, and has to find the difference again.
     fn store(&self, refusal: Refusal);
-    /// Deletes the stored refusals [of the data](Refusal::OF_DATA). Returns `false` if that fails.
+    /// Deletes the stored refusals [of the data](Refusal::OF_DATA). Returns `false` if that fails; the gate
+    /// then stays closed, and the member exits.
     fn lift(&self) -> bool;
     /// Tells the operator that the member waits for a majority to lift `refusal`.
     fn report_waiting(&self, refusal: Refusal);
@@ -191,6 +200,8 @@ pub trait Host: Sync {
     /// Resolves after `time`.
     fn sleep(&self, time: Duration) -> BoxFuture<'_, ()>;
     /// Runs `check` beside the member's work; `None` if it is given up because it holds back a compaction.
+    /// That is no verdict, and the data stay unconfirmed. The repeated startup check then ends, because
+    /// another attempt would delay the next compaction too; the periodic corruption checks have to take over.
     fn in_background<'a>(
         &'a self,
         check: BoxFuture<'a, Result<Verdict, Stop>>,
