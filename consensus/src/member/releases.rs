@@ -1,5 +1,8 @@
 //! Detects peers that run an earlier release, so that a cluster can be upgraded one member at a time.
 //!
+//! This concerns only applications that embed this crate's `Member`. The etcd server does not use `Member`,
+//! so no peer here runs etcd, and a release is one of this crate.
+//!
 //! An *earlier release* has a fixed membership, and knows only format 1 of the directory. It stops when it
 //! finds a membership change or an initial state in the log, so a leader proposes neither while it knows of
 //! such a peer. The *initial state* is the first leader's state machine, which all initial members adopt
@@ -51,7 +54,8 @@ impl Releases {
     }
 
     /// Whether the sender was configured with other initial members. Such a sender would derive other voters
-    /// from the same log, so its quorums need not overlap with this member's.
+    /// from the same log, so its quorums need not overlap with this member's. The caller logs and drops the
+    /// message before `observe` sees it, and this member keeps running.
     pub(super) fn has_other_initial_members(&self, message: &Message) -> bool {
         is_marked(message) && message.vote() >> 32 != self.initial_members_checksum
     }
@@ -64,6 +68,7 @@ impl Releases {
         if matches!(message.r#type(), MessageType::MsgProp | MessageType::MsgReadIndex) {
             return;
         }
+        // A message without a mark lacks this flag too, so one such message clears it until a restart.
         self.shares_initial_state &= message.vote() & SHARES_INITIAL_STATE != 0;
         if is_marked(message) {
             self.earlier.remove(&message.from());
@@ -79,6 +84,9 @@ impl Releases {
     ///
     /// A peer that has been silent since this member started is not among them, and so does not prevent a
     /// membership change. If it returns on an earlier release, it stops at that change.
+    ///
+    /// A removed peer stays in this set until a restart. It prevents no later change, because the leader
+    /// considers only the peers that a change would leave in the cluster.
     pub(super) fn earlier(&self) -> &BTreeSet<u64> {
         &self.earlier
     }

@@ -12,7 +12,8 @@
 //!
 //! One write holds many records, so intact records may follow a torn one, and are cut off with it. A disk
 //! that zeroes a synced sector therefore looks like a torn write too. So does damage to a record whose own
-//! data has a sector of zeros. The files cannot reveal such a loss.
+//! data has a sector of zeros. Only the record's own part of a sector counts, and its last part may be as
+//! short as one byte and the padding. The files cannot reveal such a loss.
 //!
 //! Bytes that do not form a frame may have overwritten acknowledged records. They are cut off as **junk**
 //! only if they follow a **seal**, which proves that the log ended there. A seal is a checksum record that
@@ -159,6 +160,8 @@ impl SegmentReader {
         let data = range.start + found.data.start..range.start + found.data.end;
         if let Err(error) = self.verify_checksum(&found, data.clone()) {
             // A checksum does not say which byte is wrong, so any blank sector can explain the mismatch.
+            // The range includes the padding, but padding alone never makes a blank sector: frames are
+            // aligned to 8 bytes, so the padding shares its sector with the record's last byte.
             let torn = first_blank_sector(start, &self.window[range]).is_some();
             return if torn { Ok(Next::Torn) } else { Err(error) };
         }

@@ -209,7 +209,9 @@ fn refusal_of_log(stored: &Stored, log: &Log<'_>) -> Option<Refusal> {
         .find(|refusal| stored.has(*refusal))
 }
 
-/// Records the outcome of [`decide`], so that the next start can recognize a repeated flag.
+/// Records the outcome of [`decide`], so that the next start can recognize a repeated flag. The host calls
+/// this for a refused start too. So even a refused start without the flag makes the next flag count as the
+/// first one, which overrules refusals.
 ///
 /// For a forced start, call this only after the log was rewritten. If the process is killed in between, the
 /// next start then counts as the first forced one again. In the other order it would ignore the flag and

@@ -23,7 +23,12 @@
 //! 2. [`Gate::admit`] compares this member with that peer alone. Usually they do not differ, and the messages
 //!    pass.
 //! 3. If they differ, one of them is wrong, so the gate asks all voters. If the majority is against this
-//!    member, it stores a refusal and exits. If the majority is with it, the peer is rejected.
+//!    member, it stores a refusal and exits. If the majority is with it, the peer is rejected. A tie
+//!    rejects the peer too. If the voters that could not be compared would decide, this member stores a
+//!    refusal and stays out of raft. It waits for silent voters, and exits unless a majority confirms it.
+//!
+//! A rejection lasts for `SILENT_TIMEOUTS` election timeouts. The peer's next message then starts a new
+//! comparison, so a repaired peer gets back in without a restart of this member.
 //!
 //! **Without evidence, a peer is admitted.** A comparison can be inconclusive for harmless reasons, such as a
 //! compaction or a bad link, and a healthy member must still be able to catch up.
@@ -155,7 +160,8 @@ impl Gate {
     /// and the member list show all that this member has to protect.
     ///
     /// # Errors
-    /// When the member must exit because no majority has its data. Undecided messages then stay held.
+    /// When the member must exit: a majority differs from it, or a dispute has closed the gate and the
+    /// refusal was not lifted. A mere tie is no error. After an error, undecided messages stay held.
     pub async fn admit(&self, host: &dyn Host, sender: Sender) -> Result<(), Stop> {
         let peer = format!("{:x}", sender.id);
         // The transport drops a removed member's messages, but these arrived before the removal was applied.
@@ -273,6 +279,9 @@ impl Gate {
             return Ok(admission_without_difference(outcome, sender.role));
         }
         let verdict = self.check(self.comparison(host, Stage::Admitting)).await?;
+        // The only other verdict that gets here is `Tied`, which rejects the sender. `Outvoted` has ended
+        // this member, and `Disputed` has either ended it or turned into `Confirmed`.
+        //
         // A silent leader is admitted if the voters do not dispute this member. A leader that differs stays
         // out even then, unlike a listed one: its quorum need not include any of these voters, so their
         // agreement with this member does not show that they follow its log.

@@ -5,6 +5,10 @@
 //! member therefore replays exactly the entries that the engine lacks. Nothing here waits for that commit,
 //! because a committed entry is already durable in the log.
 //!
+//! A step is atomic only for the engine. Each entry's revision is readable as soon as that entry is applied,
+//! so a read that does not wait for an index may see a part of a batch. That is safe, because the entries
+//! are committed, and a restart would apply them again.
+//!
 //! After the step, the applied index is published and membership changes are answered. Then readers are
 //! released, then watchers get their events, and last the other proposers get their responses. A client that
 //! has an event or a response therefore reads its effect.

@@ -133,6 +133,9 @@ impl Lessor {
     ///
     /// A new leader first waits until it has applied its predecessors' entries, which may clear checkpoints.
     /// Otherwise it could start a deadline from a checkpoint that a renewal has replaced.
+    ///
+    /// That wait also covers a snapshot that is still to be installed, and would replace the book. A later
+    /// snapshot can only come from a successor, and so is installed after this member has stepped down.
     pub async fn follow_leadership(&self, host: &impl LeaseHost) -> Option<Promotion> {
         let leads_in = host.leads_in();
         if self.primary_in() == leads_in {
@@ -159,7 +162,9 @@ impl Lessor {
         let machine = host.machine();
         // An official etcd member may have led since the checkpoints were logged, and may have renewed leases
         // without clearing them. Such checkpoints would end leases early, so they are cleared instead of
-        // used.
+        // used. They count only if they were logged in this term, or in the last earlier term that has an
+        // applied entry, so that no other leader can have served renewals in between. That is why each new
+        // primary logs them again.
         let are_valid = host.logs_checkpoints() && machine.checkpoints_count_in(term);
         // The book stays locked until the checkpoints are proposed: a renewal clears a checkpoint, and that
         // entry must follow the checkpoint in the log.
@@ -323,6 +328,7 @@ async fn wait_for_grant(host: &impl LeaseHost, id: LeaseId) -> Result<(), Lessor
 /// Proposes a revocation or a checkpoint, and ignores the outcome. The loss of the proposal can only prolong
 /// a lease. The book reports a lost revocation or periodic checkpoint as due again later. If the checkpoints
 /// of a promotion are lost, the stored ones keep their earlier term, and the next leader does not use them.
+/// Losing only some is safe too: applying a term's first nonzero checkpoint clears all the older ones.
 fn propose_without_waiting(host: &impl LeaseHost, request: InternalRaftRequest, term: u64) {
     if let Err(error) = host.propose(request, term) {
         tracing::warn!(%error, "failed to propose a lease revocation or checkpoint");

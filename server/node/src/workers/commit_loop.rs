@@ -74,7 +74,8 @@ impl Worker {
         loop {
             let is_last = match wakes.recv_timeout(self.interval) {
                 Ok(()) | Err(RecvTimeoutError::Timeout) => false,
-                // The apply loop has ended: this is the last commit.
+                // The apply loop has ended: this is the last commit. It is not synced either, and closing the
+                // engine need not sync it. The log keeps its entries until a snapshot has synced the engine.
                 Err(RecvTimeoutError::Disconnected) => true,
             };
             // `committing` is not a lock. It only times the commit, so that a hung disk is reported.
@@ -105,8 +106,9 @@ impl Worker {
         let needs_snapshot = is_downgraded && !self.database.is_downgrade_saved();
         let when = if needs_snapshot { CheckpointTime::Now } else { CheckpointTime::WhenDue };
         self.log.backend().checkpoint(&*self.sink, when)?;
-        // The snapshot's file is durable now, but its WAL record is only queued for the raft loop. That loop
-        // handles the record before a later request to stop. A volatile engine saves no snapshot at all.
+        // `Now` saves nothing if the newest snapshot is at the applied index, and so covers the downgrade
+        // already. A volatile engine saves no snapshot at all. Otherwise the snapshot's file is durable now,
+        // but its WAL record is only queued for the raft loop, which handles it before a later stop request.
         self.database.set_downgrade_saved(is_downgraded);
         Ok(())
     }
