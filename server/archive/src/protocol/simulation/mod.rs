@@ -125,10 +125,10 @@ impl Cluster {
         self.running.append(&mut world.spawned.borrow_mut());
         self.running
             .retain_mut(|work| work.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-        if world.one_in(6) {
-            if let Some(process) = &self.members[world.below(self.members.len())].process {
-                oracle::check_age(world, process);
-            }
+        if world.one_in(6)
+            && let Some(process) = &self.members[world.below(self.members.len())].process
+        {
+            oracle::check_age(world, process);
         }
     }
 
