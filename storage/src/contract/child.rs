@@ -96,12 +96,13 @@ pub(super) fn report(what: impl std::fmt::Display) {
     let _ = writeln!(out, "{MARK}{what}").and_then(|()| out.flush());
 }
 
-/// The body of the test `child`: runs the task named in the environment.
+/// The body of the test `child`: runs the task named in the environment. It does nothing unless another test
+/// has started this process, so that a run with `--include-ignored` passes.
 ///
 /// # Panics
-/// When it is not called by another test of this program, or when the engine breaks the contract.
+/// When the engine breaks the contract.
 pub fn run_child<S: Subject>(subject: &S) {
-    let task = std::env::var(TASK).expect("is only run by other tests");
+    let Ok(task) = std::env::var(TASK) else { return };
     let dir = PathBuf::from(std::env::var_os(DIR).expect("comes with the task"));
     // A panic in any thread ends the process: the other threads run until they are killed.
     std::panic::set_hook(Box::new(|panic| {
