@@ -91,7 +91,7 @@ impl World {
         }
     }
 
-    /// Stops the neighbour's dials if they would forbid founding, as if it had found its dead members
+    /// Stops the neighbour's dials if they would prevent a bootstrap, as if it had located its dead members
     /// elsewhere. Harmless dials continue.
     pub(crate) fn end_doubtful_dials(&mut self) {
         if self.neighbour.is_doubtful(self.token) {

@@ -1,5 +1,5 @@
-//! A leader whose flags name no founders, as with `--discovery-srv` after the founding. The runs always name
-//! some.
+//! A leader whose flags name no initial members, as with `--discovery-srv` after the bootstrap. The random
+//! runs always name some.
 
 use oxetcd_autopilot::{Action, Answer, Limits, Listed, Progress, Report, Round, Running, Steward};
 use std::time::Duration;
