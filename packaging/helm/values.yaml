@@ -15,7 +15,7 @@ fullnameOverride: ""
 replicas: 3
 # The first pods, all of which must run to found the cluster: 1, 3, 5 or 7. Fixed at installation.
 founders: 3
-# Set `existing` once the cluster runs. Members that all lost their data then wait, instead of founding an empty cluster.
+# Set `existing` once the cluster runs. Members that all lost their data then wait, instead of bootstrapping an empty cluster.
 initialClusterState: new
 # The DNS domain of the Kubernetes cluster. Fixed at installation.
 clusterDomain: cluster.local

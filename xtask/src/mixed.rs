@@ -50,7 +50,7 @@ pub(crate) struct Options {
     /// none.
     #[arg(long, default_value = "3.5.33")]
     late_3_5: Option<String>,
-    /// Start new clusters (`--only founding`) in two orders instead of twelve.
+    /// Start new clusters (`--only bootstrap`) in two orders instead of twelve.
     #[arg(long)]
     few_orders: bool,
     /// The official release to downgrade to, and a further one to start new clusters with; built with Go.
@@ -143,10 +143,13 @@ fn run_tests(name: &str, options: &Options, official: &Path) -> Result<bool> {
             test.env("OXETCD_PREVIOUS", official::release(previous)?);
         }
     }
-    if "mixed_founding".contains(&options.only) {
+    if "mixed_bootstrap".contains(&options.only) {
         let versions = options.previous.as_deref().into_iter().chain([official::CURRENT]);
         let releases = versions.map(official::release).chain([Ok(official.to_owned())]);
-        test.env("OXETCD_FOUNDERS", std::env::join_paths(releases.collect::<Result<BTreeSet<_>>>()?)?);
+        test.env(
+            "OXETCD_INITIAL_RELEASES",
+            std::env::join_paths(releases.collect::<Result<BTreeSet<_>>>()?)?,
+        );
         test.envs((!options.few_orders).then_some(("OXETCD_ALL_ORDERS", "1")));
     }
     if let Some(server) = &options.server {

@@ -21,7 +21,7 @@
 --datastore-password-file=/etc/etcd/postgres/password
 {{- end }}
 {{- else }}
-{{- /* A lone founder also lists the next two pods: once wiped, it finds the grown cluster through them. */}}
+{{- /* A sole initial member also lists the next two pods: once wiped, it finds the grown cluster through them. */}}
 {{- $members := list }}
 {{- range until (int (max 3 .Values.founders)) }}
 {{- $members = append $members (printf "%s-%d=%s://%s-%d.%s:2380" $name . $peer $name . $domain) }}

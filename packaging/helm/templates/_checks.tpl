@@ -8,10 +8,10 @@
 {{- with .Values }}
 {{- if and (not .postgres.url) (eq .initialClusterState "new") }}
 {{- if and .replicas (lt (int .replicas) (int .founders)) }}
-{{- fail "replicas is below founders, so no cluster can be founded: lower founders to install, or set initialClusterState=existing to shrink a running cluster" }}
+{{- fail "replicas is below founders, so no cluster can be bootstrapped: lower founders to install, or set initialClusterState=existing to shrink a running cluster" }}
 {{- end }}
 {{- if and (eq (int .founders) 1) (gt (int .replicas) 1) }}
-{{- fail "a lone founder that lost its volume could bootstrap a second cluster: set founders=3 to install, or initialClusterState=existing to grow a running cluster" }}
+{{- fail "a sole initial member that lost its volume could bootstrap a second cluster: set founders=3 to install, or initialClusterState=existing to grow a running cluster" }}
 {{- end }}
 {{- end }}
 {{- if and .tls.clientCertAuth (not (and .tls.serverSecret .tls.peerSecret)) }}

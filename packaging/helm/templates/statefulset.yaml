@@ -13,7 +13,7 @@ metadata:
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ $name }}-peers
-  # No founder is ready before all of them run.
+  # No initial member is ready before all of them run.
   podManagementPolicy: Parallel
   {{- if eq (include "oxetcd.updateStrategy" .) "OnDelete" }}
   updateStrategy: {type: OnDelete, rollingUpdate: null}

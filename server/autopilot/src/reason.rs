@@ -8,17 +8,17 @@ pub(crate) const UNPROTECTED: &str = "with users or client certificates, autopil
 /// Why an applicant has not started yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wait {
-    #[error("a cluster is bootstrapped as soon as the founders have seen each other")]
+    #[error("a cluster is bootstrapped as soon as the initial members have seen each other")]
     Founding,
     #[error(
-        "no cluster answers, and a new one needs all founders: start {}, and check that they are reachable at their \
-         --initial-advertise-peer-urls",
+        "no cluster answers, and a new one needs all initial members: start {}, and check that they are \
+         reachable at their --initial-advertise-peer-urls",
         .0.join(", ")
     )]
     SilentFounders(Vec<String>),
     #[error(
-        "{0} differs in --initial-cluster-state or the list of founders, or its name is taken twice: \
-         start all members with the same flags"
+        "{0} differs in --initial-cluster-state or the list of initial members, or its name is taken \
+         twice: start all members with the same flags"
     )]
     OtherSettings(String),
     #[error(

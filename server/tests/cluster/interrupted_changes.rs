@@ -60,7 +60,7 @@ async fn a_torn_catch_up_starts_with_all_changes_but_the_last() {
     cluster.register(&program(), true).await;
     cluster.kill(added);
     cluster.kill(0);
-    // With only the founding committed, this member would be the sole voter.
+    // With only the bootstrap committed, this member would be the sole voter.
     let log = read_log(cluster.member(0));
     replace_files(cluster.member(0), &log.entries, Some(&HardState { commit: Some(1), ..log.hard_state }));
     cluster.member(0).launch();

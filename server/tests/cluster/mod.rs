@@ -34,7 +34,7 @@ mod life;
 mod limits;
 mod mixed;
 mod mixed_auth;
-mod mixed_founding;
+mod mixed_bootstrap;
 mod mixed_newer;
 mod mixed_past;
 mod partitions;

@@ -116,7 +116,7 @@ lose_each_host() {
 
 finds_no_cluster() { on "$1" journalctl --unit etcd --grep 'cannot fetch cluster info'; }
 
-# The members must refuse to start, instead of founding an empty cluster.
+# The members must refuse to start, instead of bootstrapping an empty cluster.
 lose_all_disks() {
     at_once on systemctl stop etcd
     at_once on mv /var/lib/etcd /var/lib/etcd.kept

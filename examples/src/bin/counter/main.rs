@@ -62,9 +62,9 @@ fn start() -> Outcome {
         let (peer, address) = match argument.split_once('=') {
             Some((peer, address)) => (peer.parse()?, address),
             None => {
-                let founder = config.members.len() as u64 + 1;
-                config.members.insert(founder);
-                (founder, argument.as_str())
+                let member_id = config.members.len() as u64 + 1;
+                config.members.insert(member_id);
+                (member_id, argument.as_str())
             }
         };
         if peer == id {

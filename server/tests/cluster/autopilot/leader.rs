@@ -67,7 +67,7 @@ async fn a_decision_on_an_outdated_member_list_is_dropped() {
     cluster.register(&program(), true).await;
     failpoints.resume(DECIDED);
     cluster.launch_newcomer().await;
-    // The first action was the founding.
+    // The first action was the bootstrap.
     cluster.member(0).logs("autopilot acted", 2).await;
     let members = ask::members(&cluster.member(0).url(), false).await.unwrap();
     assert!(members.iter().all(|member| !member.peer_ur_ls.contains(&gone_url)), "{members:?}");

@@ -1,8 +1,8 @@
 //! `--autopilot` with real processes.
 
+mod bootstrap;
 mod data;
 mod flags;
-mod founding;
 mod leader;
 mod learners;
 mod membership;

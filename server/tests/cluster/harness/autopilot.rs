@@ -30,7 +30,7 @@ impl Cluster {
         cluster
     }
 
-    /// Three members that have founded a cluster.
+    /// Three members that have bootstrapped a cluster.
     pub(crate) async fn on_autopilot(flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::planned_on_autopilot(3, flags).await;
         cluster.launch_stopped();

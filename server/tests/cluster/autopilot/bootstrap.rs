@@ -1,4 +1,4 @@
-//! When a cluster is founded, and when it is not.
+//! When a cluster is bootstrapped, and when it is not.
 
 use super::data::member_dir;
 use crate::cluster::harness::{
@@ -8,8 +8,8 @@ use crate::cluster::harness::{
 use oxetcd_dns::testing::NameServer;
 use std::{collections::BTreeSet, fs};
 
-/// The first two founders give this reason, and have no log.
-async fn assert_not_founded(cluster: &mut Cluster, reason: &str) {
+/// The first two initial members give this reason, and have no log.
+async fn assert_not_bootstrapped(cluster: &mut Cluster, reason: &str) {
     for index in [0, 1] {
         cluster.member(index).waits_because(reason).await;
         assert!(!member_dir(cluster, index).join("wal").exists(), "m{index} has a log");
@@ -18,8 +18,8 @@ async fn assert_not_founded(cluster: &mut Cluster, reason: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn a_cluster_is_founded_only_when_every_founder_is_empty_and_willing() {
-    const SILENT: &str = "a new one needs all founders: start m2,";
+async fn a_cluster_is_bootstrapped_only_when_every_initial_member_is_empty_and_willing() {
+    const SILENT: &str = "a new one needs all initial members: start m2,";
     if !require_ours() {
         return;
     }
@@ -27,7 +27,7 @@ async fn a_cluster_is_founded_only_when_every_founder_is_empty_and_willing() {
     for index in [0, 1] {
         cluster.member(index).launch();
     }
-    assert_not_founded(&mut cluster, SILENT).await;
+    assert_not_bootstrapped(&mut cluster, SILENT).await;
     assert!(cluster.member(0).metric("oxetcd_autopilot_waiting", "") > 0.0);
 
     for file in ["snap/db", "set-aside-1/snap/db"] {
@@ -35,16 +35,16 @@ async fn a_cluster_is_founded_only_when_every_founder_is_empty_and_willing() {
         fs::create_dir_all(path.parent().expect("a folder")).expect("made");
         fs::write(&path, "data").expect("written");
         cluster.member(2).launch();
-        assert_not_founded(&mut cluster, "m2 holds or has held data").await;
+        assert_not_bootstrapped(&mut cluster, "m2 holds or has held data").await;
         assert_eq!(fs::read(&path).expect("in place"), b"data");
         cluster.wipe(2);
-        assert_not_founded(&mut cluster, SILENT).await;
+        assert_not_bootstrapped(&mut cluster, SILENT).await;
     }
 
     cluster.member(2).initial.1 = "existing";
     cluster.member(2).launch();
     cluster.member(2).waits_because("this member only joins one").await;
-    assert_not_founded(&mut cluster, "m2 differs in").await;
+    assert_not_bootstrapped(&mut cluster, "m2 differs in").await;
     cluster.kill(2);
 
     cluster.member(2).initial.1 = "new";
@@ -57,7 +57,7 @@ async fn a_cluster_is_founded_only_when_every_founder_is_empty_and_willing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn a_sole_founder_grows_by_dns_and_rejoins_after_a_wipe() {
+async fn a_sole_initial_member_grows_by_dns_and_rejoins_after_a_wipe() {
     if !require_ours() {
         return;
     }
@@ -122,13 +122,13 @@ async fn restores_start_no_second_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn clones_of_a_waiting_founder_get_ids_of_their_own() {
+async fn clones_of_a_waiting_initial_member_get_ids_of_their_own() {
     if !require_ours() {
         return;
     }
     let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
     cluster.member(0).launch();
-    cluster.member(0).waits_because("needs all founders").await;
+    cluster.member(0).waits_because("needs all initial members").await;
     let image = cluster.member(0).data_dir();
     for index in [1, 2] {
         copy_dir(&image, &cluster.member(index).data_dir());

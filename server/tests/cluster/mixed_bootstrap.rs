@@ -1,4 +1,4 @@
-//! New clusters of official members and ours. Until the last founder has started, the cluster version is
+//! New clusters of official members and ours. Until the last initial member has started, the cluster version is
 //! absent or provisional.
 
 use crate::cluster::harness::{
@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 /// Starts the `programs` in order. With `is_late`, the last one starts when the others have acknowledged a
 /// write.
-async fn found(programs: [&Path; 3], is_late: bool) {
+async fn bootstrap(programs: [&Path; 3], is_late: bool) {
     let mut cluster = Cluster::planned(programs.len()).await;
-    eprintln!("founders: {programs:?}, late: {is_late}");
+    eprintln!("initial members: {programs:?}, late: {is_late}");
     let indices = cluster.indices();
     for (index, program) in indices.iter().zip(programs) {
         if is_late && *index == indices[2] {
@@ -40,13 +40,13 @@ async fn found(programs: [&Path; 3], is_late: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs official releases: cargo xtask mixed --only founding"]
-async fn founders_start_in_every_order_external() {
-    let directories =
-        std::env::var_os("OXETCD_FOUNDERS").expect("OXETCD_FOUNDERS lists the releases' folders");
+#[ignore = "needs official releases: cargo xtask mixed --only bootstrap"]
+async fn initial_members_start_in_every_order_external() {
+    let directories = std::env::var_os("OXETCD_INITIAL_RELEASES")
+        .expect("OXETCD_INITIAL_RELEASES lists the releases' directories");
     let releases: Vec<PathBuf> =
         std::env::split_paths(&directories).map(|directory| directory.join("etcd")).collect();
-    // Bit n says that the nth founder is ours. The short form has one late member of each kind.
+    // Bit n says that the nth initial member is ours. The short form has one late member of each kind.
     let orders: Vec<(u8, bool)> = match std::env::var_os("OXETCD_ALL_ORDERS") {
         Some(_) => (1..7).flat_map(|order| [(order, false), (order, true)]).collect(),
         None => vec![(0b100, true), (0b011, true)],
@@ -54,6 +54,6 @@ async fn founders_start_in_every_order_external() {
     let ours = program();
     for official in &releases {
         let programs = |order: u8| [1, 2, 4].map(|bit| if order & bit == 0 { &**official } else { &*ours });
-        join_all(orders.iter().map(|(order, is_late)| found(programs(*order), *is_late))).await;
+        join_all(orders.iter().map(|(order, is_late)| bootstrap(programs(*order), *is_late))).await;
     }
 }
