@@ -87,6 +87,12 @@ impl Files {
             let found = replay.metadata.escape_ascii().to_string();
             return Err(MemberError::WrongDirectory { dir: dir.to_owned(), found, expected });
         }
+        // The log's lock keeps other processes from saving a snapshot now. A failure costs only disk space.
+        for store in extended_snaps.iter().chain([&snaps]) {
+            if let Err(error) = store.remove_unfinished() {
+                tracing::warn!(%error, "failed to remove an unfinished snapshot file");
+            }
+        }
         // An initial member's log has no snapshot record only if its creation is unfinished. A later snapshot
         // file shows that the log was replaced instead. A member that joins is exempt: it has no record until
         // the leader's snapshot arrives, and a crash may leave that snapshot's file without one.

@@ -229,6 +229,12 @@ impl SnapStore {
         self.remove(surplus.filter(|name| position(name).is_some_and(|(_, index)| index < recorded)))
     }
 
+    /// Removes the temporary files of replacements that a crash has interrupted. No `save` may be running.
+    pub(crate) fn remove_unfinished(&self) -> Result<usize, SnapError> {
+        let names = self.list()?;
+        self.remove(names.iter().filter(|name| name.strip_suffix(".tmp").and_then(position).is_some()))
+    }
+
     /// Term and index of each snapshot file, oldest first.
     ///
     /// # Errors

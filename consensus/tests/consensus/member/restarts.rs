@@ -1,10 +1,10 @@
 //! Handing over before a stop, and starting without creating a directory.
 
-use std::{io, sync::Arc};
+use std::{io, path::Path, sync::Arc};
 
-use oxetcd_consensus::disk::{Fault, MemDisk};
+use oxetcd_consensus::disk::{Fault, MemDisk, Open};
 use oxetcd_consensus::raftpb::MessageType;
-use oxetcd_consensus::{ChangeError, Member, MemberError, Reply};
+use oxetcd_consensus::{ChangeError, Disk, Member, MemberError, Reply};
 
 use super::cluster::{Cluster, SECOND};
 use super::{Journal, config, open};
@@ -44,6 +44,18 @@ fn reopening_completes_no_interrupted_creation() {
             Err(error) => assert!(matches!(error, MemberError::NotFound(_)), "{error}"),
         }
     }
+}
+
+#[test]
+fn reopening_removes_only_unfinished_snapshot_files() {
+    let disk = MemDisk::new();
+    drop(open(&disk, config(1, 1)).unwrap());
+    let dir = Path::new("/var/data/snap");
+    disk.open(&dir.join("notes.snap.tmp"), Open::Create).unwrap();
+    let kept = disk.list(dir).unwrap();
+    disk.open(&dir.join(format!("{:016x}-{:016x}.snap.tmp", 1, 7)), Open::Create).unwrap();
+    reopen(&disk, 1).unwrap();
+    assert_eq!(disk.list(dir).unwrap(), kept);
 }
 
 #[test]
