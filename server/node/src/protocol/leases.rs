@@ -189,7 +189,10 @@ impl Lessor {
         // and grant it again under the same id, ahead of this revocation in the log, which would then end the
         // new lease.
         let mut book = machine.leases().lock();
-        let expired = book.expired(host.now_ms(), limit);
+        let mut expired = book.expired(host.now_ms(), limit);
+        // The same can have happened already, if the log is ahead of this member's apply loop. So a lease
+        // whose revocation is in the log is skipped. If that revocation fails, the book reports it again.
+        expired.retain(|&id| !host.is_revocation_pending(id));
         for &id in &expired {
             let lease_revoke = Some(LeaseRevokeRequest { id });
             propose_without_waiting(host, InternalRaftRequest { lease_revoke, ..Default::default() }, term);
