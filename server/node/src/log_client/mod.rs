@@ -206,10 +206,20 @@ pub struct RequestLimits {
     pub warn_request: Duration,
 }
 
+/// The highest request limit that takes effect. A bbolt file holds no record above 1,023 MiB, and every
+/// engine writes such files as snapshots. A larger put would commit, and then stop a member at each replay.
+const LARGEST_REQUEST_BYTES: usize = 1000 << 20;
+
 impl RequestLimits {
     fn new(config: &Config, log: &dyn Log) -> Self {
+        if config.limits.max_request_bytes > LARGEST_REQUEST_BYTES {
+            tracing::warn!(
+                "max-request-bytes" = config.limits.max_request_bytes,
+                "requests above 1,000 MiB are refused despite --max-request-bytes, because they cannot be stored"
+            );
+        }
         RequestLimits {
-            max_request_bytes: config.limits.max_request_bytes,
+            max_request_bytes: config.limits.max_request_bytes.min(LARGEST_REQUEST_BYTES),
             max_txn_ops: config.limits.max_txn_ops,
             request_timeout: config.raft.request_timeout(),
             strict_reconfig_check: config.cluster.strict_reconfig_check && log.has_quorum_rule(),

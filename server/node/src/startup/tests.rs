@@ -162,6 +162,19 @@ async fn dropped_proposals_do_not_block_other_writes() -> Outcome {
     .await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_request_limit_stays_below_the_largest_record() -> Outcome {
+    let largest = 1000 << 20;
+    for (flag, effective) in [(largest - 1, largest - 1), (largest + 1, largest), (usize::MAX, largest)] {
+        with_member_and_flags(&[format!("--max-request-bytes={flag}")], async |node, _| {
+            assert_eq!(node.limits().max_request_bytes, effective);
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
 /// The log on a database is such a log. A client would repeat a withdrawn write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_proposal_is_withdrawn_from_a_log_that_does_not_mark_them() -> Outcome {
@@ -230,8 +243,16 @@ fn parts(
 
 /// Starts a member, runs `test`, and stops it.
 pub(crate) async fn with_member(test: impl AsyncFnOnce(&Node, &MemoryLog) -> Outcome) -> Outcome {
+    with_member_and_flags(&[], test).await
+}
+
+async fn with_member_and_flags(
+    flags: &[String],
+    test: impl AsyncFnOnce(&Node, &MemoryLog) -> Outcome,
+) -> Outcome {
     let dir = tempfile::tempdir()?;
-    let config = Config::parse_flags([format!("--data-dir={}", dir.path().display())])?;
+    let data_dir = format!("--data-dir={}", dir.path().display());
+    let config = Config::parse_flags(flags.iter().chain([&data_dir]))?;
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
     let log = Arc::new(MemoryLog::default());
     let parts = parts(&config, buffer, log.clone())?;
