@@ -1,8 +1,9 @@
 //! The file system abstraction that this crate's files go through.
 //!
-//! The trait states the WAL's assumptions about storage: what is durable after which call. [`OsDisk`] is
-//! the real file system. [`MemDisk`] loses unsynced data, fills up and fails on command, for tests and the
-//! simulator. Wrap either to time its fsyncs.
+//! The trait states the WAL's assumptions about storage: what is durable after which call. [`OsDisk`] is the
+//! real file system. It needs Unix's file locks and permissions, so on other systems the caller brings its
+//! own [`Disk`]. [`MemDisk`] loses unsynced data, fills up and fails on command, for tests and the simulator.
+//! Wrap either to time its fsyncs. A wrapper must also forward the methods that have defaults.
 //!
 //! What an implementation promises:
 //! * bytes written are visible to reads of the same process at once;
@@ -46,7 +47,8 @@ pub trait Disk: Send + Sync {
     fn open(&self, path: &Path, how: Open) -> io::Result<Box<dyn DiskFile>>;
 
     /// Whether any process, including this one, has the file open for writing. The check neither changes the
-    /// file nor locks others out. Returns false if the disk cannot tell.
+    /// file nor locks others out. The default is for a disk that cannot tell. It returns false, because true
+    /// would make readers refuse every log on that disk.
     ///
     /// Only [`Disk::open`] keeps two writers apart. This check guards steps that take no lock, so a wrong
     /// `false` lets them read a log that is being written, or move or remove files that are in use.
@@ -114,8 +116,10 @@ pub trait DiskFile: Send {
     /// Any I/O error. The file must not be written again: see the module's documentation.
     fn sync_data(&mut self) -> io::Result<()>;
 
-    /// Syncs and drops cached pages, so that reads return what is on disk even after a failed sync. The
-    /// default only syncs.
+    /// Syncs and drops cached pages, so that reads return what is on disk even after a failed sync.
+    ///
+    /// The default only syncs, which suffices only if no cache keeps the bytes of a failed sync readable.
+    /// [`OsDisk`] drops the pages on Linux, and lacks this protection on other systems.
     ///
     /// # Errors
     /// The error of the sync. The cache is dropped regardless.

@@ -5,9 +5,9 @@
 //! state that persists itself is replaced at startup, and no command is applied to it twice. The initial
 //! members' states may differ. They later adopt the leader's state through the log; see `initial_state`.
 //!
-//! **An interrupted creation can be repeated.** The log is created first, because its lock keeps other
-//! processes out. An initial member's log counts as new until it has the record of the first snapshot. Until
-//! then the member has sent no message, so starting over breaks no promise.
+//! **An interrupted creation can be repeated.** The log is created before the first snapshot, because its
+//! lock keeps other processes out. An initial member's log counts as new until it has the record of the first
+//! snapshot. Until then the member has sent no message, so starting over breaks no promise.
 //!
 //! **A directory of format 1 stays readable by earlier releases until the membership changes.** After a
 //! change, an earlier release must not run on it, because that release would take the initial members for the
@@ -72,7 +72,7 @@ impl Files {
             may_create()?;
             create_durably(&*disk, &dir.join("snap"))?;
             // Snapshots prove that this member has run. With a new log it would forget its votes and
-            // acknowledgements.
+            // acknowledgements. `snap2/` is usually missing, which `positions` would report as an error.
             if !snaps.positions()?.is_empty() || has_files(&*disk, &extended_dir)? {
                 return Err(MemberError::MissingLog(dir.to_owned()));
             }
@@ -116,6 +116,8 @@ impl Files {
         Ok((Files { wal, snaps, extended_snaps, recorded_index, is_purge_failing: false }, replay.into()))
     }
 
+    /// Whether an earlier release created the directory. Such a release logs no common initial state, so this
+    /// member's requests must not wait for one.
     pub(super) fn began_in_format_1(&self) -> bool {
         self.extended_snaps.is_some()
     }
@@ -136,6 +138,7 @@ impl Files {
     /// record and not the highest, and `release` may have removed an older snapshot's file and log.
     pub(super) fn record(&mut self, record: &walpb::Snapshot) -> Result<(), WalError> {
         self.wal.save_snapshot(record)?;
+        // `max` is only defensive: the replica never passes a lower index.
         self.recorded_index = self.recorded_index.max(record.index());
         Ok(())
     }
@@ -155,6 +158,8 @@ impl Files {
     pub(super) fn release(&mut self, index: u64) {
         assert!(index <= self.recorded_index, "the log is released only up to a synced snapshot record");
         self.wal.release_to(index);
+        // The 1 and the 0 are the numbers of files to keep in any case. They keep no spare file: the 1 is the
+        // segment that is being written, and neither call removes a file that a restart needs.
         let mut failure = self.wal.purge(1).err().map(MemberError::from);
         for store in self.extended_snaps.iter().chain([&self.snaps]) {
             failure = failure.or(store.purge_before(index, 0).err().map(MemberError::from));

@@ -20,9 +20,10 @@ impl<S: Replicated> Member<S> {
         // A note that is unmarked or misaddressed is treated as one of raft's messages. That is harmless: a
         // note has the local type `MsgHup`, which the node rejects from any peer.
         let note = Note::decode(&message).filter(|_| is_marked(&message) && message.to() == self.config.id);
-        // A removed member's messages must not reach raft, where they could start elections. A voter responds
-        // by confirming the removal, but never responds to a confirmation, which could loop. The exception is
-        // a removed leader, which is followed until it has transferred the leadership.
+        // A removed member's messages must not reach raft, where they could start elections. The exception is
+        // a removed leader, which is followed until it has transferred the leadership. A voter responds by
+        // confirming the removal, but never responds to a confirmation, which could loop. An earlier release
+        // ignores the confirmation, as it ignores all notes.
         if self.membership().removed.contains(&from) && from != self.status().leader {
             if self.is_voter() && !matches!(note, Some(Note::Removed(_))) {
                 self.notes.push((from, Note::Removed(self.membership().voters.clone())));
@@ -86,6 +87,9 @@ impl<S: Replicated> Member<S> {
     fn take_note(&mut self, from: u64, note: Note, now: Duration) {
         match note {
             Note::Request(change) => {
+                // The leader waits at most one election timeout for the change to become safe, which needs
+                // responses from a majority of the resulting voters. It then reports the obstacle. A repeated
+                // request does not extend the wait, but begins a new wait if the last has ended.
                 self.admission.request(
                     change,
                     from,

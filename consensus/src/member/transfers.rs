@@ -13,7 +13,9 @@ use crate::node::Node;
 use crate::pb::raftpb::Snapshot;
 use crate::replica::order::snapshot_record;
 
-/// The wait for a snapshot doubles with each repetition, up to this multiple of the timeout.
+/// The wait for a snapshot doubles with each repetition, up to this multiple of the timeout: 80 s by default.
+/// The exact value does not matter. A lower one repeats a slow snapshot more often, and a higher one delays
+/// the replacement of a lost snapshot.
 const MAX_BACKOFF: u32 = 16;
 /// The approximate memory that an entry takes without its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -22,6 +24,7 @@ struct Transfer {
     /// The index of the first snapshot that was sent. That snapshot may still arrive after it was presumed
     /// lost, so the entries after it are kept.
     index: u64,
+    /// The size of that first snapshot. The log may exceed its limit by this much for the recipient.
     size_bytes: usize,
     backoff: u32,
     /// When to stop waiting for the last snapshot that was sent; `None` once the wait has ended.
@@ -61,6 +64,8 @@ impl Transfers {
     /// Returns the index up to which the log can be compacted, which is at most `wanted`. Stops keeping
     /// entries for a recipient once the log exceeds `limit_bytes` plus the size of its snapshot.
     pub(super) fn compactable(&mut self, node: &mut Node, wanted: u64, limit_bytes: usize) -> u64 {
+        // The size is only an estimate: it counts the payloads of all entries, but omits the overhead of the
+        // uncommitted entries.
         let entries = (node.commit() + 1).saturating_sub(node.first_index()) as usize;
         let log_bytes = node.log_bytes() + entries * ENTRY_OVERHEAD_BYTES;
         let mut index = wanted;

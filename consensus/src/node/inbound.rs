@@ -23,6 +23,8 @@ pub(super) fn accept<S: Storage>(
 ) -> Result<eraftpb::Message, NodeError> {
     let kind = raftpb::MessageType::try_from(message.r#type.unwrap_or(0))
         .map_err(|_| NodeError::BadMessage("unknown message type"))?;
+    // A local type is never valid from a peer. Raft would refuse its own local types too, but etcd defines
+    // further ones, which cannot be converted.
     let kind = message_type_in(kind).ok_or(NodeError::BadMessage("local message type"))?;
     check_envelope(node.raft.id, &message, kind)?;
     check_entries(&message, kind)?;
@@ -37,8 +39,9 @@ fn check_envelope(id: u64, message: &raftpb::Message, kind: MessageType) -> Resu
     if message.from() == 0 || (message.from() == id && !forwarded) {
         return Err(NodeError::BadMessage("missing or invalid sender"));
     }
-    // Raft always names the recipient, so no peer sends 0. It is tolerated because it names no other member.
-    // The transport is then trusted to have delivered the message to the right member.
+    // Raft always names the recipient, so no peer sends 0; only tests leave the field unset. Tolerating 0 is
+    // harmless, because it names no other member. The transport is then trusted to have delivered the message
+    // to the right member.
     if message.to() != 0 && message.to() != id {
         return Err(NodeError::BadMessage("addressed to another member"));
     }

@@ -16,9 +16,12 @@ use crate::pb::raftpb;
 const ROUND_BYTES: usize = size_of::<u64>();
 
 impl Node {
-    /// Requests an index at which a read is linearizable. The result arrives as a [`ReadState`] with this
-    /// id, or never: then retry with a new id. Ids must increase and be unique across all members and
-    /// restarts, because responses are matched by id alone and an old response would permit a stale read.
+    /// Requests an index at which a read is linearizable. The result arrives as a [`ReadState`] with this id,
+    /// or never: then retry with a new id.
+    ///
+    /// Responses are matched by id alone, so an old response to a reused id would permit a stale read. The
+    /// node checks only that its ids increase. The caller must keep them unique across all members and
+    /// restarts.
     ///
     /// # Errors
     /// [`NodeError::NoLeader`] and [`NodeError::NotReady`] mean that no result will arrive;

@@ -81,6 +81,8 @@ impl Node {
         {
             return Ok(());
         }
+        // While this member listens, a leader of any term halts it. The server listens only if its log has
+        // seen no election, and so cannot have removed that leader, or if the member has halted before.
         if is_from_leader {
             self.loss_guard.unlisted_peer = Some(message.from);
         } else {

@@ -23,20 +23,28 @@ use bytes::Bytes;
 use prost::Message as _;
 use std::{collections::VecDeque, time::Duration};
 
-/// Maximum number of proposals in a batch.
+/// Maximum number of proposals in a batch. It bounds a batch of small requests, whose payloads hardly count
+/// towards the size limit. The value is a round number, on which no transport depends.
 const BATCH_LIMIT: usize = 4096;
-/// Maximum size of a batch: a follower forwards it as one message.
+/// A batch ends once it has this size. A follower forwards it as one message, so any value far below the
+/// transport's limit will do. The server's limit is 512 MiB.
 const BATCH_LIMIT_BYTES: usize = 16 << 20;
-/// Minimum interval between checks for abandoned proposals.
+/// Minimum interval between checks for abandoned proposals, each of which scans the queues. It only has to be
+/// short compared with the request timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum number of held messages with other members' proposals. The oldest is dropped first.
+/// Maximum number of held messages with other members' proposals. The oldest is dropped first. The value is a
+/// round number that only keeps the queue from growing without bound.
 const HELD_LIMIT: usize = 1024;
-/// How long other members' proposals are held.
+/// How long other members' proposals are held. The time should outlast an election, but not the request
+/// timeout, after which their clients have given up. By default an election begins within 2 s, and a request
+/// times out after 5 s in a `Member` and after 7 s in the server.
 const HELD_FOR: Duration = Duration::from_secs(3);
-/// Proposals that did not reach the leader are tried again after this time, or with the next leader.
+/// Proposals that did not reach the leader are tried again after this time, or with the next leader. It only
+/// has to prevent a busy loop, and to be short compared with the request timeout.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long an undelivered proposal without a stamp waits for its next attempt. Each return starts the time
-/// anew, so it does not bound how late a write can commit.
+/// How long an undelivered proposal without a stamp waits for its next attempt. The bounds of [`HELD_FOR`]
+/// apply, and nothing depends on the difference between the two values. Each return starts the time anew, so
+/// it does not bound how late a write can commit.
 const RETURNED_FOR: Duration = Duration::from_secs(5);
 
 /// One request for the log.
@@ -60,7 +68,8 @@ impl Request {
     }
 
     /// Whether the request was lost and its client has given up. Repeating it now could overwrite that
-    /// client's next write.
+    /// client's next write. [`Host::is_awaited`] would not show that: it stays true for a request that the
+    /// host wants proposed although its client has gone, such as the revocation of a lease.
     fn is_late_repeat<R>(&self, now: Duration, host: &dyn Host<R>) -> bool {
         self.is_repeat && (now >= self.deadline || !host.is_client_waiting(self.id))
     }
@@ -274,11 +283,14 @@ impl Proposals {
             self.drop_abandoned(now, awaited);
             return Ok(());
         }
-        // The queues are flushed one after another, and are not merged by age. A proposal may therefore
-        // overtake an older one in another queue. `flush_held` makes the one exception.
+        // The queues are flushed one after another, so a proposal may overtake an older one in another queue.
+        // None of them has been acknowledged, so any order is linearizable. `flush_held` explains the one
+        // case in which the order matters.
         self.flush_held(node);
         // These proposals need no `mark_sent`. They were marked before their first attempt, and have stayed
-        // marked, so the host cannot have withdrawn them.
+        // marked, so the host cannot have withdrawn them. Only their payloads have come back, without an id
+        // or a deadline. So they get no stamp and no record, and are sent even if their clients have given
+        // up. Like any sent write, they may commit after their timeout.
         while !self.returned.is_empty() {
             let batch = self.next_returned_batch();
             let count = batch.len();
@@ -326,6 +338,7 @@ impl Proposals {
     }
 
     /// The oldest undelivered proposals that make one batch. They stay queued until raft has accepted them.
+    /// Only the size is limited, because only the size could make the leader refuse the message.
     fn next_returned_batch(&self) -> Vec<Bytes> {
         let mut batch = Vec::new();
         let mut bytes = 0;
@@ -377,6 +390,8 @@ impl Proposals {
             // The batch is empty if all its requests have missed their term. `propose` then succeeds without
             // calling raft, and the rejected requests leave the queue below.
             match node.propose(batch) {
+                // The batch's rejected requests stay queued too, so a later flush may reject them again. The
+                // server ignores the second failure, because the first has removed the waiter.
                 Err(NodeError::ProposalDropped) => return Ok(()),
                 proposed => proposed?,
             }
@@ -411,7 +426,8 @@ impl Proposals {
     }
 
     /// Drops proposals whose clients have given up. Held and undelivered proposals have no id to ask about,
-    /// so they expire by age.
+    /// so they expire by age. This runs only while nothing can be proposed, and after this member has
+    /// stalled, because proposals otherwise leave the queues at once.
     pub(super) fn drop_abandoned(&mut self, now: Duration, awaited: &dyn Fn(u64) -> bool) {
         if now.saturating_sub(self.last_check) < CHECK_INTERVAL {
             return;

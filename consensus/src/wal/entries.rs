@@ -110,6 +110,9 @@ impl WalEntries {
 
     /// The last entry that is read together with the one at `index`.
     pub(crate) fn last_of_run(&self, index: u64) -> Option<u64> {
+        // Test builds record that an entry was read back from the WAL; other builds do nothing here. The only
+        // caller reads the run next, for a lagging follower. A marker in `read` would prove less, because
+        // `read` is also called with empty ranges.
         CodePath::LogReadBack.taken();
         self.lock().index.run_of(index).map(|run| run.last)
     }
@@ -126,18 +129,20 @@ impl WalEntries {
     }
 
     /// The index up to which entries must be discarded so that at most `kept_bytes` remain; `None` if they
-    /// all fit.
+    /// all fit. The replica uses it to keep the newest entries, even if no follower is known to need them.
     pub(crate) fn excess_over(&self, kept_bytes: u64) -> Option<u64> {
         self.lock().index.excess_over(kept_bytes)
     }
 
-    /// As [`WalEntries::excess_over`], but only whole segments that the WAL would then purge.
+    /// As [`WalEntries::excess_over`], but only whole segments that the WAL would then purge. The replica
+    /// uses it to enforce the limit on disk space. Discarding more would free no space, and a follower may
+    /// still need the entries.
     pub(crate) fn purgeable_over(&self, kept_bytes: u64) -> Option<u64> {
         self.lock().index.purgeable_over(kept_bytes)
     }
 }
 
-/// Reads all entries of `index` into memory.
+/// Reads all entries of `index` into memory, for a caller that opens or reads a log without a [`WalEntries`].
 pub(super) fn read_all(disk: &dyn Disk, dir: &Path, index: &LogIndex) -> Result<Vec<Entry>, WalError> {
     let mut entries = Vec::new();
     for run in index.runs() {
