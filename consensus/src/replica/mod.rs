@@ -21,6 +21,7 @@
 mod appended;
 mod catch_up_pace;
 mod election;
+mod first_returns;
 mod input;
 mod log_keeping;
 pub(crate) mod order;

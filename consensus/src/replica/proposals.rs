@@ -16,6 +16,7 @@
 
 use super::Host;
 use super::appended::Appended;
+use super::first_returns::FirstReturns;
 use super::stamped::{self, Stamped};
 use crate::node::{Node, NodeError, Ready};
 use crate::pb::raftpb;
@@ -42,9 +43,8 @@ const HELD_FOR: Duration = Duration::from_secs(3);
 /// Proposals that did not reach the leader are tried again after this time, or with the next leader. It only
 /// has to prevent a busy loop, and to be short compared with the request timeout.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long an undelivered proposal without a stamp waits for its next attempt. The bounds of [`HELD_FOR`]
-/// apply, and nothing depends on the difference between the two values. Each return starts the time anew, so
-/// it does not bound how late a write can commit.
+/// How long this member's undelivered proposal without a stamp is repeated, counted from its first return.
+/// The bounds of [`HELD_FOR`] apply, and nothing depends on the difference between the two values.
 const RETURNED_FOR: Duration = Duration::from_secs(5);
 
 /// One request for the log.
@@ -102,10 +102,11 @@ pub(super) struct Proposals {
     /// The size of those requests.
     added_bytes: usize,
     changes: VecDeque<raftpb::ConfChange>,
-    /// Other members' proposals, with their arrival times.
+    /// Other members' proposals, with the times of their arrival or, if undelivered, of their first return.
     held: VecDeque<(Duration, raftpb::Message)>,
-    /// This member's undelivered proposals without a stamp, with the times of their return.
+    /// This member's undelivered proposals without a stamp, with the times of their first return.
     returned: VecDeque<(Duration, Bytes)>,
+    first_returns: FirstReturns,
     /// Present while proposals are paused.
     failed_delivery: Option<FailedDelivery>,
     /// The ids of requests that have missed their term.
@@ -129,6 +130,7 @@ impl Proposals {
             changes: VecDeque::new(),
             held: VecDeque::new(),
             returned: VecDeque::new(),
+            first_returns: FirstReturns::default(),
             failed_delivery: None,
             rejected: Vec::new(),
             last_check: Duration::ZERO,
@@ -191,13 +193,24 @@ impl Proposals {
         self.failed_delivery = Some(FailedDelivery { term: node.term(), at: now });
         // Raft keeps the original sender when it forwards a proposal, so this tests whose proposal it is.
         if message.from() != node.id() {
-            return self.hold(message, now);
+            let first_payload = message.entries.first().map_or(&[][..], raftpb::Entry::data);
+            let first_return = self.first_returns.note(first_payload, now);
+            if now.saturating_sub(first_return) < HELD_FOR {
+                self.hold(message, first_return);
+            }
+            return;
         }
         for entry in message.entries {
             let kind = entry.r#type();
             let data = entry.data.unwrap_or_default();
             match kind {
-                raftpb::EntryType::EntryNormal => self.returned.push_back((now, data)),
+                raftpb::EntryType::EntryNormal => {
+                    let first_return = self.first_returns.note(&data, now);
+                    // After this time the client has probably given up, and may have written again.
+                    if now.saturating_sub(first_return) < RETURNED_FOR {
+                        self.returned.push_back((first_return, data));
+                    }
+                }
                 // Decoding cannot fail: the change was encoded here.
                 _ => self.changes.extend(raftpb::ConfChange::decode(data).ok()),
             }
@@ -239,6 +252,7 @@ impl Proposals {
     pub(super) fn expire_records(&mut self, now: Duration) {
         self.stamped.retain(|request| now < request.deadline);
         self.appended.retain(|request| now < request.deadline);
+        self.first_returns.expire(now);
     }
 
     /// The requests that have missed their term since the last call.
@@ -289,8 +303,7 @@ impl Proposals {
         self.flush_held(node);
         // These proposals need no `mark_sent`. They were marked before their first attempt, and have stayed
         // marked, so the host cannot have withdrawn them. Only their payloads have come back, without an id
-        // or a deadline. So they get no stamp and no record, and are sent even if their clients have given
-        // up. Like any sent write, they may commit after their timeout.
+        // or a deadline. So they get no stamp and no record, and only their age limits their repetition.
         while !self.returned.is_empty() {
             let batch = self.next_returned_batch();
             let count = batch.len();

@@ -57,6 +57,24 @@ fn an_undelivered_report_counts_only_for_the_latest_attempt() {
 }
 
 #[test]
+fn an_unstamped_proposal_that_keeps_coming_back_is_given_up() {
+    // This member's own proposal, and one that it relays for member 1.
+    for (sender, repeated_for_ms) in [(ME, 5000), (1, 3000)] {
+        let mut member = Member::follower();
+        member.host.peers_declare = false;
+        let mut attempts = vec![Message { from: Some(sender), term: None, ..stamped(0) }];
+        // The follower hears its leader all the time, but cannot send to it.
+        while let Some(attempt) = attempts.pop() {
+            assert!(member.now_ms <= repeated_for_ms, "the proposal of {sender} is still repeated");
+            member.round([Input::Undelivered(Box::new(attempt))]);
+            member.now_ms += 100;
+            attempts = sent(&member.receive(heartbeat(LEADER, 1)), MessageType::MsgProp);
+        }
+        assert!(member.now_ms >= repeated_for_ms, "the proposal of {sender} was given up early");
+    }
+}
+
+#[test]
 fn a_proposal_is_not_repeated_after_its_client_or_its_deadline() {
     for (clients_wait, now_ms, count) in
         [(true, TIMEOUT_MS - 1, 1), (true, TIMEOUT_MS, 0), (false, TIMEOUT_MS - 1, 0)]
