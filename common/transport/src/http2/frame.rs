@@ -31,9 +31,12 @@ impl Head {
     }
 
     pub(super) fn write(self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&(self.length as u32).to_be_bytes()[1..]);
-        out.extend_from_slice(&[self.kind, self.flags]);
-        out.extend_from_slice(&self.stream.to_be_bytes());
+        let mut bytes = [0; HEAD_BYTES];
+        bytes[..3].copy_from_slice(&(self.length as u32).to_be_bytes()[1..]);
+        bytes[3] = self.kind;
+        bytes[4] = self.flags;
+        bytes[5..].copy_from_slice(&self.stream.to_be_bytes());
+        out.extend_from_slice(&bytes);
     }
 
     /// The payload of a HEADERS frame without padding and priority; `None` if they do not fit into it.

@@ -61,15 +61,27 @@ impl Splitter {
 
     /// Reads a frame header. Only the header of a DATA frame with a payload is held back.
     fn begin_frame(&mut self, input: &mut &[u8], out: &mut Vec<u8>) {
-        move_bytes(input, HEAD_BYTES - self.collected.len(), &mut self.collected);
-        let Some(head) = Head::parse(&self.collected) else { return };
-        self.collected.clear();
+        let Some(head) = self.read_head(input) else { return };
         if head.kind == DATA && head.length > 0 {
             self.data = Some(head);
         } else {
             self.write_head(head, out);
             self.remaining = head.length;
         }
+    }
+
+    /// Takes a frame header from `input`. If the header is incomplete, its start is collected.
+    fn read_head(&mut self, input: &mut &[u8]) -> Option<Head> {
+        if self.collected.is_empty()
+            && let Some(head) = Head::parse(input)
+        {
+            *input = &input[HEAD_BYTES..];
+            return Some(head);
+        }
+        move_bytes(input, HEAD_BYTES - self.collected.len(), &mut self.collected);
+        let head = Head::parse(&self.collected)?;
+        self.collected.clear();
+        Some(head)
     }
 
     /// Begins an output frame, which ends with the current message or with the frame of `head`.

@@ -5,7 +5,7 @@
 
 use oxetcd_metrics::Metrics;
 use oxetcd_watch::{Frame, ReplyBody};
-use prometheus::{Histogram, IntCounter};
+use prometheus::{Histogram, IntCounter, local::LocalHistogram};
 use std::time::Instant;
 
 /// The kinds of messages that are timed separately.
@@ -21,8 +21,10 @@ pub(super) enum MessageKind {
 
 /// Counts and times the messages of one stream.
 pub(super) struct WatchMeter {
-    events: Histogram,
-    per_event: Histogram,
+    /// The timings of events are collected here until [`WatchMeter::flush`] or the meter's drop. All threads
+    /// would otherwise contend for the shared histograms at every message.
+    events: LocalHistogram,
+    per_event: LocalHistogram,
     control: Histogram,
     progress: Histogram,
     taken: IntCounter,
@@ -34,8 +36,8 @@ impl WatchMeter {
     pub(super) fn new(metrics: &Metrics) -> Self {
         let mvcc = &metrics.mvcc;
         WatchMeter {
-            events: mvcc.watch_send.clone(),
-            per_event: mvcc.watch_send_per_event.clone(),
+            events: mvcc.watch_send.local(),
+            per_event: mvcc.watch_send_per_event.local(),
             control: mvcc.watch_send_control.clone(),
             progress: mvcc.watch_send_progress.clone(),
             taken: metrics.queues.watch_events_taken.clone(),
@@ -44,14 +46,14 @@ impl WatchMeter {
     }
 
     /// Records that a message is handed to the connection.
-    pub(super) fn begin(&mut self, kind: MessageKind) {
-        self.sending = Some((kind, Instant::now()));
+    pub(super) fn begin(&mut self, kind: MessageKind, now: Instant) {
+        self.sending = Some((kind, now));
     }
 
     /// Records that the connection is ready for the next message.
-    pub(super) fn polled(&mut self) {
+    pub(super) fn polled(&mut self, now: Instant) {
         let Some((kind, since)) = self.sending.take() else { return };
-        let took_s = since.elapsed().as_secs_f64();
+        let took_s = now.duration_since(since).as_secs_f64();
         match kind {
             MessageKind::Events(count) => {
                 self.events.observe(took_s);
@@ -61,6 +63,12 @@ impl WatchMeter {
             MessageKind::Control => self.control.observe(took_s),
             MessageKind::Progress => self.progress.observe(took_s),
         }
+    }
+
+    /// Adds the collected timings to the member's metrics.
+    pub(super) fn flush(&self) {
+        self.events.flush();
+        self.per_event.flush();
     }
 
     /// Accounts for events that will never be delivered, including those last handed to the connection.

@@ -41,7 +41,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{self, Poll, ready},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -200,7 +200,8 @@ impl WatchStream {
     }
 
     fn poll_message(&mut self, context: &mut task::Context<'_>) -> Poll<Option<Result<Message, Error>>> {
-        self.meter.polled();
+        let now = Instant::now();
+        self.meter.polled(now);
         loop {
             let complete = self.frames.as_mut().and_then(Iterator::next).map(|frame| (frame, None));
             if let Some((frame, later)) = complete.or_else(|| self.looked_up.next()) {
@@ -212,7 +213,7 @@ impl WatchStream {
                     )]
                     tokio::task::block_in_place(|| oxetcd_failpoints::hit("beforeSendWatchResponse"));
                 }
-                self.meter.begin(MessageKind::of(&frame));
+                self.meter.begin(MessageKind::of(&frame), now);
                 return Poll::Ready(Some(Ok((frame, later))));
             }
             if let Some(lookup) = &mut self.lookup {
@@ -233,6 +234,7 @@ impl WatchStream {
                 }
                 continue;
             }
+            self.meter.flush();
             // Frees the last batch's slots, which an idle stream would keep.
             self.replies = VecDeque::new();
             let mut batch = Vec::new();
