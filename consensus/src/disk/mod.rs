@@ -83,7 +83,8 @@ pub trait Disk: Send + Sync {
     /// Any I/O error.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
-    /// Removes a directory recursively. A missing directory is no error.
+    /// Removes a directory recursively. A missing directory is no error. Only tests call it, to simulate a
+    /// lost directory.
     ///
     /// # Errors
     /// Any I/O error.
@@ -113,7 +114,8 @@ pub trait DiskFile: Send {
     /// Makes the file's data and length durable, like `fdatasync`.
     ///
     /// # Errors
-    /// Any I/O error. The file must not be written again: see the module's documentation.
+    /// Any I/O error. The file must not be written again until it has been [settled](DiskFile::settle) and
+    /// read anew: see the module's documentation.
     fn sync_data(&mut self) -> io::Result<()>;
 
     /// Syncs and drops cached pages, so that reads return what is on disk even after a failed sync.

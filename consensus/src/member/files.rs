@@ -62,14 +62,18 @@ impl Files {
             IfMissing::Create => Ok(()),
             IfMissing::Fail => Err(MemberError::NotFound(dir.to_owned())),
         };
+        // The log's header names its owner. A member must not run on another member's votes, or derive its
+        // voters from other initial members.
         let members: Vec<_> = config.members.iter().map(u64::to_string).collect();
         let owner = |format| format!("member {} of {} in format {format}", config.id, members.join(","));
         let expected = owner(FORMAT);
         let wal_dir = dir.join("wal");
         let extended_dir = dir.join("snap2");
         let snaps = SnapStore::new(disk.clone(), &dir.join("snap"));
+        // An I/O error is passed up, so that an unreadable log is not reported as lost.
         if !Wal::try_exists(&*disk, &wal_dir)? {
             may_create()?;
+            // `snap/` is created before the log, because this branch does not run once the log exists.
             create_durably(&*disk, &dir.join("snap"))?;
             // Snapshots prove that this member has run. With a new log it would forget its votes and
             // acknowledgements. `snap2/` is usually missing, which `positions` would report as an error.
@@ -192,8 +196,9 @@ fn create_durably(disk: &dyn Disk, dir: &Path) -> Result<(), SnapError> {
     })?;
     for parent in dir.ancestors().skip(1) {
         let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-        // A parent that is unreadable, or is on a file system that cannot sync directories, was not created
-        // by this call. It is skipped so that startup succeeds, although a new name in it is then not synced.
+        // An existing ancestor may be unreadable, or lie above a mount point on a file system that cannot
+        // sync directories. It is skipped so that startup succeeds, although a new name in it is then not
+        // synced. The directories of the log and the snapshots themselves must support the sync.
         if let Err(source) = disk.sync_dir(parent)
             && ![ErrorKind::PermissionDenied, ErrorKind::InvalidInput].contains(&source.kind())
         {

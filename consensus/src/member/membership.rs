@@ -21,7 +21,7 @@ pub struct Membership {
     pub removed: BTreeSet<u64>,
 }
 
-/// A change of one member.
+/// A change of one member. The majorities before and after it overlap, so it needs no joint consensus.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Change {
     AddLearner(u64),
@@ -51,9 +51,11 @@ impl Membership {
             Change::AddLearner(id) | Change::Promote(id) if self.removed.contains(&id) => {
                 return Err(ChangeError::RemovedId);
             }
+            // Raft uses the id 0 for "no member". Adding a voter as a learner would demote it.
             Change::AddLearner(id) if id == 0 || self.voters.contains(&id) => {
                 return Err(ChangeError::InvalidId);
             }
+            // A voter must have been a learner first, and a removal would use up an unknown id for good.
             Change::Promote(id) | Change::Remove(id) if !self.contains(id) => {
                 return Err(ChangeError::NotAMember);
             }
@@ -70,6 +72,7 @@ impl Membership {
                 next.removed.insert(id);
             }
         }
+        // Without a voter, the cluster could never commit again.
         if next.voters.is_empty() {
             return Err(ChangeError::LastVoter);
         }
@@ -95,8 +98,8 @@ impl Change {
         ConfChange { r#type: Some(kind.into()), node_id: Some(id), ..ConfChange::default() }
     }
 
-    /// Reads an encoded [`Change::to_raft`]. A committed entry that gives `None` is not skipped: it stops the
-    /// member.
+    /// Reads an encoded [`Change::to_raft`]. A committed entry that gives `None` is not skipped, but stops
+    /// the member: no `Member` proposes such an entry, so its effect on the voters is unknown.
     pub(super) fn decode(bytes: &[u8]) -> Option<Change> {
         let change: ConfChange = prost::Message::decode(bytes).ok()?;
         let id = change.node_id?;

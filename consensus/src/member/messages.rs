@@ -1,5 +1,6 @@
-//! Filters the messages between a member's replica and its peers, and handles the membership messages of
-//! `note`.
+//! Filters the messages between a member's replica and its peers, and handles *notes*, the membership
+//! messages of `note`. A current release *marks* each message that it sends, and an earlier release marks
+//! none; see `releases`.
 
 use std::time::Duration;
 
@@ -34,6 +35,8 @@ impl<S: Replicated> Member<S> {
             tracing::warn!(from, reason, "ignored a message");
             return Ok(());
         }
+        // Only accepted messages are observed. A single unmarked message from a stranger would otherwise make
+        // this member stop expecting a common initial state, and its marks would spread that to its peers.
         self.releases.observe(&message);
         // The initial members may be opened with different states, so a new cluster's leader proposes its own
         // in chunks, and all adopt it. An entry between the chunks would be taken for a chunk. Peers normally
@@ -61,7 +64,8 @@ impl<S: Replicated> Member<S> {
     fn reason_to_ignore(&self, message: &Message) -> Option<&'static str> {
         let asks_for_vote = matches!(message.r#type(), MessageType::MsgVote | MessageType::MsgPreVote);
         // An unknown sender is accepted if its message has the mark of a current release. It may have joined,
-        // and even been elected, while this member was away.
+        // and even been elected, while this member was away. This rule would admit removed members too, which
+        // is why `receive` checks for them separately.
         if !is_marked(message) && !self.membership().contains(message.from()) {
             Some("unknown sender")
         } else if self.releases.has_other_initial_members(message) {
@@ -98,6 +102,7 @@ impl<S: Replicated> Member<S> {
                 );
             }
             Note::Obstacle(change, obstacle) => self.changes.set_obstacle(change, obstacle),
+            // A ping matters only if its sender was removed, and `receive` has handled that case.
             Note::Ping => {}
             Note::Removed(voters) => self.removal.confirm(from, voters),
         }
@@ -143,9 +148,11 @@ impl<S: Replicated> Member<S> {
         // A voter that has missed its removal will campaign, and its peers then tell it. A learner never
         // campaigns, so it has to ask. A member that knows of its removal asks too, because it stops only
         // when every remaining voter has confirmed. A voter that has not applied the removal may still need
-        // this member's vote.
+        // this member's vote. The interval affects only how soon a removed member stops.
         if (!self.is_voter() || self.removal.is_committed()) && now >= self.ping_at {
             self.ping_at = now + self.config.election_timeout();
+            // A member that joins knows no voters before its first snapshot. A removed member's own list may
+            // be stale, so it also asks the voters that the last confirmation has named.
             let voters = if members.voters.is_empty() { &self.config.members } else { &members.voters };
             self.notes.extend(voters.union(&self.removal.voters).map(|id| (*id, Note::Ping)));
         }

@@ -24,7 +24,8 @@ struct Transfer {
     /// The index of the first snapshot that was sent. That snapshot may still arrive after it was presumed
     /// lost, so the entries after it are kept.
     index: u64,
-    /// The size of that first snapshot. The log may exceed its limit by this much for the recipient.
+    /// The size of that first snapshot. The log may exceed its limit by this much for the recipient, so the
+    /// leader keeps the recipient's entries at least until the log is larger than that snapshot.
     size_bytes: usize,
     backoff: u32,
     /// When to stop waiting for the last snapshot that was sent; `None` once the wait has ended.

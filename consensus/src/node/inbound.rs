@@ -1,7 +1,7 @@
 //! Validates messages from peers before raft sees them.
 //!
-//! The `raft` crate trusts its peers: it panics on a message that contradicts its state or lacks an
-//! expected field. Such messages are rejected here.
+//! The `raft` crate trusts its peers: it may panic on a message that contradicts its state or lacks an
+//! expected field, or store what no valid log contains. Such messages are rejected here.
 //!
 //! A message that shows this member's own log to be unfit passes, such as a heartbeat whose commit index is
 //! beyond the log. `Node::step` next gives it to `loss_guard`, which halts the node before raft can panic.
@@ -51,7 +51,8 @@ fn check_envelope(id: u64, message: &raftpb::Message, kind: MessageType) -> Resu
         return Err(NodeError::BadMessage("term or index out of range"));
     }
     // Forwarded requests have no term, and all other messages must have one. Raft treats a message without a
-    // term as local, and skips its checks of the term.
+    // term as local, and skips its checks of the term. A proposal may travel with a term as its stamp, but
+    // the replica has removed the stamp by now.
     if forwarded != (message.term() == 0) {
         return Err(NodeError::BadMessage("missing or unexpected term"));
     }
@@ -59,17 +60,21 @@ fn check_envelope(id: u64, message: &raftpb::Message, kind: MessageType) -> Resu
 }
 
 fn check_entries(message: &raftpb::Message, kind: MessageType) -> Result<(), NodeError> {
+    // The conversion would take an entry of an unknown type for a normal entry.
     let known = |entry: &raftpb::Entry| raftpb::EntryType::try_from(entry.r#type.unwrap_or(0)).is_ok();
     if !message.entries.iter().all(known) {
         return Err(NodeError::BadMessage("unknown entry type"));
     }
     match kind {
         MessageType::MsgPropose => {
+            // Raft panics on an empty proposal, and joint consensus is not supported. Appends are not checked
+            // for joint entries, because no leader logs one: this check refuses them, and etcd proposes none.
             let joint = raftpb::EntryType::EntryConfChangeV2;
             if message.entries.is_empty() || message.entries.iter().any(|entry| entry.r#type() == joint) {
                 return Err(NodeError::BadMessage("empty or unsupported proposal"));
             }
         }
+        // The one entry holds the read's context. A leader panics on a request without it.
         MessageType::MsgReadIndex | MessageType::MsgReadIndexResp if message.entries.len() != 1 => {
             return Err(NodeError::BadMessage("missing read id"));
         }
@@ -81,6 +86,7 @@ fn check_entries(message: &raftpb::Message, kind: MessageType) -> Result<(), Nod
                 // lacks the previous entry.
                 return Err(NodeError::BadMessage("invalid previous index or term"));
             }
+            // Raft assumes that indexes are consecutive, and that terms neither fall nor exceed the leader's.
             for entry in &message.entries {
                 if entry.index() != index + 1 || entry.term() < term || entry.term() > message.term() {
                     return Err(NodeError::BadMessage("entries are not consecutive"));
@@ -106,6 +112,8 @@ fn check_against_log<S: Storage>(
                 && !message.reject()
                 && message.index() > log.last_index() =>
         {
+            // Raft would count the follower towards the quorum for entries that it was never sent. A
+            // rejection raises no match index, and a response of an earlier term may rightly exceed the log.
             Err(NodeError::BadMessage("acknowledges entries beyond the log"))
         }
         MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse
@@ -126,14 +134,17 @@ fn check_against_log<S: Storage>(
 
 fn check_snapshot(message: &raftpb::Message) -> Result<(), NodeError> {
     let bad = Err(NodeError::BadMessage("invalid snapshot"));
+    // The checks for missing fields are only defensive: raft would ignore such a snapshot.
     let Some(metadata) = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref()) else {
         return bad;
     };
     let Some(members) = &metadata.conf_state else { return bad };
+    // Index 0 stands for no snapshot, and a leader has no entry of a later term than its own.
     if !(1..=MAX_COUNTER).contains(&metadata.index()) || !(1..=message.term()).contains(&metadata.term()) {
         return bad;
     }
-    // Joint consensus is not supported.
+    // Joint consensus is not supported. Raft panics on a membership that it cannot restore exactly: one
+    // without a voter, with the id 0, or with a voter that is also a learner.
     let joint =
         !members.voters_outgoing.is_empty() || !members.learners_next.is_empty() || members.auto_leave();
     let mut ids: Vec<u64> = members.voters.iter().chain(&members.learners).copied().collect();

@@ -82,7 +82,8 @@ pub(super) fn strip_round_number(mut message: raftpb::Message) -> raftpb::Messag
 }
 
 /// The result of one of this member's requests. The id is the first eight bytes of the context. A leader's
-/// own request is answered without a message, so its round number still follows the id.
+/// own request is answered without a message, so its round number still follows the id. A shorter context
+/// belongs to no request of this member, and gives `None`.
 pub(super) fn read_state(state: raft::ReadState) -> Option<ReadState> {
     Some(ReadState { id: u64::from_be_bytes(*state.request_ctx.first_chunk()?), index: state.index })
 }

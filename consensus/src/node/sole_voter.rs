@@ -43,7 +43,9 @@ impl Node {
         self.sole_listening = Some(Listening { ticks, witness });
     }
 
-    /// Reports that `peer` has tried to connect to this member, by its member id and cluster id.
+    /// Reports that `peer` has tried to connect to this member, by its member id and cluster id. The attempt
+    /// counts only while this member listens. Later, a member that was just added may connect before its
+    /// addition is applied here.
     #[doc(hidden)]
     pub fn dialed_by(&mut self, peer: u64) {
         let is_witness = self.sole_listening.is_some_and(|listening| listening.witness == Witness::AnyPeer);

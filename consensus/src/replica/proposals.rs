@@ -4,15 +4,16 @@
 //! transferred, they wait until there is one or their clients give up, so an election causes delay but no
 //! errors. The same applies to proposals forwarded by other members.
 //!
-//! A proposal that has left this member is never reported as failed. A paused former leader could still pass
-//! it on, and it would then overwrite its client's next write. Such a proposal is proposed again only if the
-//! transport returns it as undelivered, or if it is provably *lost*, which means that it can never commit.
-//! [`stamped`] proves that for forwarded proposals, and [`Appended`] for those that this member appended as
-//! the leader. A *stamp* is the leader's term on a forwarded proposal, which the receiver appends in that
-//! term or not at all.
+//! A proposal that may have left this member is never reported as failed. A paused former leader could still
+//! pass it on, and it would then overwrite its client's next write. Such a proposal is proposed again only if
+//! the transport returns it as undelivered, or if it is provably *lost*, which means that it can never
+//! commit. [`stamped`] proves that for forwarded proposals, and [`Appended`] for those that this member
+//! appended as the leader. A *stamp* is the leader's term on a forwarded proposal, which the receiver appends
+//! in that term or not at all.
 //!
 //! The host may withdraw a queued request from another thread, and tell its client to repeat it. So **no
-//! request is proposed without [`Host::mark_sent`]**; it could otherwise be applied twice.
+//! request is proposed without [`Host::mark_sent`]**; it could otherwise be applied twice. Membership changes
+//! are not marked, so the host must never withdraw one. The server counts them as sent from the start.
 
 use super::Host;
 use super::appended::Appended;
@@ -24,8 +25,9 @@ use bytes::Bytes;
 use prost::Message as _;
 use std::{collections::VecDeque, time::Duration};
 
-/// Maximum number of proposals in a batch. It bounds a batch of small requests, whose payloads hardly count
-/// towards the size limit. The value is a round number, on which no transport depends.
+/// Maximum number of waiting requests in a batch. A leader handles a forwarded batch in one step, while its
+/// heartbeats wait, and small requests hardly count towards the size limit. The value is a round number that
+/// affects only latency.
 const BATCH_LIMIT: usize = 4096;
 /// A batch ends once it has this size. A follower forwards it as one message, so any value far below the
 /// transport's limit will do. The server's limit is 512 MiB.
@@ -44,7 +46,9 @@ const HELD_FOR: Duration = Duration::from_secs(3);
 /// has to prevent a busy loop, and to be short compared with the request timeout.
 const PAUSE: Duration = Duration::from_millis(50);
 /// How long this member's undelivered proposal without a stamp is repeated, counted from its first return.
-/// The bounds of [`HELD_FOR`] apply, and nothing depends on the difference between the two values.
+/// The time should outlast an election. It stands in for the request's deadline, which does not come back
+/// with the payload. The server's request timeout is always longer, and a `Member` reports no undelivered
+/// proposals. But a request that had waited before its first return can still be repeated after its timeout.
 const RETURNED_FOR: Duration = Duration::from_secs(5);
 
 /// One request for the log.
@@ -206,7 +210,7 @@ impl Proposals {
             match kind {
                 raftpb::EntryType::EntryNormal => {
                     let first_return = self.first_returns.note(&data, now);
-                    // After this time the client has probably given up, and may have written again.
+                    // After this time the client may have given up, and written again.
                     if now.saturating_sub(first_return) < RETURNED_FOR {
                         self.returned.push_back((first_return, data));
                     }
@@ -270,7 +274,8 @@ impl Proposals {
         self.failed_delivery.is_some() && !node.leads_in(node.term())
     }
 
-    /// Whether the current batch is full.
+    /// Whether the requests since the last flush fill a batch. A host may then end its round of input, but
+    /// the queue accepts further requests.
     pub(super) fn is_full(&self) -> bool {
         self.added_count >= BATCH_LIMIT || self.added_bytes >= BATCH_LIMIT_BYTES
     }
@@ -299,11 +304,14 @@ impl Proposals {
         }
         // The queues are flushed one after another, so a proposal may overtake an older one in another queue.
         // None of them has been acknowledged, so any order is linearizable. `flush_held` explains the one
-        // case in which the order matters.
+        // case in which the order matters. The second call of `flush_held` below would suffice; this first
+        // call only keeps other members' proposals from queuing behind this member's own.
         self.flush_held(node);
         // These proposals need no `mark_sent`. They were marked before their first attempt, and have stayed
         // marked, so the host cannot have withdrawn them. Only their payloads have come back, without an id
-        // or a deadline. So they get no stamp and no record, and only their age limits their repetition.
+        // or a deadline. So they get no stamp and no record, and only their age limits their repetition. They
+        // were forwarded before this member led, so they are older than any request that is bound to its
+        // term, and do not wait for such a request.
         while !self.returned.is_empty() {
             let batch = self.next_returned_batch();
             let count = batch.len();
@@ -329,6 +337,7 @@ impl Proposals {
     /// this queue first, and then passes the proposal to raft.
     fn flush_held(&mut self, node: &mut Node) {
         let is_bound = |request: &Request| request.term.is_some_and(|term| node.leads_in(term));
+        // The test for an empty queue only saves the scan.
         if self.held.is_empty() || self.waiting.iter().any(is_bound) {
             return;
         }
@@ -342,6 +351,7 @@ impl Proposals {
 
     /// Marks the waiting requests as sent, and drops those that the host has withdrawn.
     fn mark_sent<R>(&mut self, host: &dyn Host<R>) {
+        // This only saves a call that takes a lock in the server.
         if self.waiting.is_empty() {
             return;
         }
@@ -351,7 +361,8 @@ impl Proposals {
     }
 
     /// The oldest undelivered proposals that make one batch. They stay queued until raft has accepted them.
-    /// Only the size is limited, because only the size could make the leader refuse the message.
+    /// [`BATCH_LIMIT`] is not applied: it affects only latency, and only the size could make the leader
+    /// refuse the message.
     fn next_returned_batch(&self) -> Vec<Bytes> {
         let mut batch = Vec::new();
         let mut bytes = 0;
@@ -365,8 +376,9 @@ impl Proposals {
         batch
     }
 
-    /// Proposes the waiting requests in batches, and rejects those that have missed their term. Raft takes a
-    /// batch whole or not at all, and sends nothing of a dropped batch, which can therefore stay queued.
+    /// Proposes the waiting requests in batches, and rejects those that have missed their term. This runs
+    /// only while there is a leader, so a rejection waits for one too. Raft takes a batch whole or not at
+    /// all, and sends nothing of a dropped batch, which can therefore stay queued.
     fn flush_requests<R>(&mut self, node: &mut Node, host: &dyn Host<R>) -> Result<(), NodeError> {
         while !self.waiting.is_empty() {
             let mut batch = Vec::new();
@@ -385,7 +397,8 @@ impl Proposals {
                 }
             }
             // A leader that has not declared failover may refuse a proposal with a term. It gets the batch
-            // without a stamp, and such a batch can never be proved lost.
+            // without a stamp, and such a batch can never be proved lost. An empty batch must not be
+            // forwarded, because an empty proposal is invalid.
             if !batch.is_empty() && node.followed_leader().is_some_and(|id| host.declares_failover(id)) {
                 let term = node.forward_stamped(batch);
                 // The requests that are bound to a term were rejected above, because a follower leads in no
@@ -396,9 +409,10 @@ impl Proposals {
                 continue;
             }
             // The leader notes the index of each request, so that it can repeat the requests that a later
-            // leader replaces. Requests that are bound to a term are never repeated. The host must opt in,
-            // because later proposals may overtake a repeated one. The server does. Without that, a replaced
-            // request times out.
+            // leader replaces. Requests that are bound to a term are never repeated. The host must opt in, as
+            // it does for stamps, because later proposals may overtake a repeated one. That is linearizable,
+            // but reorders the requests of a caller that submits several at once. The server opts in. A
+            // `Member` promises never to repeat a command, so its replaced requests time out.
             let first_index = node.next_proposal_index().filter(|_| host.repeats_appended());
             // The batch is empty if all its requests have missed their term. `propose` then succeeds without
             // calling raft, and the rejected requests leave the queue below.
@@ -439,8 +453,9 @@ impl Proposals {
     }
 
     /// Drops proposals whose clients have given up. Held and undelivered proposals have no id to ask about,
-    /// so they expire by age. This runs only while nothing can be proposed, and after this member has
-    /// stalled, because proposals otherwise leave the queues at once.
+    /// so they expire by age. Abandoned membership changes stay until `flush_changes` drops them. This runs
+    /// only while nothing can be proposed or after this member has stalled, because proposals otherwise leave
+    /// the queues at once.
     pub(super) fn drop_abandoned(&mut self, now: Duration, awaited: &dyn Fn(u64) -> bool) {
         if now.saturating_sub(self.last_check) < CHECK_INTERVAL {
             return;

@@ -14,8 +14,9 @@ use oxetcd_limits::CodePath;
 
 /// The entries of a log, read on demand.
 ///
-/// A handle that was returned with a [`Wal`](super::Wal) sees that WAL's appends, and can read their entries
-/// once they are synced. The WAL purges no segment that the handle still refers to. Clones share their state.
+/// A handle that was returned with a [`Wal`](super::Wal) sees that WAL's appends, and can read entries
+/// whenever all appends are synced. The WAL purges no segment that the handle still refers to. Clones share
+/// their state.
 ///
 /// A handle can only keep segments, and never causes their removal: a segment also stays until a snapshot has
 /// [released](super::Wal::release_to) it.
@@ -117,7 +118,8 @@ impl WalEntries {
         self.lock().index.run_of(index).map(|run| run.last)
     }
 
-    /// The terms in the order of the log, each at least once.
+    /// The term of each run, in the order of the log. A starting node checks that the terms are not 0 and
+    /// never fall, so a repeated term does no harm.
     pub(crate) fn terms(&self) -> Vec<u64> {
         self.lock().index.runs().iter().map(|run| run.term).collect()
     }
@@ -129,7 +131,8 @@ impl WalEntries {
     }
 
     /// The index up to which entries must be discarded so that at most `kept_bytes` remain; `None` if they
-    /// all fit. The replica uses it to keep the newest entries, even if no follower is known to need them.
+    /// all fit. The replica uses it to keep the newest entries even if no follower is known to need them,
+    /// because this member may become the leader of followers that lag.
     pub(crate) fn excess_over(&self, kept_bytes: u64) -> Option<u64> {
         self.lock().index.excess_over(kept_bytes)
     }
@@ -164,6 +167,7 @@ fn read_run(disk: &dyn Disk, dir: &Path, run: &Run) -> Result<Vec<Entry>, WalErr
             match reader.next()? {
                 Next::Record(record) if record.kind == ENTRY => break decode(&record, &path)?,
                 Next::Record(_) => {}
+                // The index lists this entry, so its absence is damage and not the torn tail of a crash.
                 Next::End | Next::Torn => return Err(reader.corrupt(reader.offset(), "an entry is missing")),
             }
         };
