@@ -1,4 +1,4 @@
-//! Invalid messages are refused and change nothing. Without validation, each would crash the member.
+//! Invalid messages are refused and change nothing. Without validation, most would crash the member.
 
 use oxetcd_consensus::raftpb::{ConfState, EntryType, Message, MessageType, Snapshot, SnapshotMetadata};
 use oxetcd_consensus::{Node, NodeError};
