@@ -71,7 +71,8 @@ pub trait Disk: Send + Sync {
     /// Any I/O error.
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Renames a file or directory; a file of the new name is replaced.
+    /// Renames a file or directory. A file of the new name is replaced atomically, so that a crash while a
+    /// snapshot is saved again leaves either the old file or the new one.
     ///
     /// # Errors
     /// Any I/O error.
@@ -121,7 +122,7 @@ pub trait DiskFile: Send {
     /// Syncs and drops cached pages, so that reads return what is on disk even after a failed sync.
     ///
     /// The default only syncs, which suffices only if no cache keeps the bytes of a failed sync readable.
-    /// [`OsDisk`] drops the pages on Linux, and lacks this protection on other systems.
+    /// [`OsDisk`] drops the pages only on Linux, the only tested system. macOS has no `posix_fadvise` for it.
     ///
     /// # Errors
     /// The error of the sync. The cache is dropped regardless.

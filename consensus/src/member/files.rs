@@ -43,7 +43,7 @@ pub(super) struct Files {
     snaps: SnapStore,
     /// The snapshots in `snap2/`. Present only in a directory that was created in format 1.
     extended_snaps: Option<SnapStore>,
-    /// The highest snapshot index whose record is synced in the WAL.
+    /// The highest snapshot index whose record is synced in the WAL. Only the assertion in `release` uses it.
     recorded_index: u64,
     is_purge_failing: bool,
 }
@@ -158,7 +158,8 @@ impl Files {
     /// failure costs only disk space: it is logged once, and the next snapshot tries again.
     ///
     /// Followers do not need those segments, because a `Member` serves them from memory. Newer snapshot files
-    /// stay, since their records may be about to follow.
+    /// stay, since their records may be about to follow. The assertion is only defensive: the replica records
+    /// each snapshot before it asks for the release.
     pub(super) fn release(&mut self, index: u64) {
         assert!(index <= self.recorded_index, "the log is released only up to a synced snapshot record");
         self.wal.release_to(index);

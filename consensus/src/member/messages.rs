@@ -23,8 +23,8 @@ impl<S: Replicated> Member<S> {
         let note = Note::decode(&message).filter(|_| is_marked(&message) && message.to() == self.config.id);
         // A removed member's messages must not reach raft, where they could start elections. The exception is
         // a removed leader, which is followed until it has transferred the leadership. A voter responds by
-        // confirming the removal, but never responds to a confirmation, which could loop. An earlier release
-        // ignores the confirmation, as it ignores all notes.
+        // confirming the removal; an earlier release ignores that note. The test against a loop of
+        // confirmations is only defensive: of two members that see each other as removed, one is no voter.
         if self.membership().removed.contains(&from) && from != self.status().leader {
             if self.is_voter() && !matches!(note, Some(Note::Removed(_))) {
                 self.notes.push((from, Note::Removed(self.membership().voters.clone())));
@@ -79,9 +79,9 @@ impl<S: Replicated> Member<S> {
             // 1, even in a new directory.
             Some("this member is taken for a voter, but has lost its log")
         } else if message.snapshot.as_ref().is_some_and(|snapshot| snapshot::decode(snapshot).is_none()) {
-            // The replica saves and records a snapshot before it is decoded. This one would stop the member,
-            // and then fail every startup. Only the header is checked here, so a state that
-            // `Replicated::restore` rejects still has that effect.
+            // A snapshot is saved and recorded before it is restored, so an invalid one would stop the member
+            // and fail every startup. Only the header is checked, because `Replicated` cannot test a state
+            // without restoring it.
             Some("invalid snapshot")
         } else {
             None

@@ -23,8 +23,8 @@ pub(super) fn accept<S: Storage>(
 ) -> Result<eraftpb::Message, NodeError> {
     let kind = raftpb::MessageType::try_from(message.r#type.unwrap_or(0))
         .map_err(|_| NodeError::BadMessage("unknown message type"))?;
-    // A local type is never valid from a peer. Raft would refuse its own local types too, but etcd defines
-    // further ones, which cannot be converted.
+    // Local types are refused here because some of etcd's have no equivalent in raft. For the others the
+    // check is only defensive, since raft refuses them too.
     let kind = message_type_in(kind).ok_or(NodeError::BadMessage("local message type"))?;
     check_envelope(node.raft.id, &message, kind)?;
     check_entries(&message, kind)?;

@@ -12,8 +12,10 @@
 //! in that term or not at all.
 //!
 //! The host may withdraw a queued request from another thread, and tell its client to repeat it. So **no
-//! request is proposed without [`Host::mark_sent`]**; it could otherwise be applied twice. Membership changes
-//! are not marked, so the host must never withdraw one. The server counts them as sent from the start.
+//! request is proposed without [`Host::mark_sent`]**; it could otherwise be applied twice.
+//!
+//! Membership changes are not marked, so the host must never withdraw one. The server has no need to, because
+//! it tells clients to repeat only writes. Changes are not tracked either, so a lost change times out.
 
 use super::Host;
 use super::appended::Appended;
@@ -110,6 +112,7 @@ pub(super) struct Proposals {
     held: VecDeque<(Duration, raftpb::Message)>,
     /// This member's undelivered proposals without a stamp, with the times of their first return.
     returned: VecDeque<(Duration, Bytes)>,
+    /// Recognizes a returned proposal by its payload, which contains a unique request id.
     first_returns: FirstReturns,
     /// Present while proposals are paused.
     failed_delivery: Option<FailedDelivery>,
@@ -333,8 +336,8 @@ impl Proposals {
 
     /// Passes other members' held proposals to raft, unless a request that is bound to this leader's term is
     /// still queued. That request may revoke a lease. If a later grant of the same id overtook it, it would
-    /// revoke the new lease. A proposal that arrives while there is a leader is not held: the replica flushes
-    /// this queue first, and then passes the proposal to raft.
+    /// revoke the new lease. A proposal that is not held cannot overtake it either: the replica first calls
+    /// `flush`, in which raft accepts that request whenever `has_leader` is true.
     fn flush_held(&mut self, node: &mut Node) {
         let is_bound = |request: &Request| request.term.is_some_and(|term| node.leads_in(term));
         // The test for an empty queue only saves the scan.
@@ -376,9 +379,9 @@ impl Proposals {
         batch
     }
 
-    /// Proposes the waiting requests in batches, and rejects those that have missed their term. This runs
-    /// only while there is a leader, so a rejection waits for one too. Raft takes a batch whole or not at
-    /// all, and sends nothing of a dropped batch, which can therefore stay queued.
+    /// Proposes the waiting requests in batches, and rejects those that have missed their term. Without a
+    /// leader this does not run, which merely delays the rejection. Raft takes a batch whole or not at all,
+    /// and sends nothing of a dropped batch, which can therefore stay queued.
     fn flush_requests<R>(&mut self, node: &mut Node, host: &dyn Host<R>) -> Result<(), NodeError> {
         while !self.waiting.is_empty() {
             let mut batch = Vec::new();
@@ -396,9 +399,9 @@ impl Proposals {
                     batch.push(request.data.clone());
                 }
             }
-            // A leader that has not declared failover may refuse a proposal with a term. It gets the batch
-            // without a stamp, and such a batch can never be proved lost. An empty batch must not be
-            // forwarded, because an empty proposal is invalid.
+            // A leader that has declared failover supports stamps. Any other leader may refuse a stamp, so
+            // its batch gets none, and can never be proved lost. An empty batch must not be forwarded,
+            // because an empty proposal is invalid.
             if !batch.is_empty() && node.followed_leader().is_some_and(|id| host.declares_failover(id)) {
                 let term = node.forward_stamped(batch);
                 // The requests that are bound to a term were rejected above, because a follower leads in no
