@@ -34,7 +34,8 @@ pub enum Open {
     Read,
     /// An existing file, for reading and writing, under an exclusive lock.
     Write,
-    /// A new and empty file (an old one of that name is emptied), for writing, under an exclusive lock.
+    /// An empty file, for writing, under an exclusive lock. An existing file, such as one that a crash has
+    /// left, is emptied once the lock is held.
     Create,
 }
 
@@ -65,7 +66,7 @@ pub trait Disk: Send + Sync {
     /// `NotFound` when there is no such directory.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
-    /// Creates a directory, readable by its owner only, and its parents. It may exist.
+    /// Creates a directory and its parents, if missing. Only the owner may read it: a log may hold secrets.
     ///
     /// # Errors
     /// Any I/O error.

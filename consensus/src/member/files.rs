@@ -31,7 +31,8 @@ use crate::wal::{Wal, WalError};
 /// The format version of new directories, and of their entries and snapshots.
 const FORMAT: u32 = 2;
 
-/// What to do with a directory that holds no member.
+/// What to do with a directory that holds no member. `Member::reopen` fails, so that a member whose volume is
+/// not mounted cannot start afresh. It gets `NotFound` even if only the log is lost.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum IfMissing {
     Create,

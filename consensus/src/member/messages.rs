@@ -35,7 +35,7 @@ impl<S: Replicated> Member<S> {
             tracing::warn!(from, reason, "ignored a message");
             return Ok(());
         }
-        // Only accepted messages are observed. A single unmarked message from a stranger would otherwise make
+        // This must follow the two filters above. One unmarked message from a stranger would otherwise make
         // this member stop expecting a common initial state, and its marks would spread that to its peers.
         self.releases.observe(&message);
         // The initial members may be opened with different states, so a new cluster's leader proposes its own
@@ -50,7 +50,8 @@ impl<S: Replicated> Member<S> {
         match note {
             Some(note) => self.take_note(from, note, now),
             None => {
-                // Only a response shows that the link works both ways.
+                // A membership change needs a reachable majority, and a leadership transfer a reachable
+                // successor. Only a response shows that the link works both ways.
                 if matches!(message.r#type(), MessageType::MsgAppResp | MessageType::MsgHeartbeatResp) {
                     self.admission.heard_from(from);
                     self.handovers.heard_from(from);

@@ -65,8 +65,8 @@ impl Transfers {
     /// Returns the index up to which the log can be compacted, which is at most `wanted`. Stops keeping
     /// entries for a recipient once the log exceeds `limit_bytes` plus the size of its snapshot.
     pub(super) fn compactable(&mut self, node: &mut Node, wanted: u64, limit_bytes: usize) -> u64 {
-        // The size is only an estimate: it counts the payloads of all entries, but omits the overhead of the
-        // uncommitted entries.
+        // A rough size suffices. It omits the overhead of the uncommitted entries, which at worst keeps a
+        // recipient's entries longer.
         let entries = (node.commit() + 1).saturating_sub(node.first_index()) as usize;
         let log_bytes = node.log_bytes() + entries * ENTRY_OVERHEAD_BYTES;
         let mut index = wanted;

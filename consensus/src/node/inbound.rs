@@ -143,7 +143,7 @@ fn check_snapshot(message: &raftpb::Message) -> Result<(), NodeError> {
     if !(1..=MAX_COUNTER).contains(&metadata.index()) || !(1..=message.term()).contains(&metadata.term()) {
         return bad;
     }
-    // Joint consensus is not supported. Raft panics on a membership that it cannot restore exactly: one
+    // Raft could restore a joint membership, but this crate supports none. Raft panics on a membership
     // without a voter, with the id 0, or with a voter that is also a learner.
     let joint =
         !members.voters_outgoing.is_empty() || !members.learners_next.is_empty() || members.auto_leave();

@@ -15,7 +15,8 @@
 //! request is proposed without [`Host::mark_sent`]**; it could otherwise be applied twice.
 //!
 //! Membership changes are not marked, so the host must never withdraw one. The server has no need to, because
-//! it tells clients to repeat only writes. Changes are not tracked either, so a lost change times out.
+//! it tells clients to repeat only writes. Changes are never proved lost either. That is safe: the client of
+//! a lost change only times out.
 
 use super::Host;
 use super::appended::Appended;
@@ -48,9 +49,10 @@ const HELD_FOR: Duration = Duration::from_secs(3);
 /// has to prevent a busy loop, and to be short compared with the request timeout.
 const PAUSE: Duration = Duration::from_millis(50);
 /// How long this member's undelivered proposal without a stamp is repeated, counted from its first return.
-/// The time should outlast an election. It stands in for the request's deadline, which does not come back
-/// with the payload. The server's request timeout is always longer, and a `Member` reports no undelivered
-/// proposals. But a request that had waited before its first return can still be repeated after its timeout.
+/// The time should outlast an election, but not the server's request timeout. A `Member` gets no returns.
+///
+/// The request's deadline does not come back with the payload, so a request that had already waited can be
+/// repeated after its timeout. That is linearizable, because a timeout leaves the outcome open.
 const RETURNED_FOR: Duration = Duration::from_secs(5);
 
 /// One request for the log.
@@ -73,9 +75,10 @@ impl Request {
         self.term.is_some_and(|term| !node.leads_in(term))
     }
 
-    /// Whether the request was lost and its client has given up. Repeating it now could overwrite that
-    /// client's next write. [`Host::is_awaited`] would not show that: it stays true for a request that the
-    /// host wants proposed although its client has gone, such as the revocation of a lease.
+    /// Whether the request was lost and its client has given up, so that a repeat could undo that client's
+    /// next request. [`Host::is_awaited`] would not show that: the server keeps it true until the timeout for
+    /// all but writes of keys. Other attempts are left to the host, and the server's [`Host::mark_sent`]
+    /// withdraws every request that is no longer awaited.
     fn is_late_repeat<R>(&self, now: Duration, host: &dyn Host<R>) -> bool {
         self.is_repeat && (now >= self.deadline || !host.is_client_waiting(self.id))
     }
@@ -255,7 +258,7 @@ impl Proposals {
         }
     }
 
-    /// Frees the payloads of sent requests that are too old to be repeated. Such a request may still commit.
+    /// Forgets old first returns, and sent requests that are too old to repeat but may still commit.
     pub(super) fn expire_records(&mut self, now: Duration) {
         self.stamped.retain(|request| now < request.deadline);
         self.appended.retain(|request| now < request.deadline);
@@ -310,11 +313,9 @@ impl Proposals {
         // case in which the order matters. The second call of `flush_held` below would suffice; this first
         // call only keeps other members' proposals from queuing behind this member's own.
         self.flush_held(node);
-        // These proposals need no `mark_sent`. They were marked before their first attempt, and have stayed
-        // marked, so the host cannot have withdrawn them. Only their payloads have come back, without an id
-        // or a deadline. So they get no stamp and no record, and only their age limits their repetition. They
-        // were forwarded before this member led, so they are older than any request that is bound to its
-        // term, and do not wait for such a request.
+        // Returned proposals have stayed marked since their first attempt, so they need no `mark_sent`. They
+        // have no id or deadline, and so get no stamp and no record. They were forwarded before this member
+        // led, so they need not wait for a request that is bound to its term.
         while !self.returned.is_empty() {
             let batch = self.next_returned_batch();
             let count = batch.len();
@@ -325,8 +326,8 @@ impl Proposals {
             }
         }
         self.waiting.retain(|request| !request.is_late_repeat(now, host));
-        // A request that raft then drops stays queued and marked. That errs on the safe side: the host only
-        // loses the chance to withdraw it.
+        // A request that raft then drops stays queued and marked. Unmarking it would be safe, but the mark
+        // only costs the host its chance to withdraw the request.
         self.mark_sent(host);
         self.flush_requests(node, host)?;
         // These are the held proposals that had to wait for a request that is bound to this term.
@@ -455,10 +456,9 @@ impl Proposals {
         Ok(())
     }
 
-    /// Drops proposals whose clients have given up. Held and undelivered proposals have no id to ask about,
-    /// so they expire by age. Abandoned membership changes stay until `flush_changes` drops them. This runs
-    /// only while nothing can be proposed or after this member has stalled, because proposals otherwise leave
-    /// the queues at once.
+    /// Drops proposals whose clients have given up. Held and undelivered proposals have no id, so they expire
+    /// by age. Membership changes can stay, because `flush_changes` checks each one. This runs only while
+    /// nothing can be proposed or after a stall, because proposals otherwise leave the queues at once.
     pub(super) fn drop_abandoned(&mut self, now: Duration, awaited: &dyn Fn(u64) -> bool) {
         if now.saturating_sub(self.last_check) < CHECK_INTERVAL {
             return;

@@ -60,11 +60,10 @@ impl WalEntries {
         self.lock().index.runs().front().map(|run| run.extent.segment.sequence)
     }
 
-    /// Forgets the entries after `index`. They stay in the files until an append replaces them. If the
-    /// process stops before that append, the next startup finds them again.
+    /// Forgets the entries after `index`. They stay in the files until an append replaces them.
     ///
-    /// This is for `--force-new-cluster`. Raft does not need it, because an append replaces conflicting
-    /// entries by itself.
+    /// `--force-new-cluster` drops the uncommitted entries with this, and then appends. After a crash in
+    /// between, the log is unchanged and can be forced again. Raft replaces entries by appending alone.
     pub fn truncate_after(&self, index: u64) {
         self.lock().index.truncate_after(index);
     }
