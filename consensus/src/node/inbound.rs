@@ -87,8 +87,9 @@ fn check_entries(message: &raftpb::Message, kind: MessageType) -> Result<(), Nod
                 return Err(NodeError::BadMessage("invalid previous index or term"));
             }
             // Raft assumes that indexes are consecutive, and that terms neither fall nor exceed the leader's.
+            // An entry of term 0 would seem to be in every log that lacks it.
             for entry in &message.entries {
-                if entry.index() != index + 1 || entry.term() < term || entry.term() > message.term() {
+                if entry.index() != index + 1 || entry.term() < term.max(1) || entry.term() > message.term() {
                     return Err(NodeError::BadMessage("entries are not consecutive"));
                 }
                 (index, term) = (entry.index(), entry.term());

@@ -67,6 +67,14 @@ fn invalid_entries_are_rejected() {
 }
 
 #[test]
+fn a_first_entry_of_term_0_is_rejected_by_an_empty_log() {
+    let mut node = follower(0);
+    let append =
+        Message { entries: vec![entry(0, 1)], commit: Some(1), ..message(MessageType::MsgApp, 2, 1) };
+    assert!(matches!(node.step(append), Err(NodeError::BadMessage(_))));
+}
+
+#[test]
 fn invalid_snapshots_are_rejected() {
     check(|_| {}, MessageType::MsgSnap);
     check(|message| message.snapshot = snapshot(9, None), MessageType::MsgSnap);
@@ -146,10 +154,11 @@ proptest! {
     #[test]
     fn arbitrary_messages_never_panic(
         messages in prop::collection::vec(any_message(), 0..60),
+        last_index in prop::sample::select(&[0, 5][..]),
         lead in any::<bool>(),
         eager in any::<bool>(),
     ) {
-        let mut node = follower(5);
+        let mut node = follower(last_index);
         if lead {
             node.campaign().unwrap();
             drain(&mut node);
