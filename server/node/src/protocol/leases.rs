@@ -187,12 +187,11 @@ impl Lessor {
         let machine = host.machine();
         // The book stays locked until all revocations are proposed. Otherwise a client could revoke a lease
         // and grant it again under the same id, ahead of this revocation in the log, which would then end the
-        // new lease.
+        // new lease. The lock cannot prevent that if both requests were proposed already, and are not yet
+        // applied here. Skipping such a lease would not be safe either: a stream of revocations that fail
+        // would keep it from ever expiring.
         let mut book = machine.leases().lock();
-        let mut expired = book.expired(host.now_ms(), limit);
-        // The same can have happened already, if the log is ahead of this member's apply loop. So a lease
-        // whose revocation is in the log is skipped. If that revocation fails, the book reports it again.
-        expired.retain(|&id| !host.is_revocation_pending(id));
+        let expired = book.expired(host.now_ms(), limit);
         for &id in &expired {
             let lease_revoke = Some(LeaseRevokeRequest { id });
             propose_without_waiting(host, InternalRaftRequest { lease_revoke, ..Default::default() }, term);

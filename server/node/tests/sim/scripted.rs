@@ -195,44 +195,6 @@ fn a_renewal_waits_for_a_committed_revocation_or_grant() {
 }
 
 #[test]
-fn an_expiry_does_not_end_a_new_lease_with_the_same_id_while_applying_lags() {
-    let primary = Primary::new();
-    let expire_at = |now_ms| {
-        primary.host.now_ms.set(now_ms);
-        primary.host.lessor.revoke_expired(&primary.host, 10);
-        primary.host.calls.take().into_iter().map(|(call, _)| match call {
-            Call::Propose(request, _) => *request,
-            other => panic!("{other:?}"),
-        })
-    };
-    // The leader has logged these entries without applying them. A follower has applied the revocation, so
-    // its client could grant the id again.
-    let mut log: Vec<_> = expire_at(10_000).collect();
-    assert_eq!(log.len(), 1);
-    primary.host.is_revoking.set(true);
-    let lease_grant = Some(LeaseGrantRequest { id: LEASE, ttl: 100 });
-    log.push(InternalRaftRequest { lease_grant, ..Default::default() });
-    log.extend(expire_at(14_000));
-
-    for request in log {
-        primary.commit(request, 1);
-    }
-    primary.host.is_revoking.set(false);
-    assert_eq!(primary.remaining_s().unwrap(), 100);
-}
-
-#[test]
-fn a_lease_still_expires_after_a_pending_revocation_has_failed() {
-    let primary = Primary::new();
-    primary.host.now_ms.set(10_000);
-    primary.host.is_revoking.set(true);
-    assert_eq!(primary.host.lessor.revoke_expired(&primary.host, 10), 0);
-    primary.host.now_ms.set(13_000);
-    primary.host.is_revoking.set(false);
-    assert_eq!(primary.host.lessor.revoke_expired(&primary.host, 10), 1);
-}
-
-#[test]
 fn repeated_entries_are_skipped_and_a_gap_stops_the_member() {
     let primary = Primary::new();
     let put = |index| {
