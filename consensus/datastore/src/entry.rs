@@ -34,6 +34,12 @@ impl Entry {
     pub(crate) fn encoded_len(&self) -> usize {
         HEADER_BYTES + self.parts().1.len()
     }
+
+    /// The length and checksum of the data, which rarely match those of another entry.
+    pub(crate) fn fingerprint(&self) -> (usize, u32) {
+        let data = self.parts().1;
+        (data.len(), crc32c::crc32c(data))
+    }
 }
 
 pub(crate) fn encode(entries: &[Entry]) -> Bytes {

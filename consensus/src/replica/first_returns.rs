@@ -6,12 +6,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-/// How long a payload is remembered. This must far exceed the time for which a proposal is repeated plus the
-/// time that the transport takes to return it, or the next return would count as the first.
-const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+/// How long a payload is remembered. This must exceed the time that the transport takes to return it, or the
+/// next return would count as the first. A full queue to an unresponsive host takes about 30 s by default.
+const REMEMBERED_FOR: Duration = Duration::from_secs(600);
 
-/// The times by the length and checksum of the payload, which contains a unique request id. If two payloads
-/// collide, the later one is given up too early. That is safe: it is like a message lost in the network.
+/// The times by the length and checksum of the payload, which in the server contains a unique request id. If
+/// two payloads collide, the later one is given up too early. That is like a message lost in the network.
 #[derive(Default)]
 pub(super) struct FirstReturns(BTreeMap<(usize, u32), Duration>);
 

@@ -111,11 +111,11 @@ pub(super) struct Proposals {
     /// The size of those requests.
     added_bytes: usize,
     changes: VecDeque<raftpb::ConfChange>,
-    /// Other members' proposals, with the times of their arrival or, if undelivered, of their first return.
+    /// Other members' proposals, with their arrival times.
     held: VecDeque<(Duration, raftpb::Message)>,
     /// This member's undelivered proposals without a stamp, with the times of their first return.
     returned: VecDeque<(Duration, Bytes)>,
-    /// Recognizes a returned proposal by its payload, which contains a unique request id.
+    /// Recognizes a returned proposal by its payload, which in the server contains a unique request id.
     first_returns: FirstReturns,
     /// Present while proposals are paused.
     failed_delivery: Option<FailedDelivery>,
@@ -202,12 +202,8 @@ impl Proposals {
         }
         self.failed_delivery = Some(FailedDelivery { term: node.term(), at: now });
         // Raft keeps the original sender when it forwards a proposal, so this tests whose proposal it is.
+        // Another member's proposal is dropped: to its sender that is a message lost in the network.
         if message.from() != node.id() {
-            let first_payload = message.entries.first().map_or(&[][..], raftpb::Entry::data);
-            let first_return = self.first_returns.note(first_payload, now);
-            if now.saturating_sub(first_return) < HELD_FOR {
-                self.hold(message, first_return);
-            }
             return;
         }
         for entry in message.entries {

@@ -238,7 +238,7 @@ impl<R> Replica<R> {
         self.now = now;
         if let Message::Propose { term, ttl_ms, entries } = message {
             self.following.is_unreachable = true;
-            self.queue_forwarded(term, ttl_ms, entries);
+            self.queue_undelivered(term, ttl_ms, entries);
         }
     }
 

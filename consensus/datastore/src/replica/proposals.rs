@@ -9,14 +9,23 @@
 use super::{Output, Replica};
 use crate::{Entry, Message};
 use oxetcd_limits::{CodePath, Limit};
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 /// A batch or message ends once it has this size.
 const BATCH_BYTES: usize = 1 << 20;
+/// How long an undelivered proposal is remembered after its deadline. This must exceed the time that the
+/// transport takes to return a message, or the next return would count as the first.
+const REMEMBERED_FOR: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 pub(super) struct Proposals {
     queue: VecDeque<Proposal>,
+    /// The deadline that each undelivered proposal got at its first return, by its entry's fingerprint. If two
+    /// entries collide, the later one is given up too early, which is like a message lost in the network.
+    returned: BTreeMap<(usize, u32), Duration>,
     next_expiry: Duration,
 }
 
@@ -71,11 +80,32 @@ impl<R> Replica<R> {
         });
     }
 
-    /// Queues the proposals of a message that has arrived, or has come back undelivered.
+    /// Queues the proposals of a message that has arrived.
     pub(super) fn queue_forwarded(&mut self, min_term: u64, ttl_ms: u64, entries: Vec<Entry>) {
         let deadline = self.now + Duration::from_millis(ttl_ms).min(self.config.request_timeout);
         let proposal = |entry| Proposal { id: None, entry, is_fenced: false, min_term, deadline };
         self.proposals.queue.extend(entries.into_iter().map(proposal));
+    }
+
+    /// Queues the proposals of a message that has come back undelivered.
+    ///
+    /// The message's `ttl_ms` is that of its newest proposal, and omits its time in the transport. So it
+    /// counts only at a proposal's first return. Otherwise each later write would prolong the earlier ones,
+    /// which could then commit long after their clients had given up and written again.
+    pub(super) fn queue_undelivered(&mut self, min_term: u64, ttl_ms: u64, entries: Vec<Entry>) {
+        let message_deadline = self.now + Duration::from_millis(ttl_ms).min(self.config.request_timeout);
+        for entry in entries {
+            let deadline = *self.proposals.returned.entry(entry.fingerprint()).or_insert(message_deadline);
+            if deadline > self.now {
+                self.proposals.queue.push_back(Proposal {
+                    id: None,
+                    entry,
+                    is_fenced: false,
+                    min_term,
+                    deadline,
+                });
+            }
+        }
     }
 
     /// Drops the proposals whose deadline has passed. The scan of the queue runs at most once per heartbeat.
@@ -83,6 +113,7 @@ impl<R> Replica<R> {
         if self.now >= self.proposals.next_expiry {
             self.proposals.next_expiry = self.now + self.config.heartbeat;
             self.proposals.queue.retain(|proposal| proposal.deadline > self.now);
+            self.proposals.returned.retain(|_, deadline| self.now < *deadline + REMEMBERED_FOR);
         }
     }
 

@@ -56,6 +56,8 @@ pub(crate) struct Cluster {
     pub(crate) pooler: Server,
     /// The share of messages and calls that go wrong, in percent.
     pub(crate) fault_percent: u32,
+    /// Whether every message that cannot be sent comes back to its sender. Otherwise half of them do.
+    pub(crate) returns_all_unsent: bool,
     /// How long the database takes for a sync. A commit waits for one or two.
     pub(crate) sync_ms: u64,
     /// Until when slow writes hold the head's lock, as even a refused claim does.
@@ -81,6 +83,7 @@ impl Cluster {
             copy: None,
             pooler: Server::Primary,
             fault_percent: 0,
+            returns_all_unsent: false,
             sync_ms: 0,
             locked_until_ms: 0,
             sabotage: None,
@@ -373,7 +376,7 @@ impl Cluster {
                 is_sent = true;
             }
         }
-        if !is_sent && self.rng.bool() {
+        if !is_sent && (self.returns_all_unsent || self.rng.bool()) {
             self.schedule(delay_ms, from, Event::Undelivered(message));
         }
         Ok(())

@@ -63,6 +63,27 @@ fn a_transfer_takes_no_election_timeout_and_loses_no_proposal() -> Verdict {
 }
 
 #[test]
+fn later_proposals_do_not_prolong_an_undelivered_one() -> Verdict {
+    let mut cluster = Cluster::new(1, 3);
+    cluster.run_for(TIMEOUT_MS)?;
+    // The last member is not in the member list, so the leader would stop sending to it once it is silent.
+    let follower = usize::from(cluster.leader().ok_or("no leader")? == 0);
+    cluster.returns_all_unsent = true;
+    cluster.members[follower].is_mute = true;
+    let first = cluster.propose(follower, None);
+    let mut last = first;
+    for _ in 0..60 {
+        cluster.run_for(TIMEOUT_MS / 2)?;
+        last = cluster.propose(follower, None);
+    }
+    cluster.run_for(TIMEOUT_MS / 2)?;
+    cluster.members[follower].is_mute = false;
+    cluster.run_for(TIMEOUT_MS)?;
+    assert_eq!([first, last].map(|id| cluster.history.committed.contains(&id)), [false, true]);
+    Ok(())
+}
+
+#[test]
 fn an_outage_ends_the_term_and_its_fenced_proposals() -> Verdict {
     let (mut cluster, leader) = settled()?;
     let term = cluster.members[leader].leader.1;

@@ -58,8 +58,8 @@ fn an_undelivered_report_counts_only_for_the_latest_attempt() {
 
 #[test]
 fn an_unstamped_proposal_that_keeps_coming_back_is_given_up() {
-    // This member's own proposal, and one that it relays for member 1.
-    for (sender, repeated_for_ms) in [(ME, 5000), (1, 3000)] {
+    // This member's own proposal, and one that it relays for member 1, which is never repeated.
+    for (sender, repeated_for_ms) in [(ME, 5000), (1, 0)] {
         let mut member = Member::follower();
         member.host.peers_declare = false;
         let mut attempts = vec![Message { from: Some(sender), term: None, ..stamped(0) }];
