@@ -13,7 +13,7 @@ fullnameOverride: ""
 
 # The number of members. Remove a member with `etcdctl member remove` before you lower it.
 replicas: 3
-# The first pods, all of which must run to found the cluster: 1, 3, 5 or 7. Fixed at installation.
+# The first pods, all of which must run to bootstrap the cluster: 1, 3, 5 or 7. Fixed at installation.
 founders: 3
 # Set `existing` once the cluster runs. Members that all lost their data then wait, instead of bootstrapping an empty cluster.
 initialClusterState: new

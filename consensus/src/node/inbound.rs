@@ -90,7 +90,7 @@ fn check_entries(message: &raftpb::Message, kind: MessageType) -> Result<(), Nod
             // An entry of term 0 would seem to be in every log that lacks it.
             for entry in &message.entries {
                 if entry.index() != index + 1 || entry.term() < term.max(1) || entry.term() > message.term() {
-                    return Err(NodeError::BadMessage("entries are not consecutive"));
+                    return Err(NodeError::BadMessage("entries have invalid indexes or terms"));
                 }
                 (index, term) = (entry.index(), entry.term());
             }

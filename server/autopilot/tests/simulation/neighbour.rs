@@ -85,7 +85,7 @@ impl World {
         let id = 1000 + 2 * self.neighbour.live.len() as u64;
         let name =
             self.seeds.get(&url).cloned().flatten().filter(|_| !self.neighbour.is_doubtful(self.token));
-        // Any other neighbour at a seed's URL would block founding until an operator intervenes.
+        // Any other neighbour at a seed's URL would block the bootstrap until an operator intervenes.
         if name.is_some() || self.is_founded() {
             self.neighbour.live.push(listed(id, &name.unwrap_or(format!("n{id}")), &url));
         }

@@ -179,7 +179,7 @@ fn node(voters: u64, term: u64, is_restored: bool) -> Node {
 
 #[test]
 fn a_sole_voter_listens_if_it_has_never_led_or_was_addressed_before() {
-    // Whether it halts when a peer dials it after a tick, and whether it has noted an empty founding.
+    // Whether it halts when a peer dials it after a tick, and whether it has noted an empty bootstrap.
     let listens = |mut stored: Stored, mut node: Node, ticks| {
         let snapshot_index = node.first_index() - 1;
         boot::listen_if_alone(

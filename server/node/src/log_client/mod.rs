@@ -209,13 +209,17 @@ pub struct RequestLimits {
 /// The highest request limit that takes effect. A bbolt file holds no record above 1,023 MiB, and every
 /// engine writes such files as snapshots. A larger put would commit, and then stop a member at each replay.
 const LARGEST_REQUEST_BYTES: usize = 1000 << 20;
+/// A message between members holds at most 512 MiB, as in etcd, and a request shares it with a batch of
+/// others. A larger request works only in a cluster of one member.
+const LARGEST_REPLICATED_BYTES: usize = 480 << 20;
 
 impl RequestLimits {
     fn new(config: &Config, log: &dyn Log) -> Self {
-        if config.limits.max_request_bytes > LARGEST_REQUEST_BYTES {
+        if config.limits.max_request_bytes > LARGEST_REPLICATED_BYTES {
             tracing::warn!(
                 "max-request-bytes" = config.limits.max_request_bytes,
-                "requests above 1,000 MiB are refused despite --max-request-bytes, because they cannot be stored"
+                "--max-request-bytes is too high: a request above 480 MiB can stall replication, and one above \
+                 1,000 MiB is refused, because it cannot be stored"
             );
         }
         RequestLimits {

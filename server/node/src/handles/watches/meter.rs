@@ -1,7 +1,7 @@
 //! Measures how long a watch stream's messages wait for the connection.
 //!
 //! A message counts as sent when the connection polls for the next one, which HTTP/2 flow control delays for
-//! a slow client.
+//! a slow client. The time counts from the poll that produced the message, and so includes its encoding.
 
 use oxetcd_metrics::Metrics;
 use oxetcd_watch::{Frame, ReplyBody};
