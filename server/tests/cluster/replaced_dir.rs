@@ -5,7 +5,6 @@ use crate::cluster::harness::{
     cluster::{Cluster, program, require_ours},
     network::{Fault, Index},
     recovery::etcdutl,
-    verdict::ask_until,
 };
 use oxetcd_api::etcdserverpb::DefragmentRequest;
 use std::{fs, path::PathBuf};
@@ -47,14 +46,9 @@ async fn a_snapshot_from_the_leader_leaves_the_restored_database_alone() {
     let mut cluster = Cluster::start_with(&program(), 3, &flags).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader])[0];
-    let url = cluster.member(leader).url();
     cluster.put_everywhere("key", "value").await;
     cluster.isolate(follower, Fault::Refused);
-    let snapshots = |cluster: &mut Cluster| cluster.member(leader).log().matches("saved snapshot").count();
-    let wanted = snapshots(&mut cluster) + 3;
-    while snapshots(&mut cluster) < wanted {
-        ask_until(|| ask::put(&url, "key", "later")).await;
-    }
+    cluster.write_until_log_is_trimmed(leader).await;
     let (path, restored) = restore_under(&mut cluster, follower).await;
     cluster.heal();
     assert!(!cluster.member(follower).end().await.success());

@@ -17,7 +17,7 @@ use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient, wa
 use tonic::{Request, Streaming};
 
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
-/// Writes after which a member that missed them is behind the log.
+/// The number of events that a watcher misses while its member is isolated.
 const MISSED: i64 = 300;
 const RECEIVED: &str = "etcd_network_snapshot_receive_success";
 
@@ -50,14 +50,16 @@ async fn write(url: &str) -> i64 {
 
 /// Isolates `follower`, writes at the leader, compacts if `compact`, and reconnects the follower. Returns the
 /// last revision.
-async fn miss(cluster: &mut Cluster, follower: Index, leader: &str, compact: bool) -> i64 {
+async fn miss(cluster: &mut Cluster, follower: Index, leader: Index, compact: bool) -> i64 {
+    let leader_url = cluster.member(leader).url();
     let before = cluster.member(follower).metric(RECEIVED, "");
     // Break the connections: a silent link would deliver its buffered entries later.
     cluster.isolate(follower, Fault::Refused);
-    let last = write(leader).await;
+    cluster.write_until_log_is_trimmed(leader).await;
+    let last = write(&leader_url).await;
     if compact {
         let request = CompactionRequest { revision: last - 1, physical: true };
-        let mut kv = KvClient::new(ask::connect(leader).await.expect("the leader serves"));
+        let mut kv = KvClient::new(ask::connect(&leader_url).await.expect("the leader serves"));
         kv.compact(request).await.expect("compacted");
     }
     cluster.heal();
@@ -74,14 +76,14 @@ async fn watchers_resume_after_snapshot_or_report_compaction() {
     let mut cluster = Cluster::start_steady(3, &FLAGS).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader])[0];
-    let leader = cluster.member(leader).url();
+    let leader_url = cluster.member(leader).url();
     let url = cluster.member(follower).url();
-    ask::put(&leader, "k", "first").await.expect("written");
+    ask::put(&leader_url, "k", "first").await.expect("written");
     // Make the follower apply the first put before the watch starts.
     ask::get(&url, "k").await.expect("read");
     let mut watcher = watch(&url).await;
 
-    let last = miss(&mut cluster, follower, &leader, false).await;
+    let last = miss(&mut cluster, follower, leader, false).await;
     let mut seen = Vec::new();
     while seen.last().is_none_or(|revision| *revision < last) {
         let events = answer(&mut watcher).await.events;
@@ -89,14 +91,14 @@ async fn watchers_resume_after_snapshot_or_report_compaction() {
     }
     assert_eq!(seen, (last - MISSED + 1..=last).collect::<Vec<_>>());
 
-    let last = miss(&mut cluster, follower, &leader, true).await;
+    let last = miss(&mut cluster, follower, leader, true).await;
     let end = answer(&mut watcher).await;
     assert!(end.canceled && end.events.is_empty(), "{end:?}");
     assert_eq!(end.compact_revision, last - 1);
 
     // Later writes reach new watchers, and all members have the same hash.
     let mut watcher = watch(&url).await;
-    ask::put(&leader, "k", "last").await.expect("written");
+    ask::put(&leader_url, "k", "last").await.expect("written");
     let events = answer(&mut watcher).await.events;
     assert_eq!(events.len(), 1);
     cluster.assert_equal_hashes().await;
@@ -117,9 +119,9 @@ async fn a_token_that_was_revoked_within_a_snapshot_is_refused() {
     let mut cluster = Cluster::start_steady(3, &[&FLAGS[..], &["--bcrypt-cost=4"]].concat()).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(&[leader])[0];
-    let [leader, url] = [leader, follower].map(|index| cluster.member(index).url());
-    let mut auth = AuthClient::new(ask::connect(&leader).await.unwrap());
-    ask::add_root(&leader, "old").await;
+    let [leader_url, url] = [leader, follower].map(|index| cluster.member(index).url());
+    let mut auth = AuthClient::new(ask::connect(&leader_url).await.unwrap());
+    ask::add_root(&leader_url, "old").await;
     auth.auth_enable(AuthEnableRequest {}).await.unwrap();
     let old = ask_until(|| ask::log_in_as_root(&url, "old")).await;
 
@@ -127,11 +129,10 @@ async fn a_token_that_was_revoked_within_a_snapshot_is_refused() {
     let change =
         AuthUserChangePasswordRequest { name: "root".into(), password: "new".into(), ..Default::default() };
     auth.user_change_password(with_token(&old, change)).await.unwrap();
-    let new = ask_until(|| ask::log_in_as_root(&leader, "new")).await;
-    let mut kv = KvClient::new(ask::connect(&leader).await.unwrap());
-    for _ in 0..MISSED {
-        kv.put(with_token(&new, PutRequest::new("k", ""))).await.unwrap();
-    }
+    let new = ask_until(|| ask::log_in_as_root(&leader_url, "new")).await;
+    let mut kv = KvClient::new(ask::connect(&leader_url).await.unwrap());
+    let write = async || _ = kv.put(with_token(&new, PutRequest::new("k", ""))).await.unwrap();
+    cluster.repeat_until_log_is_trimmed(leader, write).await;
     cluster.heal();
     let new = ask_until(|| ask::log_in_as_root(&url, "new")).await;
     assert!(cluster.member(follower).metric(RECEIVED, "") > 0.0, "it caught up without a snapshot");

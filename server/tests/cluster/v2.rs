@@ -167,6 +167,7 @@ async fn a_member_that_was_away_for_long_gets_the_tree_in_a_snapshot() {
         answered(&url, "PUT", &format!("/v2/keys/d{}?value={at}&ttl=1000", at % 9)).await;
     }
     answered(&url, "DELETE", "/v2/keys/before").await;
+    cluster.write_until_log_is_trimmed(leader).await;
     cluster.restart(follower).await;
     assert_same(&mut cluster).await;
     assert!(cluster.member(follower).metric(SNAPSHOTS_RECEIVED, "") > 0.0, "it caught up without a snapshot");
@@ -194,6 +195,7 @@ async fn a_wait_gets_a_change_from_a_snapshot_or_fails() {
         for _ in 0..others_per_writer {
             futures::future::join_all((0..20).map(|_| answered(&url, "PUT", "/v2/keys/other?value=1"))).await;
         }
+        cluster.write_until_log_is_trimmed(leader).await;
         cluster.heal();
         answered(&behind, "GET", "/v2/keys?quorum=true").await;
         let has_snapshot = async || cluster.member(follower).metric(SNAPSHOTS_RECEIVED, "") > received;

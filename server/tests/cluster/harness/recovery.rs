@@ -53,6 +53,27 @@ impl Cluster {
         self.assert_everywhere(key, Some(value)).await;
     }
 
+    /// Writes at the leader until it has discarded the entries that an absent member needs next. The leader
+    /// needs a small `--snapshot-count`, and an even smaller `--snapshot-catchup-entries`.
+    pub(crate) async fn write_until_log_is_trimmed(&mut self, leader: Index) {
+        let url = self.member(leader).url();
+        let write = async || _ = ask_until(|| ask::put(&url, "filler", "")).await;
+        self.repeat_until_log_is_trimmed(leader, write).await;
+    }
+
+    /// As [`Cluster::write_until_log_is_trimmed`], with the caller's own write.
+    ///
+    /// A fixed number of writes would not do, because snapshots are saved in the background. The first one
+    /// may have begun before this call, and the second has released the log only when the third is saved.
+    pub(crate) async fn repeat_until_log_is_trimmed(&mut self, leader: Index, mut write: impl AsyncFnMut()) {
+        let member = self.member(leader);
+        let snapshots = || member.log().matches("saved snapshot").count();
+        let wanted = snapshots() + 3;
+        while snapshots() < wanted {
+            write().await;
+        }
+    }
+
     /// Reads a key linearizably at every running member.
     pub(crate) async fn assert_everywhere(&mut self, key: &str, value: Option<&str>) {
         for url in self.running_urls() {
