@@ -1,5 +1,5 @@
-//! New clusters of official members and ours. Until the last initial member has started, the cluster version is
-//! absent or provisional.
+//! New clusters of official members and ours. Until the last initial member has started, the cluster version
+//! is absent or provisional.
 
 use crate::cluster::harness::{
     ask,

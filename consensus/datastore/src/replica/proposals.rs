@@ -23,8 +23,8 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(600);
 #[derive(Default)]
 pub(super) struct Proposals {
     queue: VecDeque<Proposal>,
-    /// The deadline that each undelivered proposal got at its first return, by its entry's fingerprint. If two
-    /// entries collide, the later one is given up too early, which is like a message lost in the network.
+    /// The deadline that each undelivered proposal got at its first return, by its entry's fingerprint. If
+    /// two entries collide, the later one is given up too early, which is like a message lost in the network.
     returned: BTreeMap<(usize, u32), Duration>,
     next_expiry: Duration,
 }
