@@ -68,7 +68,11 @@ impl Life {
         let quota = format!("--quota-backend-bytes={}", (size.data_mib * 4 + 4096) << 20);
         // All members share one disk and few cores, which must not cause elections.
         let flags = [budget.as_str(), &quota, "--backend", &size.backend, "--election-timeout=5000"];
-        let mut cluster = Cluster::start_alone_with(3, &flags).await;
+        let mut cluster = Cluster::planned_alone_with(3, &flags).await;
+        // "Sizing" advises this for a small container. The allocator otherwise keeps freed memory for a
+        // second, so that the peak grows with the speed of the machine.
+        cluster.set_env("MIMALLOC_PURGE_DELAY", "100");
+        cluster.launch_all().await;
         let gauge = Gauge::start();
         for index in cluster.others(&[]) {
             gauge.follow(cluster.member(index).process().pid());

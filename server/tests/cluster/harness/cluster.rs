@@ -98,6 +98,11 @@ impl Cluster {
         Cluster::start_in_slots(*SLOT_COUNT as u32, &program(), &vec![&flags[..]; size]).await
     }
 
+    /// [`Cluster::planned`] with no other cluster beside it, and with more flags for every member.
+    pub(crate) async fn planned_alone_with(size: usize, flags: &[&str]) -> Cluster {
+        Cluster::plan(*SLOT_COUNT as u32, &program(), &vec![flags; size]).await
+    }
+
     /// Starts a cluster with lower thresholds, given as for `OXETCD_LIMITS`.
     pub(crate) async fn start_limited(size: usize, limits: &str, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::plan(1, &program(), &vec![flags; size]).await;
