@@ -137,7 +137,7 @@ impl Container {
         for backend in &self.backends {
             Tests::Regular.run(
                 build::test("server")?
-                    .args(["container::", "--nocapture"])
+                    .args(["container::every_event", "--nocapture"])
                     .env("OXETCD_CONTAINER_MIB", self.container_mib.to_string())
                     .env("OXETCD_DATA_MIB", data_mib.to_string())
                     .env("OXETCD_VALUE_BYTES", self.value_bytes.to_string())

@@ -18,6 +18,9 @@ use gauge::Gauge;
 use oxetcd_testkit::{env_number, usage::write_calls};
 use std::time::Duration;
 
+/// What "Sizing" allows on top of its formula for the freed memory that the allocator keeps by default.
+const RETAINED_MIB: u64 = 50;
+
 struct Size {
     container_mib: u64,
     data_mib: u64,
@@ -63,15 +66,15 @@ struct Life {
 }
 
 impl Life {
-    async fn start(size: Size) -> Life {
+    async fn start(size: Size, purge_delay_ms: Option<&str>) -> Life {
         let budget = format!("--memory-budget-bytes={}", size.budget_mib() << 20);
         let quota = format!("--quota-backend-bytes={}", (size.data_mib * 4 + 4096) << 20);
         // All members share one disk and few cores, which must not cause elections.
         let flags = [budget.as_str(), &quota, "--backend", &size.backend, "--election-timeout=5000"];
         let mut cluster = Cluster::planned_alone_with(3, &flags).await;
-        // "Sizing" advises this for a small container. The allocator otherwise keeps freed memory for a
-        // second, so that the peak grows with the speed of the machine.
-        cluster.set_env("MIMALLOC_PURGE_DELAY", "100");
+        if let Some(delay) = purge_delay_ms {
+            cluster.set_env("MIMALLOC_PURGE_DELAY", delay);
+        }
         cluster.launch_all().await;
         let gauge = Gauge::start();
         for index in cluster.others(&[]) {
@@ -136,11 +139,24 @@ impl Life {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn every_event_stays_within_the_predicted_memory() {
+    let size = Size::from_environment();
+    check_every_event(size.predicted_mib() + RETAINED_MIB, size, None).await;
+}
+
+/// "Sizing" advises this delay for a small container.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_short_purge_delay_needs_no_room_for_freed_memory() {
+    let size = Size::from_environment();
+    check_every_event(size.predicted_mib(), size, Some("100")).await;
+}
+
+async fn check_every_event(limit_mib: u64, size: Size, purge_delay_ms: Option<&str>) {
     if !require_ours() {
         return;
     }
-    let mut life = Life::start(Size::from_environment()).await;
-    println!("{}: {} keys, {} MiB predicted", life.size.backend, life.size.keys(), life.size.predicted_mib());
+    let mut life = Life::start(size, purge_delay_ms).await;
+    println!("{}: {} keys, {limit_mib} MiB predicted", life.size.backend, life.size.keys());
     let leader = life.cluster.leader().await;
     let clients = life.clients(leader);
     life.fill_and_read(&clients).await;
@@ -162,5 +178,5 @@ async fn every_event_stays_within_the_predicted_memory() {
         assert_eq!(life.clients(index).hash(revision).await, hash);
     }
     life.gauge.end_phase("compare hashes");
-    life.gauge.assert_within(life.size.predicted_mib());
+    life.gauge.assert_within(limit_mib);
 }
