@@ -11,7 +11,12 @@ use crate::wal::WalError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MemberError {
-    /// A setting is out of range.
+    /// A setting is invalid, and the directory was not touched. The text names the rule.
+    ///
+    /// The rules on ids protect the cluster. Raft uses the id 0 for "no member". `open` needs the id of an
+    /// initial member, and `join` needs any other id, because only an initial member may begin as a voter
+    /// with its own state. The other rules reject an empty set of members, a heartbeat outside 1 ms to 1
+    /// hour, and a timeout, snapshot threshold or segment size of 0.
     #[error("invalid settings: {0}")]
     InvalidConfig(&'static str),
     /// The directory was created with another id, other initial members or another format.
@@ -45,7 +50,11 @@ pub enum MemberError {
     /// An earlier turn failed. Drop the member, and open it again.
     #[error("the member has stopped after an earlier failure")]
     Stopped,
-    /// A command of this many bytes was refused. The member remains usable.
+    /// A command of this many bytes was refused before it was queued. The member remains usable.
+    ///
+    /// A command is never split: it is one entry, which travels in one message and is written in one append.
+    /// A member sends no heartbeats while it writes, so a very large command could cause an election. The
+    /// log's format does not require the limit.
     #[error("a command of {0} bytes exceeds the limit of 8 MiB")]
     TooLarge(usize),
     /// The cluster has removed this id, and all voters know it. Drop the member; its directory can be
@@ -80,7 +89,9 @@ pub enum ChangeError {
     /// The cluster would stop. Remove the voters that are down first.
     #[error("no majority of the resulting voters responds")]
     NoQuorum,
-    /// A member's release has a fixed membership. Upgrade or remove it first.
+    /// A member's release has a fixed membership, and would stop when it finds the change in its log. Upgrade
+    /// or remove that member first. Only members that the leader has heard from since its startup are
+    /// detected.
     #[error("a member runs an earlier release")]
     EarlierRelease,
     /// There was no result in time.

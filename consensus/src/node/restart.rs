@@ -37,9 +37,14 @@ impl Node {
     /// Refuses a log that ends before the machine's index: new entries would reuse applied indexes, and be
     /// skipped.
     ///
-    /// A crash between restoring a leader's snapshot and recording it leaves such a log too. So a member with
-    /// peers may wait for the next snapshot, which replaces both log and state, and fails only when it gets
-    /// entries instead.
+    /// A driver has no snapshot files, so it saves a leader's snapshot by restoring the machine from it, and
+    /// then logs the snapshot's record. A crash between the two leaves such a log too. So a member with peers
+    /// may wait for the next snapshot, which replaces both log and state, and fails only when it gets entries
+    /// instead.
+    ///
+    /// The waiting member may vote. That is safe after such a crash: the member has not acknowledged the
+    /// snapshot, so its log still has all that it has acknowledged. A log that was really lost looks the same
+    /// here, and this check does not keep its member from voting.
     pub(crate) fn check_log_covers(&self, applied: u64) -> io::Result<()> {
         let last = self.raw.store().last();
         // A pending snapshot from the leader is about to replace both the log and the state.
@@ -94,6 +99,11 @@ impl Node {
 
     /// Fails if the node has halted. A halted node has no work, so its driver would otherwise wait forever
     /// without an error.
+    ///
+    /// A sole voter does not halt for every stray message, so the transport need not filter them. It halts if
+    /// it leads and hears an unlisted leader of its own term or a later one. The last messages of a removed
+    /// leader have an earlier term. Other unlisted peers can halt it only while it listens for them before
+    /// its first campaign.
     pub(crate) fn check_running(&self) -> io::Result<()> {
         if let Some(lost) = self.lost_entries() {
             let text = format!(

@@ -12,6 +12,9 @@
 //! | Restore the snapshot, and release the older log. | A restart no longer needs that part of the log. |
 //! | Apply the committed entries. | A membership change follows the sync of the hard state that commits it. |
 //!
+//! A driver has no snapshot files. It saves a snapshot by restoring the state machine from it, so its restore
+//! precedes the record, and it skips the later restore and release.
+//!
 //! Raft emits a committed entry only once an earlier `Ready` has made it durable here. A replica therefore
 //! applies ordinary entries before the append, so that they do not wait for the sync of later entries; see
 //! [`Steps::apply_early`].
@@ -50,7 +53,7 @@ impl<R> Steps<R> {
     ///
     /// The commit index of ordinary entries need not be durable. If a crash loses it, the entries are still
     /// in the log, and the node restarts with a commit index of at least the state machine's applied index.
-    /// Without a sync there is no wait to save, and `add` queues everything.
+    /// If `ready` needs no sync, applying early gains nothing, and `add` queues everything.
     pub(super) fn apply_early(&mut self, ready: &mut Ready) {
         if ready.must_sync && ready.snapshot.is_none() && !ready.committed.iter().any(changes_members) {
             self.send(std::mem::take(&mut ready.messages));
@@ -68,8 +71,9 @@ impl<R> Steps<R> {
             self.push(Work::SaveSnapshot(Box::new(snapshot.clone())));
             self.push(Work::RecordSnapshot(snapshot_record(snapshot)));
         }
-        // A restart ignores a snapshot record above the logged commit index, so the hard state must be
-        // durable too.
+        // The node also sets `must_sync` if the committed entries include a membership change, so the commit
+        // index is durable before the change is applied. A snapshot needs the sync because a restart ignores
+        // a snapshot record above the logged commit index.
         let sync = ready.must_sync || snapshot.is_some();
         if sync || hard_state.is_some() || !entries.is_empty() {
             self.push(Work::Append { entries, hard_state, sync });

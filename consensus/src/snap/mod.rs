@@ -110,8 +110,8 @@ impl SnapStore {
         let file = self.disk.open(path, Open::Create).map_err(io_error("create", path))?;
         let done = self.write(file, path, bytes);
         if done.is_err() {
-            // If the partial file cannot be removed, its checksum shows the damage, and `load_newest` skips
-            // it.
+            // A partial file that cannot be removed does no harm. It is either a temporary file or has no WAL
+            // record, so a restart does not load it.
             let _ = self.disk.remove_file(path);
         }
         done

@@ -16,10 +16,12 @@
 //! short as one byte and the padding. The files cannot reveal such a loss, because etcd's format does not
 //! mark where a sync ended. etcd cuts the log off at such a sector too. The server refuses the shortened log
 //! if it ends before the applied index, and otherwise relies on the leader's heartbeat to reveal the loss.
+//! Neither check reveals a lost vote, and a sole voter gets no heartbeat.
 //!
 //! Bytes that do not form a frame may have overwritten acknowledged records. They are cut off as **junk**
-//! only if they follow a **seal**, which proves that the log ended there. A seal is a checksum record that
-//! the server writes at shutdown, and that the next startup removes.
+//! only if they follow a **seal**, and no record follows them. A seal is a checksum record that the server
+//! writes at shutdown, and that its next startup removes. It shows that the log ended there at that shutdown,
+//! but etcd may have appended since.
 
 use std::path::{Path, PathBuf};
 
@@ -148,8 +150,9 @@ impl SegmentReader {
         let cut_short = available < padded_len;
         let found = match parsed {
             Ok(found) if !cut_short => found,
-            // The record is valid so far, but the file ends inside it. A sync makes the file's length durable
-            // too, so the write of this record never completed, unless something else has shortened the file.
+            // The record's header is valid, but the file ends inside the frame, so the checksum is not
+            // verified. A sync makes the file's length durable too, so the write of this record never
+            // completed, unless something else has shortened the file.
             Ok(_) => return Ok(Next::Torn),
             // The record's header is incomplete because the file ends, or a blank sector explains its first
             // invalid byte.
@@ -261,7 +264,10 @@ impl SegmentReader {
 }
 
 /// Decodes a record's message, which must span all of the record's data. No checksum covers the record's
-/// type, so without this check a flipped bit could turn one kind of message into another.
+/// type, so this check has to catch a type that was changed by a flipped bit.
+///
+/// It cannot tell a hard state from an entry without data. Both consist of varints with the field numbers 1
+/// to 3, and their types differ in one bit.
 pub(super) fn decode<M: Message + Default>(record: &Record<'_>, path: &Path) -> Result<M, WalError> {
     match M::decode(record.data) {
         Ok(message) if message.encoded_len() == record.data.len() => Ok(message),

@@ -58,8 +58,12 @@ pub(super) struct LogIndex {
     /// Whether replaced entries follow the last run in its file. The run must not grow then, or it would span
     /// them.
     is_truncated: bool,
-    /// The sequence number of the oldest segment that the last purge would have kept even if this index did
-    /// not refer to it. It is 0 until the first purge, so nothing counts as purgeable before then.
+    /// The sequence number of the oldest segment that the WAL keeps for its own reasons: a restart needs the
+    /// segment, or it is among the newest files that a purge must leave. Each purge updates this value. It is
+    /// 0 until the first purge, so nothing counts as purgeable before then.
+    ///
+    /// The value protects no data, because a purge makes its own checks. It only keeps `purgeable_over` from
+    /// giving up entries that a follower may need, when their segments would stay on disk anyway.
     pub(super) retained_segment: u64,
 }
 

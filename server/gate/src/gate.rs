@@ -10,13 +10,13 @@
 //!   rollback or a restore.
 //! * A peer is *listed* if it is in this member's applied member list. It *has served* if that list has its
 //!   client URLs, and is a *newcomer* otherwise.
-//! * This member is *fresh* if it has applied no entry of an elected leader. It is new or just restored, and
-//!   has no write to lose.
+//! * This member is *fresh* if it has applied no entry of an elected leader. It is new or just restored, so
+//!   it holds nothing beyond the backup, if there is one.
 //! * An *official member* runs etcd, which serves no writes while it hashes its store.
 //! * An [`Admission`] names the highest role in which a peer's messages pass without a new comparison. So
 //!   `AsLeader` is the widest admission, and does not say that the peer leads now.
-//! * A [`Refusal`] is a stored reason to stay out. While this member has one, the gate is *closed*, and no
-//!   raft message passes in either direction. From weakest to strongest, the reasons here are `Disputed`,
+//! * A [`Refusal`] is a stored reason to stay out. While this member has one, the gate is *closed*, and drops
+//!   new raft messages in both directions. From weakest to strongest, the reasons here are `Disputed`,
 //!   `OtherHistory` and `Outvoted`.
 //! * A peer *differs* if it has other data or another history. It *agrees* if it has this member's hash, or
 //!   only its revision when no hashes are compared. An inconclusive comparison is neither.
@@ -32,9 +32,10 @@
 //! 2. [`Gate::admit`] compares this member with that peer alone. Usually they do not differ, and the messages
 //!    pass.
 //! 3. If they differ, one of them is wrong, so the gate asks all voters. If the majority is against this
-//!    member, it stores a refusal and exits. If the majority is with it, the peer is rejected. A tie
-//!    rejects the peer too. If the voters that could not be compared would decide, this member stores a
-//!    refusal and stays out of raft. It waits for silent voters, and exits unless a majority confirms it.
+//!    member, it stores a refusal and exits. If the majority is with it, the peer is rejected. The exception
+//!    is a listed leader with damaged records, whose snapshots alone are dropped. A tie rejects the peer too.
+//!    If the voters that could not be compared would decide, this member stores a refusal and stays out of
+//!    raft. It waits for silent voters, and exits unless a majority confirms it.
 //!
 //! A rejection lasts for `SILENT_TIMEOUTS` election timeouts. The peer's next message then starts a new
 //! comparison, so a repaired peer gets back in without a restart of this member.
@@ -69,8 +70,8 @@ const DISPUTE_TIMEOUT: Duration = Duration::from_secs(10);
 /// the cluster may be waiting for this member's vote.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// How often the alarm for a damaged leader is proposed. A member that waits for a snapshot never sees the
-/// alarm applied, so the attempts must end. They take three seconds: a later one could raise the alarm again
-/// after an operator has repaired the leader and disarmed it.
+/// alarm applied, so the attempts must end. Their pauses double from 200 ms, and total three seconds. A later
+/// attempt could raise the alarm again after an operator has repaired the leader and disarmed it.
 const ALARM_ATTEMPTS: u32 = 4;
 
 /// The member's settings.
@@ -206,13 +207,16 @@ impl Gate {
         let members = host.members();
         let (other_voters, _) = host.other_voters();
         match members.iter().find(|member| member.id == sender.id) {
-            // Fresh data have no write to lose. A member that was restored beside its old cluster is stopped
-            // before raft runs, provided that a peer answers then; see `boot::is_fresh`.
+            // Fresh data hold no write that a client has made since the bootstrap or the restore, so they are
+            // not protected. A member that was restored beside its old cluster exits before raft runs, if a
+            // peer answers then and lists it as having served. If no peer answers, the old members are
+            // admitted here, and can undo the restore. It must then be repeated from the backup.
             Some(_) if is_fresh => Ok(Admission::AsLeader),
             Some(peer) => self.admission_of_member(host, peer, sender).await,
-            // Fresh data have nothing to lose, and raft itself guards a sole voter against unlisted peers.
-            // This member will not stay fresh or alone, so the admission is for one message only. A lasting
-            // one would let the peer in unchecked once the cluster has grown.
+            // Fresh data have no write to lose, and raft itself guards a sole voter against unlisted peers.
+            // This member will not stay fresh or alone, so the admission is for the held messages only. A
+            // lasting one would let the peer in unchecked once the cluster has grown. A leader does stay in
+            // for its current term, because its messages keep this member in contact with it.
             None if is_fresh || other_voters.is_empty() => Ok(Admission::Once),
             None => self.admission_of_unlisted(host, sender, &members).await,
         }
@@ -263,8 +267,13 @@ impl Gate {
     }
 
     /// Chooses the admission of a sender that is not among `members`. Either it was added while this member
-    /// was away, and may need its vote. Or it belongs to the cluster from before a restore, and must get
-    /// nothing.
+    /// was away, and may need its vote. Or it belongs to the cluster from before a restore, and should be
+    /// rejected.
+    ///
+    /// `has_other_members` tells the two apart. A sender that was added later, and lists itself, has applied
+    /// the addition of all `members`. So it either lists each of them or knows of its removal. A sender that
+    /// has never heard of one of them has another history. If that test proves nothing, the data are
+    /// compared. A sender that neither answers nor leads is admitted as a voter, and so may get a vote.
     async fn admission_of_unlisted(
         &self,
         host: &dyn Host,
@@ -288,8 +297,8 @@ impl Gate {
             return Ok(admission_without_difference(outcome, sender.role));
         }
         let verdict = self.check(self.comparison(host, Stage::Admitting)).await?;
-        // The only other verdict that gets here is `Tied`, which rejects the sender. `Outvoted` has ended
-        // this member, and `Disputed` has either ended it or turned into `Confirmed`.
+        // The verdict is `Confirmed`, `Unconfirmed` or `Tied`, and a tie rejects the sender. `Outvoted` has
+        // ended this member, and `Disputed` has either ended it or turned into `Confirmed`.
         //
         // A silent leader is admitted if the voters do not dispute this member. A leader that differs stays
         // out even then, unlike a listed one: its quorum need not include any of these voters, so their
@@ -302,12 +311,14 @@ impl Gate {
     /// nothing.
     async fn compare_with_sender(&self, host: &dyn Host, peer: &Peer, role: Role) -> Outcome {
         let mut comparison = self.comparison(host, Stage::Admitting);
-        // A peer that seems to lag gets this long for the linearizable read that would prove or disprove a
-        // loss.
+        // A peer that seems to lag gets this long for a linearizable read, after which it has applied all
+        // that its cluster had committed. If it is still behind this member then, it has another history. A
+        // timeout is no evidence, so the peer is then admitted unless a hash differs.
         comparison.timeouts.lagging_read = match role {
             Role::Voter => LAGGING_TIMEOUT,
             // If the new leader's quorum needs this member, it cannot read while its messages are held, and
-            // it steps down after an election timeout. The wait has to end before that.
+            // it steps down after an election timeout. So the wait for the read is shorter than that. The
+            // other requests keep their limits, and can still outlast the leadership if they are slow.
             Role::NewLeader => self.settings.election_timeout / 2,
             Role::Leader => comparison.timeouts.request,
         };
@@ -342,6 +353,10 @@ impl Gate {
     }
 
     /// The default settings of a comparison at `stage`.
+    ///
+    /// The startup check departs from them for a large store, unless `Settings::is_requested` is set. It
+    /// skips `Starting`, compares only revisions before the member serves, and compares hashes afterwards.
+    /// Such a member can serve damaged records until then.
     pub(crate) fn comparison<'a>(&self, host: &'a dyn Host, stage: Stage) -> Comparison<'a> {
         let limit = self.settings.election_timeout * SILENT_TIMEOUTS;
         let (compares_hashes, wait) = match stage {
@@ -367,6 +382,26 @@ impl Gate {
 
     /// Compares with the voters in rounds, and carries out the [`action`] for each round's verdict. Returns
     /// the last round once the member may go on, and an error if it must exit.
+    ///
+    /// The action depends on the stage. `Starting` is before the member has joined its cluster, and `Joined`
+    /// is afterwards. `Admitting` is while a sender's messages are held, and `Refused` while the gate is
+    /// closed.
+    ///
+    /// | Verdict | `Starting` | `Joined` | `Admitting` | `Refused` |
+    /// |---|---|---|---|---|
+    /// | `Confirmed` | go on | go on | go on | lift the refusal |
+    /// | `Unconfirmed` | go on | go on | go on | wait or exit |
+    /// | `Disputed` | retry, then store and exit | retry, then alarm | store and ask again | wait or exit |
+    /// | `Tied` | exit | alarm | go on | exit |
+    /// | `Outvoted` | store and exit | store and exit | store and exit | exit |
+    ///
+    /// * A dispute is stored as a refusal because the other voters may have a quorum, and may compact the
+    ///   evidence away. A tie is not stored, because neither half of the voters has a quorum.
+    /// * A refused member waits only while some voter gives no answer. A sole voter cannot confirm itself.
+    /// * When a majority differs and any voter has other data, the refusal is `Outvoted`. This member may
+    ///   then be damaged, so `--force-new-cluster` is refused. If the majority only has another history, the
+    ///   refusal is `OtherHistory`, and an operator may recover the cluster from this member. Either refusal
+    ///   is also stored for a member that so far has only `Disputed`.
     async fn ask_voters(&self, mut comparison: Comparison<'_>) -> Result<Round, Stop> {
         let host = comparison.host;
         let is_admitting = comparison.stage == Stage::Admitting;
@@ -430,7 +465,11 @@ impl Gate {
         }
     }
 
-    /// Closes the gate and stores `refusal`. A stronger refusal that is already in force stays.
+    /// Closes the gate and stores `refusal`. A stronger refusal that is already in force stays, on disk too,
+    /// because the host stores each kind of refusal separately.
+    ///
+    /// Messages that are already held are not dropped. If the refusal arises outside an admission, a
+    /// concurrent admission can still deliver them before the member exits.
     ///
     /// The host only logs a failure to store the refusal. The gate is closed all the same, but a restart
     /// would not know of the refusal.
@@ -453,7 +492,8 @@ impl Gate {
     }
 }
 
-/// Whether this member is a learner in a cluster with more than one voter.
+/// Whether this member is a learner in a cluster with more than one voter. `other_voters` returns the other
+/// voters, and then the number of all voters.
 fn is_learner_of_several_voters(host: &dyn Host) -> bool {
     let (_, voters) = host.other_voters();
     host.is_learner() && voters > 1

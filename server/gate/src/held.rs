@@ -10,8 +10,8 @@
 //! * **Contact.** A member is *in contact* while it hears from a leader or, as the leader, from a follower.
 //!   Most messages then pass at once, so an ordinary election compares nothing. `Contact::covers` has the
 //!   exceptions.
-//! * **An earlier admission** stays valid for as long as the peer keeps sending, unless the peer takes on a
-//!   role that needs a stricter comparison.
+//! * **An earlier admission** applies to the messages that the contact does not cover, and only those
+//!   messages renew it. It ends early if the peer takes on a role that needs a stricter comparison.
 //!
 //! Both end after a silence. This assumes that nobody exchanges a disk and restarts its member within that
 //! time. A peer is *listed* if it is in this member's applied member list.
@@ -51,8 +51,8 @@ pub enum Role {
 pub enum Admission {
     /// The peer's messages are dropped.
     Rejected,
-    /// The peer was not compared, because it is a learner or a new member, and is expected to lack data. Its
-    /// messages pass until it campaigns or leads.
+    /// The peer was not compared, because it is a learner or a new member, and is expected to lack data. It
+    /// is compared once it campaigns or leads, unless the contact covers those messages.
     AsFollower,
     /// The comparison was inconclusive, and the peer's messages pass until it leads. A peer without a leader
     /// may merely lag. Once it leads it must have all committed writes, so a second comparison can be
@@ -62,8 +62,11 @@ pub enum Admission {
     AsLeader,
     /// The peer leads with damaged records. Its log is sound, so all messages but snapshots pass.
     WithoutSnapshots,
-    /// The held messages pass, and the peer's next message needs a new decision. An unlisted peer gets this
-    /// while this member has no data to lose, or is the sole voter, which raft guards. Neither state lasts.
+    /// The held messages pass, and the admission expires at once. An unlisted peer gets this while this
+    /// member has no write to lose, or is the sole voter, which raft guards. Neither state lasts.
+    ///
+    /// A leader whose message passes becomes the contact, which covers its further messages in that term. Any
+    /// message that the contact does not cover needs a new decision.
     Once,
 }
 
@@ -95,7 +98,8 @@ impl Contact {
         }
         if is_vote_request(message) {
             // In an ordinary election the candidate is listed, and its log has no entry of a later term than
-            // the last leader's. A candidate that fails either test may be from before a restore.
+            // the last leader's. A candidate that fails either test may be from before a restore. An old
+            // member that passes both tests is not compared, and can win if the leader fails.
             return message.log_term() <= self.term && is_listed(message.from());
         }
         let is_new_leader =
@@ -107,7 +111,8 @@ impl Contact {
         );
         // A leader that has asked this member for no vote may have been elected before a restore, and hung
         // since. Its heartbeat would name entries that this member lacks, which counts as a lost disk.
-        // Responses and forwarded requests always pass, because they cannot replace this member's log.
+        // The remaining message types, such as responses, forwarded requests and `MsgTimeoutNow`, are covered
+        // because they cannot replace this member's log.
         !is_new_leader || (has_campaigned && !is_unproven && is_listed(message.from()))
     }
 }
