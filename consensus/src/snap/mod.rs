@@ -192,9 +192,9 @@ impl SnapStore {
             snappb::Snapshot::decode(Bytes::from(bytes)).map_err(|_| corrupt("not a snapshot file"))?;
         let crc = wrapper.crc();
         let data = wrapper.data.unwrap_or_default();
-        // The checksum of empty data is zero, so an empty file would pass the check below. A real snapshot
-        // has a checksum of zero only by rare chance.
-        if data.is_empty() || crc == 0 {
+        // The checksum of empty data is zero, so an empty file would pass the check below. A checksum of zero
+        // is otherwise valid: one snapshot in 2^32 has it.
+        if data.is_empty() {
             return Err(corrupt("empty"));
         }
         if crc32c::crc32c(&data) != crc {

@@ -58,6 +58,18 @@ fn a_saved_snapshot_survives_a_crash() {
 }
 
 #[test]
+fn a_snapshot_whose_checksum_is_zero_can_be_loaded() {
+    let (_, store) = store();
+    let snapshot = Snapshot {
+        data: Some(vec![0xe9, 0x7c, 0x0, 0xb5].into()),
+        metadata: Some(SnapshotMetadata { conf_state: None, index: Some(1), term: Some(2) }),
+    };
+    assert_eq!(crc32c::crc32c(&prost::Message::encode_to_vec(&snapshot)), 0);
+    store.save(&snapshot).unwrap();
+    assert_eq!(store.load_newest(None).unwrap(), Some(snapshot));
+}
+
+#[test]
 fn file_format_matches_etcd() {
     let (disk, store) = store();
     let tiny = Snapshot {
