@@ -81,12 +81,15 @@ impl Node {
             changes.retain(|entry| {
                 entry.r#type() == EntryType::EntryConfChange && rejected(entry.index()) != Some(true)
             });
-            if let Some(index) = missing_change(&members, &changes) {
+            let missing = missing_changes(&members, &changes);
+            // A change that the machine has certainly accepted is fatal, whatever followed it.
+            let accepted = missing.iter().copied().find(|&index| rejected(index) == Some(false));
+            if let Some(index) = accepted.or(missing.first().copied()) {
                 let text = format!(
                     "the membership at index {applied} lacks the change at {index}; {MEMBERSHIP_ADVICE}; \
                      if the change was rejected, implement StateMachine::rejected"
                 );
-                if rejected(index) == Some(false) {
+                if accepted.is_some() {
                     return Err(mismatch(text));
                 }
                 // Only warn: the state machine may have rejected the change, and must then be able to start.
@@ -133,10 +136,11 @@ impl Node {
     }
 }
 
-/// Returns the index of a change that `members` does not reflect. Only each member's last change is checked.
-fn missing_change(members: &ConfState, changes: &[Entry]) -> Option<u64> {
+/// Returns the indexes of the changes that `members` does not reflect, newest first. Only each member's last
+/// change is checked.
+fn missing_changes(members: &ConfState, changes: &[Entry]) -> Vec<u64> {
     let mut changed_later = BTreeSet::new();
-    changes.iter().rev().find_map(|entry| {
+    let missing = changes.iter().rev().filter_map(|entry| {
         let change = ConfChange::decode(entry.data()).ok().filter(|change| change.node_id() != 0)?;
         let id = change.node_id();
         let votes = members.voters.contains(&id);
@@ -150,5 +154,6 @@ fn missing_change(members: &ConfState, changes: &[Entry]) -> Option<u64> {
             ConfChangeType::ConfChangeUpdateNode => return None,
         };
         (changed_later.insert(id) && !has_effect).then_some(entry.index())
-    })
+    });
+    missing.collect()
 }

@@ -18,7 +18,8 @@ struct Recorder {
     applied: u64,
     given: Vec<u64>,
     rejected: Option<u64>,
-    forgets_verdicts: bool,
+    /// The index from which the machine no longer knows whether it has rejected a change.
+    forgets_verdicts_from: Option<u64>,
 }
 
 impl StateMachine for Recorder {
@@ -38,7 +39,7 @@ impl StateMachine for Recorder {
     }
 
     fn rejected(&self, index: u64) -> Option<bool> {
-        (!self.forgets_verdicts).then_some(self.rejected == Some(index))
+        self.forgets_verdicts_from.is_none_or(|first| index < first).then_some(self.rejected == Some(index))
     }
 }
 
@@ -124,8 +125,17 @@ fn a_rejected_change_stays_rejected() {
 #[test]
 fn stored_membership_is_used_if_conf_change_results_are_unknown() {
     let mut driver = start(log(2), 5);
-    run(&mut driver, &mut Recorder { forgets_verdicts: true, ..at(5) }).unwrap();
+    run(&mut driver, &mut Recorder { forgets_verdicts_from: Some(0), ..at(5) }).unwrap();
     assert_eq!(driver.node.conf_state(), voters(&[1]));
+}
+
+#[test]
+fn an_unknown_result_does_not_hide_an_earlier_missing_change() {
+    let mut log = log(2);
+    *log.entries.last_mut().unwrap() = change(5, ConfChangeType::ConfChangeAddLearnerNode, 3);
+    let mut machine = Recorder { forgets_verdicts_from: Some(5), ..at(5) };
+    let error = run(&mut start(log, 5), &mut machine).unwrap_err();
+    assert!(error.to_string().contains("lacks the change at 4"), "{error}");
 }
 
 #[test]
