@@ -51,6 +51,14 @@ pub(crate) struct Record<'a> {
     pub(crate) end: u64,
 }
 
+impl Record<'_> {
+    /// The error for a record of the segment at `path` whose data do not fit its type.
+    pub(super) fn wrong_type(&self, path: &Path) -> WalError {
+        let reason = "a record does not decode as its type";
+        WalError::Corrupt { path: path.to_owned(), offset: self.offset, reason }
+    }
+}
+
 /// The next item in a segment.
 #[derive(Debug)]
 pub(crate) enum Next<'a> {
@@ -266,16 +274,12 @@ impl SegmentReader {
 /// Decodes a record's message, which must span all of the record's data. No checksum covers the record's
 /// type, so this check has to catch a type that was changed by a flipped bit.
 ///
-/// It cannot tell a hard state from an entry without data. Both consist of varints with the field numbers 1
-/// to 3, and their types differ in one bit.
+/// It cannot tell a hard state from an entry without data, because both consist of three varints. Replay
+/// tells those apart by their values.
 pub(super) fn decode<M: Message + Default>(record: &Record<'_>, path: &Path) -> Result<M, WalError> {
     match M::decode(record.data) {
         Ok(message) if message.encoded_len() == record.data.len() => Ok(message),
-        _ => Err(WalError::Corrupt {
-            path: path.to_owned(),
-            offset: record.offset,
-            reason: "a record does not decode as its type",
-        }),
+        _ => Err(record.wrong_type(path)),
     }
 }
 

@@ -40,6 +40,7 @@ mod index;
 mod live;
 mod name;
 mod open;
+mod record_type;
 mod replay;
 mod segments;
 mod settle;

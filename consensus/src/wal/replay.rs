@@ -17,6 +17,7 @@ use super::encode::{CRC, ENTRY, METADATA, SNAPSHOT, STATE};
 use super::error::{WalError, io_error};
 use super::index::{Extent, LogIndex};
 use super::name::{SegmentName, check_sequence, list_segments, segment_of};
+use super::record_type::{is_misread_entry, is_misread_hard_state};
 use crate::disk::{Disk, DiskFile, Open};
 use crate::pb::{raftpb, walpb};
 
@@ -84,10 +85,13 @@ struct Collector {
     /// The term of the entry at the start's index, as last read.
     start_term: Option<u64>,
     last_index: u64,
+    /// Where the log ended when the next record was written. Unlike `last_index`, it begins at the first
+    /// scanned segment, which may be long before the start.
+    written_index: u64,
 }
 
 impl Collector {
-    fn new(start: &walpb::Snapshot) -> Collector {
+    fn new(start: &walpb::Snapshot, first_segment: SegmentName) -> Collector {
         let replay = Replay { start: start.clone(), ..Replay::default() };
         Collector {
             replay,
@@ -96,6 +100,7 @@ impl Collector {
             has_found_start: false,
             start_term: None,
             last_index: start.index(),
+            written_index: first_segment.first_index.saturating_sub(1),
         }
     }
 
@@ -136,7 +141,7 @@ impl Collector {
                 None => self.metadata = Some(Bytes::copy_from_slice(record.data)),
             },
             ENTRY => self.take_entry(record, extent, path)?,
-            STATE => self.replay.hard_state = decode(record, path)?,
+            STATE => self.take_hard_state(record, path)?,
             CRC => {}
             SNAPSHOT => self.take_snapshot(decode(record, path)?)?,
             kind => {
@@ -146,10 +151,23 @@ impl Collector {
         Ok(())
     }
 
+    fn take_hard_state(&mut self, record: &Record<'_>, path: &Path) -> Result<(), WalError> {
+        let state: raftpb::HardState = decode(record, path)?;
+        if is_misread_entry(&state) {
+            return Err(record.wrong_type(path));
+        }
+        self.replay.hard_state = state;
+        Ok(())
+    }
+
     fn take_entry(&mut self, record: &Record<'_>, extent: Extent, path: &Path) -> Result<(), WalError> {
         let start = self.replay.start.index();
         let entry: raftpb::Entry = decode(record, path)?;
+        if is_misread_hard_state(&entry, &self.replay.hard_state, self.written_index) {
+            return Err(record.wrong_type(path));
+        }
         self.last_index = entry.index();
+        self.written_index = entry.index();
         if entry.index() <= start {
             // The snapshot covers this entry, so it is not indexed. But it still replaces all entries with
             // higher indexes that were read before it.
@@ -185,6 +203,7 @@ impl Collector {
             self.has_found_start = true;
         }
         self.last_index = self.last_index.max(snapshot.index());
+        self.written_index = self.written_index.max(snapshot.index());
         self.replay.snapshots.push(snapshot);
         Ok(())
     }
@@ -219,7 +238,7 @@ pub(crate) fn scan(
     }
     names.drain(..segment_of(&names, start.index())?);
     check_sequence(&names)?;
-    let mut collector = Collector::new(start);
+    let mut collector = Collector::new(start, names[0]);
     let mut tail = Tail::default();
     let action = if how == Open::Read { "open" } else { "lock" };
     for (position, &name) in names.iter().enumerate() {

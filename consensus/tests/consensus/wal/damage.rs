@@ -134,7 +134,7 @@ proptest! {
             .flat_map(|path| {
                 let starts = frames(&disk.contents(path).unwrap());
                 let end = *starts.last().unwrap();
-                // Skip the type bytes, which no checksum covers. The tests above cover them.
+                // Skip the type bytes, which no checksum covers. `record_types.rs` tests them.
                 let types: Vec<_> = starts.iter().map(|start| start + 9).collect();
                 (0..end).filter(move |at| !types.contains(at)).map(move |at| (path.clone(), at))
             })

@@ -5,6 +5,7 @@ mod damage;
 mod format;
 mod indexed;
 mod readers;
+mod record_types;
 mod segments;
 pub(crate) mod support;
 mod tail;

@@ -1,0 +1,92 @@
+//! No checksum covers a record's type, so replay has to notice a flipped bit there by other means.
+
+use oxetcd_consensus::disk::MemDisk;
+use oxetcd_consensus::raftpb::{Entry, EntryType, HardState};
+
+use super::support::*;
+
+const SEGMENT_BYTES: u64 = 1024;
+
+/// The position of the type within a frame: after the length field and the type's protobuf tag.
+const TYPE_OFFSET: usize = 9;
+
+type Append = (Vec<Entry>, Option<HardState>);
+
+/// The appends of a follower that sees two elections, beginning in `term`. Each leader's first entry has no
+/// data, and the commit index lags behind the entries.
+fn appends(term: u64, vote: u64) -> Vec<Append> {
+    let normal = |term, index, len| Entry { r#type: Some(0), ..entry(term, index, len) };
+    let voted = |term, commit| Some(HardState { vote: Some(vote), ..state(term, commit) });
+    let next = term + 1;
+    vec![
+        (vec![], voted(term, 0)),
+        (vec![normal(term, 1, 0)], None),
+        (vec![normal(term, 2, 300), normal(term, 3, 300)], voted(term, 1)),
+        (vec![normal(term, 4, 300)], voted(term, 2)),
+        (vec![], voted(next, 2)),
+        (vec![entry(next, 4, 0)], None),
+        (vec![normal(next, 5, 20), normal(next, 6, 0)], voted(next, 4)),
+        (vec![], voted(next, 6)),
+    ]
+}
+
+fn write(appends: &[Append]) -> MemDisk {
+    let disk = MemDisk::new();
+    let mut wal = create(&disk, SEGMENT_BYTES);
+    for (entries, hard_state) in appends {
+        wal.append(entries, hard_state.as_ref(), true).unwrap();
+    }
+    wal.close().unwrap();
+    disk
+}
+
+/// Flips each bit of each record's type, in a new copy of the log every time.
+fn check_every_flip(appends: &[Append]) {
+    let intact = write(appends);
+    let (_, expected) = open(&write(appends), SEGMENT_BYTES).unwrap();
+    for path in segments(&intact) {
+        let mut starts = frames(&intact.contents(&path).unwrap());
+        starts.pop();
+        for start in starts {
+            for bit in 0..8 {
+                let disk = write(appends);
+                disk.corrupt(&path, |bytes| bytes[start + TYPE_OFFSET] ^= 1 << bit);
+                let Ok((_, found)) = open(&disk, SEGMENT_BYTES) else { continue };
+                assert_eq!(
+                    (&found.metadata, &found.hard_state, &found.entries),
+                    (&expected.metadata, &expected.hard_state, &expected.entries),
+                    "bit {bit} of the record at {start} in {path:?}, after {} appends",
+                    appends.len()
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_flipped_bit_in_a_type_is_refused_or_changes_nothing() {
+    // The terms 1 and 2 are also valid types of an entry.
+    for term in [1, 2, 700] {
+        for vote in [0, 1, 0x8e9e_05c5_2164_694d] {
+            let appends = appends(term, vote);
+            for count in 1..=appends.len() {
+                check_every_flip(&appends[..count]);
+            }
+        }
+    }
+}
+
+/// Raft leaves a joint membership with such an entry.
+#[test]
+fn a_membership_change_without_data_is_accepted() {
+    let leave =
+        |term, index| Entry { r#type: Some(EntryType::EntryConfChangeV2.into()), ..entry(term, index, 0) };
+    for term in [1, 2, 3] {
+        let entries = vec![entry(term, 1, 10), leave(term, 2)];
+        let disk = write(&[(vec![], Some(state(term, 0))), (entries.clone(), None)]);
+        assert_eq!(open(&disk, SEGMENT_BYTES).unwrap().1.entries, entries);
+    }
+    let first = (vec![entry(3, 1, 10), entry(3, 2, 10)], Some(state(3, 1)));
+    let disk = write(&[first, (vec![leave(4, 2)], Some(state(5, 1)))]);
+    assert_eq!(open(&disk, SEGMENT_BYTES).unwrap().1.entries, [entry(3, 1, 10), leave(4, 2)]);
+}
