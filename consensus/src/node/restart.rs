@@ -82,7 +82,7 @@ impl Node {
                 entry.r#type() == EntryType::EntryConfChange && rejected(entry.index()) != Some(true)
             });
             let missing = missing_changes(&members, &changes);
-            // A change that the machine has certainly accepted is fatal, whatever followed it.
+            // A change with an unknown result must not hide an accepted change of another member.
             let accepted = missing.iter().copied().find(|&index| rejected(index) == Some(false));
             if let Some(index) = accepted.or(missing.first().copied()) {
                 let text = format!(

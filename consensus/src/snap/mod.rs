@@ -193,7 +193,7 @@ impl SnapStore {
         let crc = wrapper.crc();
         let data = wrapper.data.unwrap_or_default();
         // The checksum of empty data is zero, so an empty file would pass the check below. A checksum of zero
-        // is otherwise valid: one snapshot in 2^32 has it.
+        // is otherwise valid, although etcd refuses it: one snapshot in 2^32 has it.
         if data.is_empty() {
             return Err(corrupt("empty"));
         }

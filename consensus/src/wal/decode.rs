@@ -54,7 +54,7 @@ pub(crate) struct Record<'a> {
 impl Record<'_> {
     /// The error for a record of the segment at `path` whose data do not fit its type.
     pub(super) fn wrong_type(&self, path: &Path) -> WalError {
-        let reason = "a record does not decode as its type";
+        let reason = "the data of a record do not fit its type";
         WalError::Corrupt { path: path.to_owned(), offset: self.offset, reason }
     }
 }

@@ -85,8 +85,8 @@ struct Collector {
     /// The term of the entry at the start's index, as last read.
     start_term: Option<u64>,
     last_index: u64,
-    /// Where the log ended when the next record was written. Unlike `last_index`, it begins at the first
-    /// scanned segment, which may be long before the start.
+    /// The log's last index before the next record. It differs from `last_index` only until an entry has been
+    /// read: `last_index` begins at the start, so the segment's first entry would seem to replace another.
     written_index: u64,
 }
 
@@ -327,6 +327,9 @@ fn summarize(disk: &dyn Disk, path: &Path, is_last: bool) -> Result<SegmentSumma
     loop {
         match reader.next()? {
             Next::Record(record) => match record.kind {
+                // A checksum record has no data, and one flipped bit turns its type into this one. It would
+                // pass for the newest snapshot, at index 0, and replay would bring back discarded entries.
+                SNAPSHOT if record.data.is_empty() => {}
                 SNAPSHOT => summary.snapshots.push(decode(&record, path)?),
                 STATE => summary.commit = Some(decode::<raftpb::HardState>(&record, path)?.commit()),
                 _ => {}

@@ -1,5 +1,8 @@
 //! No checksum covers a record's type, so replay has to notice a flipped bit there by other means.
 
+use std::sync::Arc;
+
+use oxetcd_consensus::Wal;
 use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::raftpb::{Entry, EntryType, HardState};
 
@@ -89,4 +92,27 @@ fn a_membership_change_without_data_is_accepted() {
     let first = (vec![entry(3, 1, 10), entry(3, 2, 10)], Some(state(3, 1)));
     let disk = write(&[first, (vec![leave(4, 2)], Some(state(5, 1)))]);
     assert_eq!(open(&disk, SEGMENT_BYTES).unwrap().1.entries, [entry(3, 1, 10), leave(4, 2)]);
+}
+
+/// A backup of a member that never heard from a leader has this hard state.
+#[test]
+fn a_vote_in_term_zero_of_an_empty_log_is_accepted() {
+    let disk = write(&[(vec![], Some(state(0, 0)))]);
+    assert_eq!(open(&disk, SEGMENT_BYTES).unwrap().1.hard_state, state(0, 0));
+}
+
+/// Starting at index 0 would bring back the entries that the leader's snapshot has discarded.
+#[test]
+fn a_seal_that_reads_as_a_snapshot_does_not_move_the_start() {
+    let disk = MemDisk::new();
+    let mut wal = create(&disk, SEGMENT_BYTES);
+    wal.append(&[entry(1, 1, 10), entry(1, 2, 10), entry(1, 3, 10)], Some(&state(1, 1)), true).unwrap();
+    wal.save_snapshot(&snapshot(2, 2)).unwrap();
+    wal.append(&[], Some(&state(2, 2)), true).unwrap();
+    wal.seal().unwrap();
+    let path = &segments(&disk)[0];
+    let starts = frames(&disk.contents(path).unwrap());
+    disk.corrupt(path, |bytes| bytes[starts[starts.len() - 2] + TYPE_OFFSET] ^= 1);
+    let (_, replay) = Wal::open_newest(Arc::new(disk), &dir(), options(SEGMENT_BYTES)).unwrap();
+    assert_eq!((replay.start, replay.entries), (snapshot(2, 2), vec![]));
 }
