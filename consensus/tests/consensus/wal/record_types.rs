@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use oxetcd_consensus::Wal;
 use oxetcd_consensus::disk::MemDisk;
 use oxetcd_consensus::raftpb::{Entry, EntryType, HardState};
+use oxetcd_consensus::{Wal, WalError};
 
 use super::support::*;
 
@@ -79,11 +79,13 @@ fn a_flipped_bit_in_a_type_is_refused_or_changes_nothing() {
     }
 }
 
-/// Raft leaves a joint membership with such an entry.
+/// The membership change without data with which raft leaves a joint membership.
+fn leave(term: u64, index: u64) -> Entry {
+    Entry { r#type: Some(EntryType::EntryConfChangeV2.into()), ..entry(term, index, 0) }
+}
+
 #[test]
 fn a_membership_change_without_data_is_accepted() {
-    let leave =
-        |term, index| Entry { r#type: Some(EntryType::EntryConfChangeV2.into()), ..entry(term, index, 0) };
     for term in [1, 2, 3] {
         let entries = vec![entry(term, 1, 10), leave(term, 2)];
         let disk = write(&[(vec![], Some(state(term, 0))), (entries.clone(), None)]);
@@ -115,4 +117,33 @@ fn a_seal_that_reads_as_a_snapshot_does_not_move_the_start() {
     disk.corrupt(path, |bytes| bytes[starts[starts.len() - 2] + TYPE_OFFSET] ^= 1);
     let (_, replay) = Wal::open_newest(Arc::new(disk), &dir(), options(SEGMENT_BYTES)).unwrap();
     assert_eq!((replay.start, replay.entries), (snapshot(2, 2), vec![]));
+}
+
+/// The scan begins before the snapshot, so its first entry has a lower index, but replaces nothing.
+#[test]
+fn a_membership_change_without_data_is_accepted_before_the_snapshot() {
+    let disk = MemDisk::new();
+    let mut wal = create(&disk, SEGMENT_BYTES);
+    wal.append(&[leave(1, 1), entry(1, 2, 10), entry(1, 3, 10)], Some(&state(1, 2)), true).unwrap();
+    wal.save_snapshot(&snapshot(1, 2)).unwrap();
+    wal.close().unwrap();
+    let (_, replay) = Wal::open_newest(Arc::new(disk), &dir(), options(SEGMENT_BYTES)).unwrap();
+    assert_eq!(replay.entries, [entry(1, 3, 10)]);
+}
+
+/// After a leader's snapshot, the commit index is above the last entry.
+#[test]
+fn a_hard_state_that_commits_a_snapshot_does_not_pass_for_an_entry() {
+    let disk = MemDisk::new();
+    let mut wal = create(&disk, SEGMENT_BYTES);
+    wal.append(&[entry(1, 1, 10)], Some(&state(1, 1)), true).unwrap();
+    wal.save_snapshot(&snapshot(2, 2)).unwrap();
+    wal.append(&[], Some(&state(2, 2)), true).unwrap();
+    wal.close().unwrap();
+    let path = &segments(&disk)[0];
+    let starts = frames(&disk.contents(path).unwrap());
+    let last_record = starts[starts.len() - 2];
+    disk.corrupt(path, |bytes| bytes[last_record + TYPE_OFFSET] ^= 1);
+    let error = open(&disk, SEGMENT_BYTES).err().expect("the flipped bit goes unnoticed");
+    assert!(matches!(error, WalError::Corrupt { offset, .. } if offset == last_record as u64), "{error}");
 }
