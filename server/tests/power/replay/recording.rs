@@ -1,10 +1,10 @@
-//! Records the programs that work on a directory tree, one after the other.
+//! Records a program that works on a directory tree.
 
 use super::{
     history::History,
     image::{Image, Keep},
     interpreter::{Interpreter, Response, is_reader_table},
-    strace,
+    strace::{self, Call},
 };
 use oxetcd_testkit::{Process, poll};
 use std::{
@@ -29,6 +29,8 @@ pub(super) struct Recording {
     trace: NamedTempFile,
     interpreter: Interpreter,
     responses: VecDeque<Response>,
+    /// The calls that the program's exit may have cut short.
+    interrupted: Vec<Call>,
 }
 
 impl Recording {
@@ -40,10 +42,11 @@ impl Recording {
             trace,
             interpreter: Interpreter::new(root),
             responses: VecDeque::new(),
+            interrupted: Vec::new(),
         }
     }
 
-    /// Starts a program. Call [`Recording::wait`] before starting another.
+    /// Starts the program.
     pub(super) fn spawn(&self, command: &Command) -> Process {
         Process::spawn(strace::wrap(command, self.trace.path()))
     }
@@ -63,17 +66,27 @@ impl Recording {
             strace::is_complete(&trace, process.pid())
         });
         assert!(is_complete, "strace has not seen the exit");
-        self.interpreter.run(strace::parse(&trace), std::mem::take(&mut self.responses));
+        self.interpret(&trace);
+    }
+
+    fn interpret(&mut self, trace: &str) {
+        let trace = strace::parse(trace);
+        self.interpreter.run(trace.completed, std::mem::take(&mut self.responses));
+        self.interrupted = trace.interrupted;
         self.interpreter.acknowledge("exit");
     }
 
     /// Returns the history, after checking that a replay of all of it equals the real tree.
+    ///
+    /// A program may exit while a background thread still works, for example on removing a replaced database.
+    /// The history ends where the exit began, so the paths of that thread's last calls may differ.
     pub(super) fn finish(self) -> History {
         let history = self.interpreter.history;
         let replay = Image::new(&history, history.events.len(), &[], Keep::All).write(&history);
         let [real, replayed] = [&*self.root, replay.path()].map(read_tree);
         for path in real.keys().chain(replayed.keys()).filter(|path| !is_reader_table(path)) {
-            assert!(real.get(path) == replayed.get(path), "the replay differs in {path:?}");
+            let is_uncertain = self.interrupted.iter().any(|call| call.affects(&self.root.join(path)));
+            assert!(is_uncertain || real.get(path) == replayed.get(path), "the replay differs in {path:?}");
         }
         history
     }
@@ -131,9 +144,47 @@ fn a_sync_covers_only_writes_that_ended_before_it_began() {
 1 <... fsync resumed>) = 0"#;
     let mut interpreter = Interpreter::new(root.path());
     let trace = trace.replace("FILE", root.path().join("file").to_str().unwrap());
-    interpreter.run(strace::parse(&trace), VecDeque::new());
+    interpreter.run(strace::parse(&trace).completed, VecDeque::new());
     let history = interpreter.history;
     let unsynced = history.unsynced(history.events.len(), &[]);
     let labels: Vec<_> = unsynced.iter().map(|at| &history.events[*at].label).collect();
     assert_eq!(labels, ["create file", "write file at 512"]);
+}
+
+/// Finishes a recording of a program that exits while another thread is in `call`. The tree begins with the
+/// files `a` and `dir/b`, and `change` is what really happens to it.
+fn finish_interrupted(call: &str, change: impl Fn(&Path) -> std::io::Result<()>) {
+    let exit = "1 exit_group(0 <unfinished ...>";
+    for ending in [
+        format!("2 {call} <unfinished ...>\n{exit}\n2 <... call resumed>) = ?"),
+        format!("{exit}\n2 {call} <unfinished ...>\n2 +++ exited with 0 +++"),
+        format!("{exit}\n2 {call}) = ?"),
+    ] {
+        let root = new_root();
+        fs::create_dir(root.path().join("dir")).unwrap();
+        fs::write(root.path().join("a"), "old").unwrap();
+        fs::write(root.path().join("dir/b"), "old").unwrap();
+        let mut recording = Recording::begin(root.path());
+        change(root.path()).unwrap();
+        let trace = format!("2 open(\"ROOT/a\", O_RDWR) = 3<ROOT/a>\n{ending}\n1 +++ exited with 0 +++");
+        recording.interpret(&trace.replace("ROOT", root.path().to_str().unwrap()));
+        recording.finish();
+    }
+}
+
+#[test]
+fn a_call_that_the_exit_interrupts_may_or_may_not_take_effect() {
+    let unlink = r#"unlink("ROOT/dir/b""#;
+    finish_interrupted(unlink, |_| Ok(()));
+    finish_interrupted(unlink, |root| fs::remove_file(root.join("dir/b")));
+    finish_interrupted("ftruncate(3<ROOT/a>, 0", |root| fs::write(root.join("a"), ""));
+    finish_interrupted(r#"rename("ROOT/dir", "ROOT/new""#, |root| {
+        fs::rename(root.join("dir"), root.join("new"))
+    });
+}
+
+#[test]
+#[should_panic(expected = "the replay differs in \"dir/b\"")]
+fn an_interrupted_call_does_not_excuse_a_change_of_another_file() {
+    finish_interrupted(r#"rmdir("ROOT/dir""#, |root| fs::remove_file(root.join("dir/b")));
 }

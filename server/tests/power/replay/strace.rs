@@ -19,6 +19,10 @@ const UNTRACED: &str = "futex epoll_wait epoll_pwait epoll_ctl poll ppoll sched_
     readlink readlinkat getxattr flock fadvise64 readahead sync_file_range \
     chmod fchmod fchmodat chown fchown lchown fchownat fsetxattr";
 
+/// If another thread makes a call meanwhile, strace prints a call in two lines, which have these marks.
+const UNFINISHED: &str = " <unfinished ...>";
+const RESUMED: &str = "<... ";
+
 /// Whether strace works here. If not, the calling test is reported as skipped.
 pub(super) fn is_available() -> bool {
     oxetcd_testkit::require_program("strace", &["-f", "--seccomp-bpf", "-e", "trace=fsync", "true"])
@@ -47,7 +51,7 @@ pub(super) fn is_complete(trace: &str, pid: u32) -> bool {
         .is_some_and(|line| line.starts_with(&format!("{pid} ")) && line.ends_with("+++"))
 }
 
-/// A successful system call.
+/// A system call.
 pub(super) struct Call {
     pub(super) name: String,
     /// The arguments, split at every comma, also within a structure.
@@ -59,6 +63,13 @@ pub(super) struct Call {
 }
 
 impl Call {
+    /// `head` is the call's name and arguments, such as `close(3`.
+    fn new(head: &str, result: &str, began: usize, ended: usize) -> Option<Call> {
+        let (name, args) = head.split_once('(')?;
+        let args = args.split(',').map(|arg| arg.trim().to_owned()).collect();
+        Some(Call { name: name.to_owned(), args, result: result.to_owned(), began, ended })
+    }
+
     /// The bytes that a call like `write` or `writev` has written.
     pub(super) fn written(&self) -> Vec<u8> {
         let mut bytes = self.args.iter().filter_map(|arg| string(arg)).collect::<Vec<_>>().concat();
@@ -82,33 +93,61 @@ impl Call {
         };
         self.args.iter().enumerate().filter_map(path).collect()
     }
+
+    /// Whether the call names `path`, or renames a directory above it.
+    pub(super) fn affects(&self, path: &Path) -> bool {
+        let mut descriptors = self.args.iter().filter_map(|arg| descriptor_path(arg));
+        let is_rename = self.name.starts_with("rename");
+        descriptors.any(|open| open == path)
+            || self.paths().iter().any(|named| named == path || (is_rename && path.starts_with(named)))
+    }
 }
 
-/// The successful calls of a trace, in the order of their ends.
-pub(super) fn parse(trace: &str) -> Vec<Call> {
+/// The calls of one process.
+#[derive(Default)]
+pub(super) struct Trace {
+    /// The calls that succeeded before the process began to exit, in the order of their ends.
+    pub(super) completed: Vec<Call>,
+    /// The calls that other threads were making during the exit. The exit kills those threads, so strace may
+    /// never learn whether such a call took effect. Their results are empty.
+    pub(super) interrupted: Vec<Call>,
+}
+
+pub(super) fn parse(text: &str) -> Trace {
+    let lines: Vec<_> = text.lines().collect();
+    let exit = lines.iter().rposition(|line| line.contains(" exit_group(")).unwrap_or(lines.len());
     let mut unfinished = HashMap::new();
-    let mut calls = Vec::new();
-    for (at, line) in trace.lines().enumerate() {
+    let mut trace = Trace::default();
+    for (at, line) in lines.into_iter().enumerate() {
         let (thread, text) = line.split_once(' ').expect("a line begins with a thread");
         let text = text.trim_start();
-        if let Some(head) = text.strip_suffix(" <unfinished ...>") {
+        if at >= exit {
+            trace.interrupted.extend(interrupted_call(text, at));
+        } else if let Some(head) = text.strip_suffix(UNFINISHED) {
             unfinished.insert(thread, (at, head));
-        } else if let Some(resumed) = text.strip_prefix("<... ") {
+        } else if let Some(resumed) = text.strip_prefix(RESUMED) {
             let (_, tail) = resumed.split_once('>').expect("the call's name ends");
             let (began, head) = unfinished.remove(thread).expect("the call has begun");
-            calls.extend(call(&format!("{head}{tail}"), began, at));
+            trace.completed.extend(successful_call(&format!("{head}{tail}"), began, at));
         } else {
-            calls.extend(call(text, at, at));
+            trace.completed.extend(successful_call(text, at, at));
         }
     }
-    calls
+    trace
+        .interrupted
+        .extend(unfinished.into_values().filter_map(|(began, head)| interrupted_call(head, began)));
+    trace
 }
 
-fn call(text: &str, began: usize, ended: usize) -> Option<Call> {
+fn successful_call(text: &str, began: usize, ended: usize) -> Option<Call> {
     let (call, result) = text.rsplit_once(" = ").filter(|(_, result)| !result.starts_with(['-', '?']))?;
-    let (name, args) = call.trim_end().strip_suffix(')')?.split_once('(')?;
-    let args = args.split(',').map(|arg| arg.trim().to_owned()).collect();
-    Some(Call { name: name.to_owned(), args, result: result.to_owned(), began, ended })
+    Call::new(call.trim_end().strip_suffix(')')?, result, began, ended)
+}
+
+/// The call that begins in `text`, if one does.
+fn interrupted_call(text: &str, began: usize) -> Option<Call> {
+    let head = text.split(UNFINISHED).next()?.split(" = ").next()?;
+    Call::new(head, "", began, began).filter(|_| !text.starts_with(RESUMED))
 }
 
 /// The number or descriptor at the start of an argument or result.
