@@ -85,7 +85,7 @@ impl Recording {
         let replay = Image::new(&history, history.events.len(), &[], Keep::All).write(&history);
         let [real, replayed] = [&*self.root, replay.path()].map(read_tree);
         for path in real.keys().chain(replayed.keys()).filter(|path| !is_reader_table(path)) {
-            let is_uncertain = self.interrupted.iter().any(|call| call.affects(&self.root.join(path)));
+            let is_uncertain = self.interrupted.iter().any(|call| call.may_change(&self.root.join(path)));
             assert!(is_uncertain || real.get(path) == replayed.get(path), "the replay differs in {path:?}");
         }
         history
@@ -187,4 +187,10 @@ fn a_call_that_the_exit_interrupts_may_or_may_not_take_effect() {
 #[should_panic(expected = "the replay differs in \"dir/b\"")]
 fn an_interrupted_call_does_not_excuse_a_change_of_another_file() {
     finish_interrupted(r#"rmdir("ROOT/dir""#, |root| fs::remove_file(root.join("dir/b")));
+}
+
+#[test]
+#[should_panic(expected = "the replay differs in \"a\"")]
+fn an_interrupted_sync_does_not_excuse_a_change_of_its_file() {
+    finish_interrupted("fsync(3<ROOT/a>", |root| fs::write(root.join("a"), "new"));
 }

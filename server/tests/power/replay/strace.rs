@@ -94,8 +94,12 @@ impl Call {
         self.args.iter().enumerate().filter_map(path).collect()
     }
 
-    /// Whether the call names `path`, or renames a directory above it.
-    pub(super) fn affects(&self, path: &Path) -> bool {
+    /// Whether the call may have changed `path`: it names the path, or renames a directory above it.
+    pub(super) fn may_change(&self, path: &Path) -> bool {
+        let only_opens = self.name.starts_with("open") && !self.has("O_CREAT") && !self.has("O_TRUNC");
+        if only_opens || ["close", "fcntl", "lseek", "fsync", "fdatasync"].contains(&&*self.name) {
+            return false;
+        }
         let mut descriptors = self.args.iter().filter_map(|arg| descriptor_path(arg));
         let is_rename = self.name.starts_with("rename");
         descriptors.any(|open| open == path)
@@ -108,8 +112,8 @@ impl Call {
 pub(super) struct Trace {
     /// The calls that succeeded before the process began to exit, in the order of their ends.
     pub(super) completed: Vec<Call>,
-    /// The calls that other threads were making during the exit. The exit kills those threads, so strace may
-    /// never learn whether such a call took effect. Their results are empty.
+    /// The calls that had not ended by then, or began later. The exit kills their threads, so strace may never
+    /// learn whether such a call took effect. No result is trusted, and all are left empty.
     pub(super) interrupted: Vec<Call>,
 }
 
