@@ -84,8 +84,12 @@ fn check_entries(log: &RestoredLog, wal: Option<&WalEntries>) -> Result<u64, Nod
     let mut terms = wal.map(WalEntries::terms).unwrap_or_default();
     terms.extend(log.entries.iter().map(raftpb::Entry::term));
     let is_consecutive = (last_on_disk + 1..).zip(&log.entries).all(|(index, entry)| entry.index() == index);
-    if !is_consecutive || terms.contains(&0) {
+    if !is_consecutive {
         return Err(NodeError::InvalidLog("entries are missing".to_owned()));
+    }
+    // Raft reports term 0 for a missing entry, so such an entry would seem to be in every log that lacks it.
+    if terms.contains(&0) {
+        return Err(NodeError::InvalidLog("an entry has term 0".to_owned()));
     }
     if ![log.snapshot_term].iter().chain(&terms).is_sorted() {
         return Err(NodeError::InvalidLog("entries of an older term after newer ones".to_owned()));

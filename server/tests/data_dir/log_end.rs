@@ -2,11 +2,15 @@
 //! out.
 
 use crate::support::{Server, files, http};
+use oxetcd_api::etcdserverpb::Metadata;
+use oxetcd_consensus::{OsDisk, Wal, WalOptions};
+use prost::Message;
 use std::{
     fs::{self, File},
     io::Read,
     os::unix::fs::FileExt,
     path::Path,
+    sync::Arc,
 };
 
 fn put(server: &Server) {
@@ -118,4 +122,15 @@ fn corrupt_wal_tail_is_refused_with_advice_for_each_engine() {
         let exited = Server::try_start(dir.path(), &flags).err().expect("the junk may have been a write");
         assert!(exited.output.contains(advice), "{}", exited.output);
     }
+}
+
+#[test]
+fn a_member_that_never_heard_from_a_leader_can_be_forced() {
+    let dir = tempfile::tempdir().unwrap();
+    // The log of a member that has joined holds only its ids at first. Its term is 0.
+    let ids = Metadata { node_id: Some(7), cluster_id: Some(9) }.encode_to_vec();
+    let wal_dir = dir.path().join("member/wal");
+    fs::create_dir_all(&wal_dir).unwrap();
+    drop(Wal::create(Arc::new(OsDisk), &wal_dir, &ids, WalOptions::default()).unwrap());
+    assert_works(Server::start(dir.path(), &["--force-new-cluster"]), dir.path(), 0);
 }

@@ -185,7 +185,9 @@ fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), Fata
     let hard_state = &mut log.restored.hard_state;
     // The term is not raised, so the old members may hold other entries with the same index and term. Raft
     // would not detect that difference, which is why they must never rejoin with their old data.
-    let term = hard_state.term();
+    // Only a member that never heard from a leader needs a new term, because raft allows no entry in term 0.
+    let term = hard_state.term().max(1);
+    hard_state.term = Some(term);
     let added: Vec<Entry> =
         (kept + 1..).zip(changes).map(|(index, change)| change_entry(term, index, change)).collect();
     // The changes are marked as committed, because the quorum that could commit them is gone. The hard state
