@@ -32,8 +32,8 @@ use oxetcd_v2::Tree;
 use prost::Message;
 use std::{ops::ControlFlow, path::PathBuf, sync::Arc, time::Duration};
 
-/// An unreachable placeholder URL, whose host name tells the operator what to do.
-const PEER_URL: &str = "http://use-flag--force-new-cluster:2080";
+/// An unreachable placeholder URL, whose host name tells the operator what to do. etcd 3.5 uses the same one.
+pub(crate) const PEER_URL: &str = "http://use-flag--force-new-cluster:2080";
 const NAME: &str = "etcdctl-v2-backup";
 /// Tables that are rebuilt for the copy.
 const OWN: [Table; 4] = [Table::Meta, Table::Members, Table::MembersRemoved, Table::Cluster];

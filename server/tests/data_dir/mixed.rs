@@ -139,3 +139,60 @@ fn etcd_and_oxetcd_share_v2_keys_in_one_data_dir_external() {
         server.kill();
     }
 }
+
+#[test]
+#[ignore = "needs the official etcd: cargo xtask mixed"]
+fn a_directory_from_the_backup_command_of_etcd_3_5_starts_as_a_new_cluster_external() {
+    let official = official();
+    if !version(&official).starts_with("3.5.") {
+        return not_applicable("this release has no backup command");
+    }
+    let v3_key = |server: &Server| http(server.endpoint(), "POST", "/v3/kv/range", r#"{"key":"aw=="}"#).body;
+    let v2_keys = |server: &Server| http_get(server.endpoint(), "/v2/keys/?sorted=true&quorum=true");
+    // Only the longer history has a raft snapshot.
+    for (writes, with_v3, engine) in
+        [(3, true, "bolt"), (3, false, "lmdb"), (30, true, "lmdb"), (30, false, "bolt")]
+    {
+        let dir = tempfile::tempdir().unwrap();
+        let source = dir.path().join("source");
+        let ports = (oxetcd_testkit::free_port(), oxetcd_testkit::free_port());
+        let server = launch(Some(&official), &source, ports, &["--enable-v2"], "etcd");
+        for number in 0..writes {
+            assert!(http(server.endpoint(), "PUT", &format!("/v2/keys/{number}?value=v"), "").status < 300);
+        }
+        let put = r#"{"key":"aw==","value":"dmFsdWU="}"#;
+        assert_eq!(http(server.endpoint(), "POST", "/v3/kv/put", put).status, 200);
+        server.terminate();
+
+        let back_up = |name: &str| {
+            let target = dir.path().join(name);
+            let mut command = Command::new(official.with_file_name("etcdutl"));
+            command.args(["backup", &format!("--with-v3={with_v3}"), "--data-dir"]).arg(&source);
+            assert!(command.arg("--backup-dir").arg(&target).output().unwrap().status.success());
+            target
+        };
+        // A backup can change the indexes of the v2 keys, so etcd's own start on it is the reference.
+        let server = launch(
+            Some(&official),
+            &back_up("reference"),
+            ports,
+            &["--enable-v2", "--force-new-cluster"],
+            "etcd",
+        );
+        let expected = v2_keys(&server);
+        assert_eq!(expected.1.matches("createdIndex").count(), writes);
+        server.kill();
+
+        let backup = back_up("backup");
+        let refusal = Server::try_start(&backup, &[]).err().expect("it needs the flag");
+        assert!(refusal.output.contains("start it once with --force-new-cluster"), "{}", refusal.output);
+        for flag in ["--force-new-cluster=true", "--force-new-cluster=false"] {
+            let server = Server::start(&backup, &[flag, "--backend", engine]);
+            assert_eq!(v2_keys(&server), expected, "{writes} writes, {flag}");
+            assert_eq!(v3_key(&server).contains("dmFsdWU="), with_v3, "{writes} writes, {flag}");
+            let members = http(server.endpoint(), "POST", "/v3/cluster/member/list", "{}").body;
+            assert_eq!(members.matches("peerURLs").count(), 1, "{members}");
+            assert!(server.terminate().success());
+        }
+    }
+}

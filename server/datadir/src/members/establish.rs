@@ -14,7 +14,7 @@
 use super::{
     EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, repair, replay::BOOTSTRAP_TERM,
 };
-use crate::encode_state;
+use crate::{backup, encode_state};
 use oxetcd_machine::{
     Member, Members, V2Records,
     meta::{self, Applied},
@@ -114,6 +114,15 @@ pub fn establish(
     Ok(found)
 }
 
+/// Whether the directory of member `id`, whose database lists `members`, comes from the `backup` command of
+/// etcd 3.5. That command replaces all members by a placeholder with a new id, and removes the membership
+/// changes from the log. The WAL keeps the old id, so only a forced startup makes this member part of it.
+#[doc(hidden)]
+pub fn is_etcd_backup<'a>(members: impl IntoIterator<Item = &'a Member>, id: u64) -> bool {
+    let members = Vec::from_iter(members);
+    matches!(members[..], [only] if only.id != id && only.peer_urls == [backup::PEER_URL])
+}
+
 /// Reads a database that oxetcd wrote last.
 fn read_own_database(
     buffer: &Buffer,
@@ -151,7 +160,9 @@ fn take_over(
     // cluster's member tables in place.
     let is_fresh_restore = applied.term == BOOTSTRAP_TERM && applied.index == files.log.snapshot_index;
     let listed = Membership::listed_in(buffer)?;
-    let replayed = files.replay(applied.index, &listed, |found| !found.members.is_empty());
+    let is_backup =
+        matches!(occasion, Occasion::ForcedStart(id) if is_etcd_backup(listed.members.values(), id));
+    let replayed = files.replay(applied.index, &listed, |found| is_backup || !found.members.is_empty());
     let replayed = replayed
         .map_err(|error| error.to_string())
         .and_then(|found| found.ok_or("it lists no members".to_owned()));
@@ -163,6 +174,11 @@ fn take_over(
                 found
                     .warnings
                     .push(format!("the newest .snap file is unusable; replayed the log from entry {index}"));
+            }
+            // Without a `.snap` file, only the database of a backup lists its placeholder member.
+            if is_backup {
+                replayed.membership = listed.clone();
+                found.is_snapshot_outdated = true;
             }
             store_tree(buffer, &mut replayed.tree, release, &mut found.warnings)?;
             // The stored version can be too low. etcd 3.6 cannot raise the cluster version while it lists

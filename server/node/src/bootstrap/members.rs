@@ -16,7 +16,7 @@ use oxetcd_consensus::{
     raftpb::{EntryType, SnapshotMetadata},
     wal::WalEntries,
 };
-use oxetcd_datadir::members::{Established, Membership, Occasion, RaftFiles, establish};
+use oxetcd_datadir::members::{Established, Membership, Occasion, RaftFiles, establish, is_etcd_backup};
 use oxetcd_machine::{MemberChange, Members, meta};
 use oxetcd_storage::Buffer;
 use std::path::{Path, PathBuf};
@@ -94,10 +94,14 @@ impl MemberStart {
         let is_known = members.get(id).is_some() || members.is_removed(id);
         // A removed member still owns its data, and an empty list proves nothing. A member that may be
         // joining is checked against its log instead, by `follows_from_log`.
-        if !is_known && !self.may_be_joining && !members.list().is_empty() {
+        if is_known || self.may_be_joining || members.list().is_empty() {
+            return Ok(());
+        }
+        if !is_etcd_backup(&members.list(), id) {
             return Err(DataError::OtherCluster { id, wal_dir: self.wal_dir.clone() }.into());
         }
-        Ok(())
+        // `follows_from_log` still refuses a backup's database beside the WAL of an ordinary member.
+        if self.is_forced { Ok(()) } else { Err(DataError::UnforcedBackup.into()) }
     }
 }
 

@@ -92,6 +92,9 @@ pub enum DataError {
     #[error("refusing to take over etcd's data, which is unchanged: {0}")]
     #[doc(hidden)]
     NotTakenOver(Box<Refusal>),
+    #[error("the data dir was made by etcd's `backup` command: start it once with --force-new-cluster")]
+    #[doc(hidden)]
+    UnforcedBackup,
 }
 
 /// What is wrong with a log entry that should hold a membership change.
