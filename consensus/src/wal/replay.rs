@@ -84,9 +84,10 @@ struct Collector {
     has_found_start: bool,
     /// The term of the entry at the start's index, as last read.
     start_term: Option<u64>,
+    /// The index at which the log ends so far. It begins at the start's index.
     last_index: u64,
-    /// The log's last index before the next record. It differs from `last_index` only until an entry has been
-    /// read: `last_index` begins at the start, so the segment's first entry would seem to replace another.
+    /// The index at which the log ended when the next record was written, for the check of its type. The
+    /// first segment may have entries from before the start, so this begins just before that segment.
     written_index: u64,
 }
 
