@@ -43,9 +43,9 @@ pub(crate) fn finding_path(finding: Finding) -> String {
 pub(crate) const DAMAGED_LOG: &str = "Keep a copy of the data dir. If the other members have a quorum, run `etcdctl member remove` \
      and `etcdctl member add`, and start it with a new data dir and --initial-cluster-state=existing. Otherwise, to continue \
      alone from its database, which may lack the last writes, make a new data dir with `etcdutl snapshot restore \
-     --skip-hash-check DATA_DIR/member/snap/db`. Give that command a new --data-dir, and this member's --name, \
-     --initial-cluster and --initial-advertise-peer-urls. With any engine but bolt, run `etcdutl convert --backend bolt` \
-     first. The memory engine has no database: restore a backup";
+     --skip-hash-check DATA_DIR/member/snap/db`. Give that command a new --data-dir, this member's --name and \
+     --initial-advertise-peer-urls, and an --initial-cluster that lists only this member. With any engine but bolt, run \
+     `etcdutl convert --backend bolt` first. The memory engine has no database: restore a backup";
 
 /// Recovery instructions for a database that cannot be loaded.
 pub(crate) const DAMAGED_DATABASE: &str = "Keep a copy of the data dir. If the member last stopped cleanly on an engine with \

@@ -132,5 +132,7 @@ fn a_member_that_never_heard_from_a_leader_can_be_forced() {
     let wal_dir = dir.path().join("member/wal");
     fs::create_dir_all(&wal_dir).unwrap();
     drop(Wal::create(Arc::new(OsDisk), &wal_dir, &ids, WalOptions::default()).unwrap());
-    assert_works(Server::start(dir.path(), &["--force-new-cluster"]), dir.path(), 0);
+    let server = Server::start(dir.path(), &["--force-new-cluster"]);
+    assert!(server.process().log().contains("the new cluster is empty"));
+    assert_works(server, dir.path(), 0);
 }

@@ -200,6 +200,11 @@ fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), Fata
         removed = membership.members.len().saturating_sub(1),
         "forced a new cluster of this member alone"
     );
+    if kept == 0 {
+        tracing::warn!(
+            "the new cluster is empty, because this member had no data; another member may have them"
+        );
+    }
     Ok(())
 }
 
