@@ -12,8 +12,8 @@
 //! Entries keep their indexes: membership changes are replaced by empty entries.
 
 use crate::{
-    DatadirError, Export, Offline, cluster_id, encode_state, member_id, new_dir::NewDir, replace_file,
-    v2_tree,
+    DatadirError, Export, Offline, cluster_id, encode_state, member_id, members::BACKUP_PEER_URL,
+    new_dir::NewDir, replace_file, v2_tree,
 };
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, Metadata};
 use oxetcd_consensus::{
@@ -32,8 +32,6 @@ use oxetcd_v2::Tree;
 use prost::Message;
 use std::{ops::ControlFlow, path::PathBuf, sync::Arc, time::Duration};
 
-/// An unreachable placeholder URL, whose host name tells the operator what to do. etcd 3.5 uses the same one.
-pub(crate) const PEER_URL: &str = "http://use-flag--force-new-cluster:2080";
 const NAME: &str = "etcdctl-v2-backup";
 /// Tables that are rebuilt for the copy.
 const OWN: [Table; 4] = [Table::Meta, Table::Members, Table::MembersRemoved, Table::Cluster];
@@ -73,7 +71,7 @@ impl Backup {
 
     fn write(&self, mut source: Source, new: &mut NewDir) -> Result<(), DatadirError> {
         let snap_dir = &new.snap_dir();
-        let id = member_id(&[PEER_URL.to_owned()], &format!("backup-{}", self.seed));
+        let id = member_id(&[BACKUP_PEER_URL.to_owned()], &format!("backup-{}", self.seed));
         let own = source.own_tables(id, self.with_v3)?;
         let rest = if self.with_v3 { Some(source.engine.checkpoint()?) } else { None };
         let export = Export::new(Box::new(Copy { own, rest }))?;
@@ -165,8 +163,12 @@ impl Source {
         let voters = ConfState { voters: vec![id], ..ConfState::default() };
         let conf_state = Some(encode_state(&voters));
         Notes { applied: self.applied, conf_state, storage_version: None }.put_into(&mut batch);
-        let member =
-            Member { id, peer_urls: vec![PEER_URL.to_owned()], name: NAME.to_owned(), ..Member::default() };
+        let member = Member {
+            id,
+            peer_urls: vec![BACKUP_PEER_URL.to_owned()],
+            name: NAME.to_owned(),
+            ..Member::default()
+        };
         let json = crate::new_log::json(&member);
         batch.put(Table::Members, format!("{id:x}").into_bytes(), json);
         let tables = Memory::new();

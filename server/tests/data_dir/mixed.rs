@@ -151,7 +151,7 @@ fn a_directory_from_the_backup_command_of_etcd_3_5_starts_as_a_new_cluster_exter
     let v2_keys = |server: &Server| http_get(server.endpoint(), "/v2/keys/?sorted=true&quorum=true");
     // Only the longer history has a raft snapshot.
     for (writes, with_v3, engine) in
-        [(3, true, "bolt"), (3, false, "lmdb"), (30, true, "lmdb"), (30, false, "bolt")]
+        [(3, true, "bolt"), (3, false, "lmdb"), (30, true, "lmdb"), (30, false, "memory")]
     {
         let dir = tempfile::tempdir().unwrap();
         let source = dir.path().join("source");
@@ -184,12 +184,16 @@ fn a_directory_from_the_backup_command_of_etcd_3_5_starts_as_a_new_cluster_exter
         server.kill();
 
         let backup = back_up("backup");
-        let refusal = Server::try_start(&backup, &[]).err().expect("it needs the flag");
-        assert!(refusal.output.contains("start it once with --force-new-cluster"), "{}", refusal.output);
-        for flag in ["--force-new-cluster=true", "--force-new-cluster=false"] {
-            let server = Server::start(&backup, &[flag, "--backend", engine]);
-            assert_eq!(v2_keys(&server), expected, "{writes} writes, {flag}");
-            assert_eq!(v3_key(&server).contains("dmFsdWU="), with_v3, "{writes} writes, {flag}");
+        for state in ["--initial-cluster-state=new", "--initial-cluster-state=existing"] {
+            let refusal = Server::try_start(&backup, &[state]).err().expect("it needs the flag");
+            assert!(refusal.output.contains("start it once with --force-new-cluster"), "{}", refusal.output);
+        }
+        // The kill leaves the forced changes only in the log, unless the engine has just committed.
+        Server::start(&backup, &["--force-new-cluster", "--backend", engine]).kill();
+        for start in ["after the kill", "after a clean stop"] {
+            let server = Server::start(&backup, &["--backend", engine]);
+            assert_eq!(v2_keys(&server), expected, "{engine}, {start}");
+            assert_eq!(v3_key(&server).contains("dmFsdWU="), with_v3, "{engine}, {start}");
             let members = http(server.endpoint(), "POST", "/v3/cluster/member/list", "{}").body;
             assert_eq!(members.matches("peerURLs").count(), 1, "{members}");
             assert!(server.terminate().success());

@@ -14,7 +14,7 @@
 use super::{
     EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, repair, replay::BOOTSTRAP_TERM,
 };
-use crate::{backup, encode_state};
+use crate::encode_state;
 use oxetcd_machine::{
     Member, Members, V2Records,
     meta::{self, Applied},
@@ -26,6 +26,10 @@ use std::ops::ControlFlow;
 /// Key in table `meta` with the index of a snapshot that etcd could not start from. The mark lasts until the
 /// member has written a newer snapshot.
 const OUTDATED_SNAPSHOT: &[u8] = b"outdatedSnapshot";
+
+/// The peer URL of the only member in a directory from `backup`, ours or that of etcd 3.5. It is unreachable,
+/// and its host name tells the operator what to do.
+pub(crate) const BACKUP_PEER_URL: &str = "http://use-flag--force-new-cluster:2080";
 
 /// When the membership is established.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,7 +124,7 @@ pub fn establish(
 #[doc(hidden)]
 pub fn is_etcd_backup<'a>(members: impl IntoIterator<Item = &'a Member>, id: u64) -> bool {
     let members = Vec::from_iter(members);
-    matches!(members[..], [only] if only.id != id && only.peer_urls == [backup::PEER_URL])
+    matches!(members[..], [only] if only.id != id && only.peer_urls == [BACKUP_PEER_URL])
 }
 
 /// Reads a database that oxetcd wrote last.
@@ -160,8 +164,10 @@ fn take_over(
     // cluster's member tables in place.
     let is_fresh_restore = applied.term == BOOTSTRAP_TERM && applied.index == files.log.snapshot_index;
     let listed = Membership::listed_in(buffer)?;
-    let is_backup =
-        matches!(occasion, Occasion::ForcedStart(id) if is_etcd_backup(listed.members.values(), id));
+    let is_backup = match occasion {
+        Occasion::Start(id) | Occasion::ForcedStart(id) => is_etcd_backup(listed.members.values(), id),
+        Occasion::Snapshot => false,
+    };
     let replayed = files.replay(applied.index, &listed, |found| is_backup || !found.members.is_empty());
     let replayed = replayed
         .map_err(|error| error.to_string())
@@ -175,7 +181,7 @@ fn take_over(
                     .warnings
                     .push(format!("the newest .snap file is unusable; replayed the log from entry {index}"));
             }
-            // Without a `.snap` file, only the database of a backup lists its placeholder member.
+            // A backup's database always lists the placeholder. The replay finds it only in a `.snap` file.
             if is_backup {
                 replayed.membership = listed.clone();
                 found.is_snapshot_outdated = true;

@@ -24,6 +24,7 @@ mod replay;
 mod tests;
 
 pub use change::{InvalidChange, decode_change, encode_change};
+pub(crate) use establish::BACKUP_PEER_URL;
 pub use establish::{Established, Occasion, establish, is_etcd_backup};
 pub use membership::{Membership, Mismatch, Roles};
 pub use names::{lists_name, stored_members};

@@ -19,7 +19,10 @@ use oxetcd_consensus::{
 use oxetcd_datadir::members::{Established, Membership, Occasion, RaftFiles, establish, is_etcd_backup};
 use oxetcd_machine::{MemberChange, Members, meta};
 use oxetcd_storage::Buffer;
-use std::path::{Path, PathBuf};
+use std::{
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+};
 
 /// The settings of a start that concern the membership.
 pub(crate) struct MemberStart {
@@ -85,6 +88,13 @@ impl MemberStart {
         if applied > 0 && !follows_from_log(&established.membership, log, entries, applied, id)? {
             return Err(DataError::OtherCluster { id, wal_dir: self.wal_dir.clone() }.into());
         }
+        // A forced startup may have been killed before the engine committed its changes. The log has them.
+        if !self.is_forced && is_etcd_backup(established.membership.members.values(), id) {
+            let committed = log.hard_state.commit().min(entries.last_index().unwrap_or(applied));
+            if !added_members(entries, applied + 1..=committed)?.contains(&id) {
+                return Err(DataError::UnforcedBackup.into());
+            }
+        }
         Ok(established)
     }
 
@@ -93,16 +103,28 @@ impl MemberStart {
         let members = Members::open(buffer)?;
         let is_known = members.get(id).is_some() || members.is_removed(id);
         // A removed member still owns its data, and an empty list proves nothing. A member that may be
-        // joining is checked against its log instead, by `follows_from_log`.
-        if is_known || self.may_be_joining || members.list().is_empty() {
-            return Ok(());
-        }
-        if !is_etcd_backup(&members.list(), id) {
+        // joining is checked against its log instead, by `follows_from_log`. So is a backup: its log adds no
+        // member, whereas the log of an ordinary member adds others than the backup's placeholder.
+        let listed = members.list();
+        if !is_known && !self.may_be_joining && !listed.is_empty() && !is_etcd_backup(&listed, id) {
             return Err(DataError::OtherCluster { id, wal_dir: self.wal_dir.clone() }.into());
         }
-        // `follows_from_log` still refuses a backup's database beside the WAL of an ordinary member.
-        if self.is_forced { Ok(()) } else { Err(DataError::UnforcedBackup.into()) }
+        Ok(())
     }
+}
+
+/// The members that the log's entries at `indexes` add, including the additions that were refused.
+fn added_members(entries: &WalEntries, indexes: RangeInclusive<u64>) -> Result<Vec<u64>, FatalError> {
+    let mut added = Vec::new();
+    for entry in entries.read(indexes) {
+        let entry = entry?;
+        if entry.r#type() == EntryType::EntryConfChange
+            && let MemberChange::Add(member) = conf_change::decode(&entry)?.1
+        {
+            added.push(member.id);
+        }
+    }
+    Ok(added)
 }
 
 /// Whether the log of member `id` can have led to the database's `membership` by the `applied` index.
@@ -126,14 +148,7 @@ fn follows_from_log(
     // The database does not know this member. That is right only if the log has not added it by `applied`
     // either, and the database knows a member that the log has added. A log that adds none proves nothing.
     let mut added = [&log.conf_state.voters[..], &log.conf_state.learners[..]].concat();
-    for entry in entries.read(log.snapshot_index + 1..=applied) {
-        let entry = entry?;
-        if entry.r#type() == EntryType::EntryConfChange
-            && let MemberChange::Add(member) = conf_change::decode(&entry)?.1
-        {
-            added.push(member.id);
-        }
-    }
+    added.extend(added_members(entries, log.snapshot_index + 1..=applied)?);
     // The log also holds additions that were refused, so one known member suffices.
     Ok(!added.contains(&id) && (added.is_empty() || added.iter().any(is_known)))
 }
