@@ -183,9 +183,9 @@ fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), Fata
 
     let changes = changes_to_leave_only(log.member_id, membership);
     let hard_state = &mut log.restored.hard_state;
-    // The term is not raised, so the old members may hold other entries with the same index and term. Raft
-    // would not detect that difference, which is why they must never rejoin with their old data.
-    // Only a member that never heard from a leader needs a new term, because raft allows no entry in term 0.
+    // These entries keep the member's term, so the old members may hold other entries with the same index and
+    // term. Raft would not detect that difference, which is why they must never rejoin with their old data.
+    // A member that never heard from a leader is in term 0, in which raft allows no entry. It uses term 1.
     let term = hard_state.term().max(1);
     hard_state.term = Some(term);
     let added: Vec<Entry> =
