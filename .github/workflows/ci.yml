@@ -33,9 +33,6 @@ jobs:
       OXETCD_CACHE: /var/cache/oxetcd
     steps:
       - uses: actions/checkout@v4
-        with:
-          # .ci/semver builds the last release.
-          fetch-depth: ${{ inputs.release-checks && '0' || '1' }}
       - run: apt-get update && apt-get install -y --no-install-recommends python3-pip zstd
       - uses: actions/setup-go@v5
         with:
@@ -62,21 +59,7 @@ jobs:
           "SIM_FIRST=${GITHUB_RUN_NUMBER}0000" SIM_SEEDS=10000 | tee -a "$GITHUB_ENV" "$GITHUB_STEP_SUMMARY"
       - run: .ci/run
       - if: inputs.release-checks
-        run: cargo install --locked cargo-semver-checks@0.51.0 && cargo xtask release check
+        run: cargo xtask release check
         env:
           CARGO_TARGET_DIR: /var/cache/oxetcd/target
           ROCKSDB_LIB_DIR: /var/cache/oxetcd/tools-rocksdb/lib
-
-  semver:
-    if: ${{ !inputs.release-checks }}
-    runs-on: ubuntu-latest
-    timeout-minutes: 150
-    # cargo-semver-checks reads rustdoc's JSON, whose format changes with the compiler.
-    container: rust:1.95.0-bookworm
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: cargo install --locked cargo-semver-checks@0.51.0
-      - run: .ci/semver

@@ -8,7 +8,7 @@ use crate::{
     go::{
         os_error,
         quote::quote,
-        scan::{SplitError, split_line_noting_quotes},
+        scan::{SplitError, split_line},
     },
     print::counted,
     waiting,
@@ -35,7 +35,7 @@ pub(crate) fn pending_bytes() -> u64 {
 
 /// Splits a line of `txn` or `watch --interactive` into words, and warns of a quote that is never closed.
 pub(crate) fn words(line: &[u8]) -> Result<Vec<Vec<u8>>, SplitError> {
-    split_line_noting_quotes(line, |column| {
+    split_line(line, |column| {
         errln!("Warning: the quote in column {column} of a request is never closed, and is ignored");
     })
 }

@@ -9,8 +9,6 @@ mod build_info;
 mod completion;
 mod connectivity;
 pub mod ctl;
-#[doc(hidden)]
-mod deprecated;
 #[cfg(test)]
 mod documented;
 pub mod exit;

@@ -3,9 +3,6 @@
 //! Bars go to stderr, so that stdout can be piped, and are drawn only on a terminal. indicatif omits colours
 //! if the terminal lacks them or `NO_COLOR` is set.
 
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::deprecated::show_position;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use std::time::Duration;
 

@@ -1,6 +1,5 @@
 #![doc = include_str!("../README.md")]
 
-mod deprecated;
 pub mod disk;
 pub mod driver;
 pub mod member;

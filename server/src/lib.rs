@@ -8,7 +8,6 @@ mod audit;
 pub mod check_config;
 #[doc(hidden)]
 pub mod check_move;
-mod deprecated;
 mod error;
 mod http;
 mod member;

@@ -14,8 +14,6 @@
 //!   current, provided that the lower one was not written later. Neither is removed.
 //! * **In any other case** the open fails, and the user has to move the other files away.
 
-#[allow(deprecated)]
-pub use crate::deprecated::current;
 use crate::{Error, Result, fs::from_io};
 use std::{
     fs::{self, File},

@@ -8,8 +8,6 @@ pub mod contract;
 mod defrag_backlog;
 #[cfg(unix)]
 mod defrag_spool;
-#[cfg(unix)]
-mod deprecated;
 mod engine;
 mod error;
 mod factory;
@@ -45,9 +43,6 @@ pub use batch::{Batch, Op};
 pub use buffer::{Buffer, Pending, Step};
 #[cfg(unix)]
 pub use defrag_backlog::{DefragBacklog, catch_up};
-#[cfg(unix)]
-#[allow(deprecated)]
-pub use deprecated::{Doomed, Meanwhile};
 pub use engine::{Checkpoint, Durability, Engine, Size, Visit, VisitFound};
 #[doc(hidden)]
 pub use engine::{FileCopy, Resumable};

@@ -5,7 +5,6 @@ mod catch_up;
 mod chunk;
 #[cfg(feature = "contract")]
 pub mod contract;
-mod deprecated;
 mod frame;
 mod gap;
 mod history;

@@ -23,9 +23,6 @@ mod run;
 #[cfg(test)]
 mod tests;
 
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use crate::deprecated::{ParseError, find, parse};
 pub use crate::failure::Failure;
 pub use command::{Command, Group, Handler};
 pub use complete::complete;

@@ -6,8 +6,6 @@
 pub mod scan;
 pub mod size;
 
-#[allow(deprecated)]
-pub use crate::deprecated::url;
 pub use oxetcd_gotext::{duration, number, quote};
 
 /// Formats the client's dial error, which contains the address, as Go does.

@@ -1,8 +1,6 @@
 //! Scans fields from a line, as `fmt.Sscanf` and etcdctl's own word splitter do.
 
 use super::quote::{quote, unquote};
-#[allow(deprecated)]
-pub use crate::deprecated::split_words;
 
 /// Why a line cannot be split into words.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -13,15 +11,9 @@ pub enum SplitError {
     InvalidQuoted(Vec<u8>),
 }
 
-/// Parses `"key") op "value"`. Returns what was read before the first mismatch, and whether the whole pattern
-/// matched.
-pub fn scan_comparison(text: &[u8]) -> (Scanned, bool) {
-    let (scanned, rest) = scan_comparison_prefix(text);
-    (scanned, rest.is_some())
-}
-
-/// As [`scan_comparison`], but if the whole pattern matched, returns the text that follows it.
-pub(crate) fn scan_comparison_prefix(text: &[u8]) -> (Scanned, Option<&[u8]>) {
+/// Parses `"key") op "value"`. Returns what was read before the first mismatch, and if the whole pattern
+/// matched, the text that follows it.
+pub(crate) fn scan_comparison(text: &[u8]) -> (Scanned, Option<&[u8]>) {
     let mut scanned = Scanned::default();
     let rest = (|| {
         let mut rest = text;
@@ -71,19 +63,10 @@ fn quoted(rest: &mut &[u8]) -> Option<Vec<u8>> {
     unquote(head)
 }
 
-/// Splits a line into words; single or double quotes group them. Escapes are decoded inside double quotes.
-///
-/// # Errors
-/// When a double-quoted word has an invalid escape.
-pub fn split_line(line: &[u8]) -> Result<Vec<Vec<u8>>, SplitError> {
-    split_line_noting_quotes(line, |_| {})
-}
-
-/// As [`split_line`], and calls `on_unclosed` with the column, from 1, of each quote that is never closed.
-pub(crate) fn split_line_noting_quotes(
-    line: &[u8],
-    on_unclosed: impl Fn(usize),
-) -> Result<Vec<Vec<u8>>, SplitError> {
+/// Splits a line into words; single or double quotes group them. Escapes are decoded inside double quotes,
+/// and an invalid one is an error. Calls `on_unclosed` with the column, from 1, of each quote that is never
+/// closed.
+pub(crate) fn split_line(line: &[u8], on_unclosed: impl Fn(usize)) -> Result<Vec<Vec<u8>>, SplitError> {
     let mut words = Vec::new();
     let mut at = 0;
     while let Some(&byte) = line.get(at) {
@@ -141,8 +124,8 @@ mod tests {
     use super::*;
 
     fn check(text: &str, complete: bool, described: &str) {
-        let (scanned, all) = scan_comparison(text.as_bytes());
-        assert_eq!((scanned.describe(), all), (described.to_owned(), complete), "{text}");
+        let (scanned, rest) = scan_comparison(text.as_bytes());
+        assert_eq!((scanned.describe(), rest.is_some()), (described.to_owned(), complete), "{text}");
     }
 
     #[test]
@@ -164,7 +147,7 @@ mod tests {
     #[test]
     fn splits_words_at_spaces_outside_quotes() {
         let words = |line: &str| {
-            let words = split_line(line.as_bytes())?;
+            let words = split_line(line.as_bytes(), |_| {})?;
             Ok::<_, SplitError>(
                 words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect::<Vec<_>>(),
             )

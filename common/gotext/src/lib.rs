@@ -1,6 +1,5 @@
 #![doc = include_str!("../README.md")]
 
-mod deprecated;
 pub mod duration;
 #[doc(hidden)]
 pub mod hint;

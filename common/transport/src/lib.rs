@@ -4,9 +4,6 @@ pub mod client;
 mod cork;
 mod corked;
 #[cfg(feature = "server")]
-#[allow(deprecated)]
-mod deprecated;
-#[cfg(feature = "server")]
 mod http2;
 mod keepalive;
 mod limits;

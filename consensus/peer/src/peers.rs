@@ -110,12 +110,6 @@ impl Peers {
         self.registry.peer(id).is_some_and(|peer| peer.ability.declares_failover())
     }
 
-    /// The number of active peers.
-    pub fn active_count(&self) -> usize {
-        let table = self.registry.table.read();
-        table.members.values().filter(|peer| peer.status.active_since().is_some()).count()
-    }
-
     /// Stops all peers permanently. Streams end cleanly, so that the listener can stop.
     pub fn stop(&self) {
         let table = {

@@ -35,8 +35,6 @@ pub use machine::StateMachine;
 pub use memory_log::MemoryLog;
 pub use transport::{Transport, decode_message, encode_message};
 
-#[allow(deprecated)]
-pub use crate::deprecated::Turn;
 use crate::node::{Node, ReadState, SoftState};
 use crate::replica::Work;
 pub use crate::replica::order::snapshot_record;

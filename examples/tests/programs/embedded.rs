@@ -111,13 +111,3 @@ async fn a_failed_start_names_its_cause_by_type() -> Outcome {
     assert!(matches!(error, Some(Error::Node(FatalError::Data(DataError::InUse { .. })))), "{error:?}");
     Ok(member.shutdown().await?)
 }
-
-#[tokio::test]
-#[allow(deprecated)]
-async fn the_deprecated_functions_return_text() -> Outcome {
-    let dir = tempfile::tempdir()?;
-    let member = Member::start(config(dir.path())?).await?;
-    let error: Option<String> = Member::start(config(dir.path())?).await.err();
-    assert!(error.is_some_and(|error| error.contains("is in use")));
-    Ok(member.stop().await?)
-}

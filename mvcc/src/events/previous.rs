@@ -36,15 +36,6 @@ impl Store {
         stored.map(Some).ok_or_else(|| fetch::missing(key_version.revision))
     }
 
-    /// As [`Store::previous`] for each of `events`, in one pass over the engine. `pause` is called between
-    /// batches, with no lock held.
-    ///
-    /// # Errors
-    /// As [`Store::previous`].
-    pub fn previous_of_all(&self, events: &[&Event], pause: &dyn Fn()) -> Result<Vec<Option<Bytes>>> {
-        self.open_previous(0).read(events, pause)
-    }
-
     /// A reader for the events from `revision` on.
     #[doc(hidden)]
     pub fn open_previous(&self, revision: i64) -> PreviousReader {
@@ -72,7 +63,8 @@ impl PreviousReader {
         self.store.compacted() > self.pin.revision()
     }
 
-    /// As [`Store::previous_of_all`].
+    /// As [`Store::previous`] for each of `events`, in one pass over the engine. `pause` is called between
+    /// batches, with no lock held.
     ///
     /// # Errors
     /// As [`Store::previous`].

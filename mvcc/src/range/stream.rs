@@ -126,7 +126,7 @@ impl RangeStream {
     /// # Errors
     /// As [`next_page`](Self::next_page).
     pub fn next_page_with_pauses(&mut self, keys_max: usize, pause: &dyn Fn()) -> Result<Option<RangePage>> {
-        self.page(keys_max, false, &Work::paced(pause))
+        self.page(keys_max, &Work::paced(pause))
     }
 
     /// As [`next_page`](Self::next_page), but gives up with `None` once it has spent `budget`. The stream
@@ -149,27 +149,18 @@ impl RangeStream {
             return Work::attempt(budget, count)?.map(|()| self.next_page(keys_max)).transpose();
         }
         let mut ahead = self.clone();
-        let page = Work::attempt(budget, |work| ahead.page(keys_max, false, work))?;
+        let page = Work::attempt(budget, |work| ahead.page(keys_max, work))?;
         if page.is_some() {
             *self = ahead;
         }
         Ok(page)
     }
 
-    /// As [`next_page`](Self::next_page), but no compaction overtakes a stream whose
-    /// [`read_revision`](Self::read_revision) is held by `pin`.
-    ///
-    /// # Errors
-    /// When the engine fails.
-    pub fn next_pinned_page(&mut self, keys_max: usize, pin: &Pin) -> Result<Option<RangePage>> {
-        self.page(keys_max, pin.revision() <= self.at, &Work::unlimited())
-    }
-
     /// The encoded length of the remaining records, and the stream's totals; `None` after the last page. The
     /// stream does not advance. `pause` is called between batches, with no lock held.
     ///
     /// # Errors
-    /// As [`next_pinned_page`](Self::next_pinned_page).
+    /// When the engine fails, or a compaction has passed a revision that `pin` does not hold.
     pub fn measure(&self, pin: &Pin, pause: &dyn Fn()) -> Result<Option<(usize, PageEnd)>> {
         let shared = &self.store.shared;
         let work = &Work::paced(pause);
@@ -192,12 +183,12 @@ impl RangeStream {
         (!is_pinned).then(|| self.store.shared.pins.pin(self.at).ok_or(Error::Compacted)).transpose()
     }
 
-    fn page(&mut self, keys_max: usize, is_pinned: bool, work: &Work<'_>) -> Result<Option<RangePage>> {
+    fn page(&mut self, keys_max: usize, work: &Work<'_>) -> Result<Option<RangePage>> {
         if self.done {
             return Ok(None);
         }
         let is_read = self.sorted.as_ref().is_some_and(|sorted| !sorted.pieces.is_empty());
-        let _pin = self.pin_unless(is_pinned || is_read)?;
+        let _pin = self.pin_unless(is_read)?;
         let shared = &self.store.shared;
         if self.is_to_be_sorted() {
             self.sorted = Some(self.sort(work)?);

@@ -355,11 +355,11 @@ fn the_previous_values_of_many_events_are_read_in_one_pass() -> Result<()> {
     let events: Vec<_> = created.iter().chain(&deleted).flat_map(|batch| &batch.events).collect();
     filled.lookups();
     let expected = std::iter::once(None).chain(before.kvs.records().map(Some));
-    assert!(store.previous_of_all(&events, &|| {})?.into_iter().eq(expected));
+    assert!(store.open_previous(0).read(&events, &|| {})?.into_iter().eq(expected));
     filled.assert_one_pass();
 
     store.compact(&store.buffer().begin(), store.revision())?;
-    assert_eq!(store.previous_of_all(&events, &|| {})?, vec![None; KEYS + 1]);
+    assert_eq!(store.open_previous(0).read(&events, &|| {})?, vec![None; KEYS + 1]);
     Ok(())
 }
 

@@ -88,9 +88,6 @@ pub enum Key {
 pub enum Effect {
     /// It takes effect as documented.
     Works,
-    /// It is validated but has no effect.
-    #[deprecated(note = "no flag has this effect")]
-    NotYet,
     /// It does not apply to this server, for the given reason. Setting it logs a warning.
     Never(&'static str),
     /// It will be removed. Setting it logs the given message.

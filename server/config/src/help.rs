@@ -90,8 +90,6 @@ fn describe(flag: &Flag, out: &mut String) {
     }
     let _ = match flag.effect {
         Effect::Works => Ok(()),
-        #[expect(deprecated, reason = "the match is exhaustive")]
-        Effect::NotYet => writeln!(out, "    (validated, but not implemented)"),
         Effect::Never(why) => writeln!(out, "    (no effect: {why})"),
         Effect::Deprecated(message) => writeln!(out, "    (deprecated: {})", deprecation_summary(message)),
     };

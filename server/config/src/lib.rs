@@ -7,8 +7,6 @@ mod cluster_error;
 mod datastore;
 mod datastore_flags;
 mod defaults;
-#[doc(hidden)]
-mod deprecated;
 mod duration;
 mod environment;
 mod error;
@@ -51,9 +49,6 @@ mod yaml;
 pub use cluster::{ClusterConfig, ClusterState, Discovery, founding_members};
 pub use cluster_error::{ClusterError, UrlMismatch};
 pub use datastore::{DatastoreConfig, DatastoreEndpoint};
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use deprecated::Refused;
 pub use duration::GoDuration;
 pub use error::ConfigError;
 pub use exit::Exit;
@@ -375,8 +370,6 @@ fn warn_of_ineffective_flags(settings: &Settings, notices: &mut Vec<Notice>) {
             |message: &str| Notice::new(Level::Warn, message).with("flag", format!("--{}", flag.name));
         match flag.effect {
             Effect::Works => {}
-            #[expect(deprecated, reason = "the match is exhaustive")]
-            Effect::NotYet => notices.push(notice("a flag is accepted but has no effect yet")),
             Effect::Never(why) => {
                 notices.push(notice("a flag is accepted but has no effect").with("reason", why))
             }

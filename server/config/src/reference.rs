@@ -130,8 +130,6 @@ fn row(flag: &Flag, out: &mut String) {
 fn sentence(help: &str, effect: Effect) -> String {
     match effect {
         Effect::Works => help.to_owned(),
-        #[expect(deprecated, reason = "the match is exhaustive")]
-        Effect::NotYet => format!("{help} **Validated, but not implemented.**"),
         Effect::Never(why) => format!("{help} **No effect: {why}.**"),
         Effect::Deprecated(message) => format!("{help} **{}.**", deprecation_summary(message)),
     }

@@ -5,7 +5,6 @@ mod backup;
 mod checksum;
 mod conf_state;
 mod convert;
-mod deprecated;
 mod dirs;
 mod engine;
 mod engine_home;
@@ -41,11 +40,6 @@ pub use backup::Backup;
 pub use checksum::verify_checksum;
 pub use conf_state::{decode_conf_state, encode_state};
 pub use convert::{Converted, convert_and_measure, convert_engine};
-#[allow(deprecated)]
-pub use deprecated::{
-    applied_index, check_engine, check_finished, convert, decode_state, migrate, open_database, put_in_place,
-    read_v2_tree,
-};
 pub use dirs::{make_dir, sync_name};
 pub use engine::{EngineOptions, validate_engine};
 #[doc(hidden)]
@@ -74,6 +68,4 @@ pub use recovery::{Loss, Recovery, Window, short_log_end};
 pub use replacement::{FileAccess, Replacement, is_foreign, replace_file};
 pub use restore::{Restore, RestoreSource};
 pub use survivor::Survivor;
-#[doc(hidden)]
-pub use v2_tree::load_logged_v2_tree;
 pub use v2_tree::load_v2_tree;

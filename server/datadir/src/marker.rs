@@ -36,16 +36,6 @@ pub enum Marker {
 }
 
 impl Marker {
-    /// The markers that describe one log, and no longer apply once that log is replaced.
-    pub const OF_LOG: [Marker; 6] = [
-        Marker::Disputed,
-        Marker::LostEntries,
-        Marker::UnlistedPeer,
-        Marker::Diverged,
-        Marker::ConflictingLog,
-        Marker::FoundedEmpty,
-    ];
-
     /// The path of the marker's file. The refusals that concern a log are in `snap_dir`, so they move with
     /// the data. The other markers are beside that directory, because any file inside it counts as data.
     pub fn path(self, snap_dir: &Path) -> PathBuf {

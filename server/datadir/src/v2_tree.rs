@@ -18,25 +18,15 @@ use std::{
 /// The methods of v2 requests that change keys.
 const WRITES: [&str; 3] = ["PUT", "POST", "DELETE"];
 
-/// Reads the v2 tree of a stopped member. `wal_dir` overrides the default WAL directory.
+/// Reads the v2 tree of a stopped member, and counts its writes after the stored commit index. `wal_dir`
+/// overrides the default WAL directory.
+///
+/// That index is stored lazily, so the last writes of a killed member follow it although they were
+/// acknowledged. The tree therefore includes them.
 ///
 /// # Errors
 /// When the WAL is locked, or files are damaged or missing.
-pub fn load_v2_tree(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Tree, DatadirError> {
-    let (wal_dir, replay, _) = read_log(data_dir, wal_dir)?;
-    // Uncommitted entries may never commit.
-    until(&replay, &data_dir.join("member/snap"), &wal_dir, replay.hard_state.commit())
-}
-
-/// As [`load_v2_tree`], but with the writes after the stored commit index, and their number.
-///
-/// That index is stored lazily, so the last writes of a killed member follow it although they were
-/// acknowledged.
-///
-/// # Errors
-/// As [`load_v2_tree`].
-#[doc(hidden)]
-pub fn load_logged_v2_tree(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(Tree, usize), DatadirError> {
+pub fn load_v2_tree(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(Tree, usize), DatadirError> {
     let (wal_dir, replay, entries) = read_log(data_dir, wal_dir)?;
     let commit = replay.hard_state.commit().max(replay.start.index());
     let last = entries.last_index().unwrap_or(commit);
@@ -104,12 +94,12 @@ mod tests {
     }
 
     fn found(dir: &Path) -> Vec<(String, Option<String>)> {
-        let tree = load_v2_tree(dir, None).expect("it can be read");
+        let (tree, _) = load_v2_tree(dir, None).expect("it can be read");
         tree.files("/1").into_iter().map(|file| (file.path, file.value)).collect()
     }
 
     #[test]
-    fn tree_is_rebuilt_from_snapshot_and_committed_entries() {
+    fn tree_is_rebuilt_from_snapshot_and_logged_entries() {
         let dir = tempfile::tempdir().expect("a directory");
         let wal_dir = dir.path().join("member/wal");
         let snap_dir = dir.path().join("member/snap");
@@ -120,8 +110,8 @@ mod tests {
         append(&mut wal, &first, 2);
         let pair = |key: &str, value: &str| (format!("/1/{key}"), Some(value.to_owned()));
         drop(wal);
-        assert_eq!(found(dir.path()), [pair("a", "1"), pair("d/b", "2")]);
-        let (logged, unconfirmed) = load_logged_v2_tree(dir.path(), None).expect("it can be read");
+        assert_eq!(found(dir.path()), [pair("a", "1"), pair("c", "not yet"), pair("d/b", "2")]);
+        let (logged, unconfirmed) = load_v2_tree(dir.path(), None).expect("it can be read");
         assert_eq!((logged.files("/1").len(), unconfirmed), (3, 1), "a killed member's last write");
 
         // A snapshot after the second entry; the third is overwritten, and a fourth appended.

@@ -1,7 +1,5 @@
 #![doc = include_str!("../README.md")]
 
-#[allow(deprecated)]
-mod deprecated;
 mod encoder;
 mod headers;
 mod json;

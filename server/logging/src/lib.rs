@@ -1,7 +1,6 @@
 #![doc = include_str!("../README.md")]
 
 mod backups;
-mod deprecated;
 mod error;
 mod file;
 mod json;
@@ -21,8 +20,6 @@ mod terminal;
 mod tests;
 mod time;
 
-#[allow(deprecated)]
-pub use deprecated::{init, init_styled};
 pub use error::LogError;
 #[doc(hidden)]
 pub use file::LogFile;

@@ -3,7 +3,6 @@
 mod alarms;
 mod auth;
 mod checkpoint_term;
-mod deprecated;
 mod downgrade;
 mod error;
 mod go_strings;

@@ -4,7 +4,6 @@ mod absent;
 mod appends;
 mod archive;
 mod autopilot;
-mod deprecated;
 mod disk;
 mod grpc;
 mod health;

@@ -9,9 +9,6 @@ mod clock;
 mod cluster_view;
 mod coordination;
 mod database;
-#[allow(deprecated)]
-#[doc(hidden)]
-mod deprecated;
 mod error;
 mod fatal;
 mod handles;
@@ -39,12 +36,6 @@ pub use authz::{Context, Credentials, UserSlot};
 #[doc(hidden)]
 pub use autopilot::{Unreached, WaitingRoom, note_failure};
 pub use clock::unix_nanos;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use deprecated::{
-    MemberError, access, admission, assemble, background, boot, cluster, conf_change, describe, leadership,
-    lease_leader, logins, loops, net, open_view, peer_client, quota, state, status,
-};
 pub use error::{Error, ErrorKind};
 pub use fatal::{
     ConfChangeError, DataError, DataLoss, DatastoreError, Divergence, FatalError, KeyFileError,

@@ -257,9 +257,4 @@ impl Handler for Dispatch {
     fn memory(&self) -> Option<Arc<Memory>> {
         Some(self.node.memory().clone())
     }
-
-    #[expect(deprecated, reason = "handlers of earlier releases pass it on")]
-    fn budget(&self) -> Option<Arc<oxetcd_transport::server::Budget>> {
-        Some(self.node.budget().clone())
-    }
 }

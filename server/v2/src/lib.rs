@@ -2,7 +2,6 @@
 
 mod apply;
 mod change;
-mod deprecated;
 mod edit;
 mod error;
 mod event;
@@ -22,8 +21,6 @@ mod tree;
 mod view;
 
 pub use change::Change;
-#[allow(deprecated)]
-pub use deprecated::cluster_files;
 pub use error::{Code, DecodeError, V2Error};
 pub use event::{Action, Event};
 pub use files::File;

@@ -3,8 +3,6 @@
 mod audit;
 mod auth;
 mod body;
-#[allow(deprecated)]
-mod deprecated;
 mod form;
 mod key_request;
 mod keys;

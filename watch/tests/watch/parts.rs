@@ -55,19 +55,14 @@ fn parts_end_between_revisions_unless_one_is_large_and_may_be_fragmented() {
 }
 
 #[test]
-#[allow(deprecated)]
-fn a_failed_read_of_a_previous_value_can_be_repeated_also_by_the_deprecated_call() {
+fn a_failed_read_of_a_previous_value_can_be_repeated() {
     let world = World::new();
     world.put("a", "old");
     let (_client, reply) = first_reply(&world, world.put("a", "new"), false);
-    let mut parts = reply.clone().into_parts();
+    let mut parts = reply.into_parts();
     world.store.previous_broken.store(true, Ordering::SeqCst);
     assert!(parts.read_next(&*world.store).is_err());
-    reply.look_up_previous(&*world.store);
-    assert!(reply.lacks_previous());
 
     world.store.previous_broken.store(false, Ordering::SeqCst);
     assert_eq!(read_parts(&world, parts.read_next(&*world.store).unwrap().unwrap()), [(1, false)]);
-    reply.look_up_previous(&*world.store);
-    assert!(!reply.lacks_previous());
 }

@@ -360,15 +360,6 @@ fn hubs_and_streams_cross_threads() {
 }
 
 #[test]
-#[allow(deprecated)]
-fn the_deprecated_create_still_asks_for_permission() {
-    let world = World::new();
-    let client = world.client();
-    assert_eq!(client.stream.create(&request(("a", ""), 0), |_| Err("denied".to_owned())), None);
-    assert_eq!(client.stream.create(&request(("a", ""), 0), |_| Ok(())), Some(0));
-}
-
-#[test]
 fn a_bulk_lookup_of_previous_values_serves_all_watchers_unless_it_fails() {
     let world = World::new();
     let client = world.client();

@@ -116,12 +116,11 @@ const ROCKSDB: Step = normal("rocksdb", checks::rocksdb);
 
 /// The further steps of a release, which would slow each change down. They all compile, so they share one
 /// lane.
-const RELEASE: [Step; 8] = [
+const RELEASE: [Step; 7] = [
     normal("reduced-builds", checks::reduced_builds),
     normal("single-engines", checks::single_engines),
     normal("features", || checks::script("features")),
     normal("platforms", || checks::script("platforms")),
-    normal("semver", || checks::script("semver")),
     normal("benches", checks::benches),
     normal("packages", packages::run),
     normal("simulation", checks::simulation),

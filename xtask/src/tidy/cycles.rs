@@ -1,11 +1,11 @@
 //! Imports between a crate's top-level modules must form no cycle.
 //!
 //! An edge is a path from one top-level module into another. Method calls name no path and are not seen. Test
-//! modules and the deprecated layer are left out.
+//! modules are left out.
 
 use super::{
     outline::{Mention, Outline},
-    sources::{self, DEPRECATED, Sources},
+    sources::{self, Sources},
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -37,9 +37,6 @@ fn graph<'a>(root: &str, sources: &'a Sources, violations: &mut Vec<String>) -> 
             violations.push(format!("{root}: module {} has no file of its name", module.join("::")));
             continue;
         };
-        if module[0] == DEPRECATED {
-            continue;
-        }
         let mentions = source.outline.mentions.iter().filter(|mention| !mention.in_test);
         for name in mentions.filter_map(|mention| name_in_root(mention, module.len())) {
             if name == "*" {
@@ -56,7 +53,7 @@ fn graph<'a>(root: &str, sources: &'a Sources, violations: &mut Vec<String>) -> 
 /// The top-level module behind each name in a crate's root: the modules themselves, and what is imported from
 /// them.
 fn root_names(root: &Outline) -> BTreeMap<&str, &str> {
-    let modules = root.modules.iter().map(|module| module[0].as_str()).filter(|name| *name != DEPRECATED);
+    let modules = root.modules.iter().map(|module| module[0].as_str());
     let mut owners: BTreeMap<_, _> = modules.map(|name| (name, name)).collect();
     for mention in root.mentions.iter().filter(|mention| mention.depth == 0 && !mention.in_test) {
         let first = mention.path.iter().map(String::as_str).find(|part| !["crate", "self"].contains(part));
@@ -168,15 +165,5 @@ mod tests {
         {
             assert_eq!(violations(&[file]).len(), 1, "{file:?}");
         }
-    }
-
-    #[test]
-    fn the_deprecated_layer_is_part_of_no_cycle() {
-        let files = [
-            ("lib.rs", "mod a; mod deprecated; pub use deprecated::*;"),
-            ("a.rs", "pub use crate::deprecated::Old;"),
-            ("deprecated.rs", "use crate::{a::New, *};"),
-        ];
-        assert_eq!(violations(&files), [""; 0]);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     outline::Mention,
-    sources::{Sources, is_below, is_deprecated_layer},
+    sources::{Sources, is_below},
     tables::Table,
 };
 
@@ -21,17 +21,11 @@ pub(super) fn check(sources: &Sources, cores: &Table) -> Vec<String> {
     for (file, source) in sources {
         let is_core = is_core(file, cores);
         let is_member = is_member(file);
-        let may_see_node_state = is_below(file, "server/node") || is_deprecated_layer(file);
         for mention in &source.outline.mentions {
             let rule = if is_core && names_any(mention, &IO) {
                 "a core does no I/O and reads no clock"
             } else if is_member && !mention.in_test && names_any(mention, &SPAWNS) {
                 "a member starts its tasks and threads through server/node/src/tasks"
-            } else if !may_see_node_state
-                && names_any(mention, &["oxetcd_node"])
-                && names_any(mention, &["Shared"])
-            {
-                "Shared is internal to server/node; use the node's handles"
             } else {
                 continue;
             };
@@ -59,7 +53,6 @@ fn is_core(file: &str, cores: &Table) -> bool {
 /// Whether `file` runs inside a member, and so has to start its tasks through [`TASKS`].
 fn is_member(file: &str) -> bool {
     let is_exempt = is_below(file, TASKS)
-        || is_deprecated_layer(file)
         || file.ends_with("tests.rs")
         || OUTSIDE_MEMBER.iter().any(|path| file.starts_with(path));
     (is_below(file, "server/node/src") || is_below(file, "server/src")) && !is_exempt
@@ -79,8 +72,6 @@ mod tests {
             ("server/node/src/a.rs", "fn f() { tokio::spawn(g()); std::thread::Builder::new(); }", 2),
             ("server/src/a.rs", "#[cfg(test)] mod tests { fn f() { tokio::spawn(g()); } }", 0),
             ("server/node/src/tasks/mod.rs", "fn f() { tokio::spawn(g()); }", 0),
-            ("server/src/a.rs", "use oxetcd_node::{state::Shared, Node}; use futures::future::Shared;", 1),
-            ("server/src/deprecated.rs", "use oxetcd_node::state::Shared;", 0),
         ] {
             let sources = sources::parse([(file.to_owned(), text.to_owned())]).unwrap();
             assert_eq!(check(&sources, &cores).len(), expected, "{file}: {text}");

@@ -5,7 +5,6 @@
 
 mod cycles;
 mod dependencies;
-mod deprecated;
 mod forbidden;
 mod manifests;
 mod outline;
@@ -38,7 +37,6 @@ fn check(root: &Path) -> Result<Vec<String>> {
         manifests::check(root, &crates)?,
         forbidden::check(&sources, &tables::cores(&document)?),
         cycles::check(&folders, &sources),
-        deprecated::check(&sources),
         unit_tests::check(crates.iter().flat_map(|one| &one.untested), &sources),
         tiers::check(&sources),
         safety_rules::check(root, &sources)?,

@@ -9,12 +9,8 @@ use std::{
     process::Command,
 };
 
-/// The top-level module in which a crate keeps its deprecated API.
-pub(super) const DEPRECATED: &str = "deprecated";
-
 pub(super) struct Source {
     pub(super) text: String,
-    pub(super) syntax: syn::File,
     pub(super) outline: Outline,
 }
 
@@ -48,17 +44,13 @@ pub(super) fn parse(files: impl IntoIterator<Item = (String, String)>) -> Result
     let parse = |(file, text): (String, String)| {
         let syntax = syn::parse_file(&text)
             .map_err(|error| anyhow!("{file}:{}: {error}", error.span().start().line))?;
-        Ok((file, Source { outline: Outline::of(&syntax), syntax, text }))
+        Ok((file, Source { outline: Outline::of(&syntax), text }))
     };
     files.into_iter().map(parse).collect()
 }
 
 pub(super) fn is_below(file: &str, directory: &str) -> bool {
     file.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/'))
-}
-
-pub(super) fn is_deprecated_layer(file: &str) -> bool {
-    file.ends_with("/src/deprecated.rs") || file.contains("/src/deprecated/")
 }
 
 /// The modules that `mod` declarations reach from the crate root `root`, without test modules.

@@ -8,7 +8,7 @@ use crate::{
     args::{Command, Failure, Flag, Invocation, find_command, parse_flags, usage_text},
     ctl::{KEY_VALUE, Session},
     exit,
-    go::{number::parse_int, quote::quote, scan::scan_comparison_prefix},
+    go::{number::parse_int, quote::quote, scan::scan_comparison},
     input,
     print::Output,
     waiting,
@@ -139,7 +139,7 @@ fn parse_comparison(line: &[u8]) -> Result<Compare, Failure> {
         return Err(invalid(format!("malformed comparison: {shown}")));
     };
     let target = &shown[..shown.find('(').unwrap_or(0)];
-    let (fields, rest) = scan_comparison_prefix(&line[at + 1..]);
+    let (fields, rest) = scan_comparison(&line[at + 1..]);
     let Some(rest) = rest else {
         return Err(invalid(format!("malformed comparison: {shown}; got {target}{}", fields.describe())));
     };

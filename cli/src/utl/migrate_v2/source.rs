@@ -2,7 +2,7 @@
 
 use crate::v2ctl::{Cluster, Get, Keys, Node, RequestError};
 use oxetcd_client::TlsConnector;
-use oxetcd_datadir::{DatadirError, load_logged_v2_tree};
+use oxetcd_datadir::{DatadirError, load_v2_tree};
 use std::{path::Path, sync::Arc, time::Duration};
 
 /// The namespace of keys in a saved tree.
@@ -26,7 +26,7 @@ pub(super) fn in_data_dir(
     wal_dir: Option<&str>,
     prefix: &str,
 ) -> Result<Vec<Found>, DatadirError> {
-    let (tree, unconfirmed) = load_logged_v2_tree(Path::new(dir), wal_dir.map(Path::new))?;
+    let (tree, unconfirmed) = load_v2_tree(Path::new(dir), wal_dir.map(Path::new))?;
     if unconfirmed > 0 {
         errln!(
             "Warning: the log ends with {unconfirmed} v2 write(s) not marked as committed, as after a crash. They are included, \

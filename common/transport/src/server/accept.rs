@@ -62,20 +62,6 @@ pub trait Handler: Send + Sync + 'static {
     /// The memory that the listener's connections are charged to, if there is one.
     #[doc(hidden)]
     fn memory(&self) -> Option<Arc<Memory>> {
-        crate::deprecated::memory_of(self)
-    }
-
-    #[deprecated(note = "use `Handler::memory`")]
-    #[doc(hidden)]
-    #[expect(deprecated, reason = "its type is deprecated with it")]
-    fn budget(&self) -> Option<Arc<super::Budget>> {
-        None
-    }
-
-    #[deprecated(note = "tokio schedules the tasks of connections")]
-    #[doc(hidden)]
-    #[expect(deprecated, reason = "its type is deprecated with it")]
-    fn scheduler(&self) -> Option<Arc<super::Scheduler>> {
         None
     }
 }

@@ -23,7 +23,6 @@ mod memory;
 mod probe;
 mod refusals;
 mod remote;
-mod retired;
 mod routing;
 mod socket;
 pub mod streaming;
@@ -32,8 +31,6 @@ pub mod timeout;
 mod tls_client;
 pub mod unary;
 
-#[allow(deprecated)]
-pub use crate::deprecated::spawn;
 pub use crate::limits::DEFAULT_PING_TIMEOUT;
 pub use crate::messages::message_too_large;
 pub use accept::{ConnectionLimits, Handler, ResponseFuture, boxed, serve};
@@ -49,8 +46,6 @@ pub use listener::{Listener, bind_all};
 pub use memory::{Account, BodyError, Charge, Exhausted, read_body};
 pub use refusals::refusal_counts;
 pub use remote::Remote;
-#[expect(deprecated, reason = "earlier releases have them here")]
-pub use retired::{Budget, Scheduler, Shortage};
 pub use routing::{is_grpc, redirect, redirect_to_clean_path};
 pub use tls_client::certificate_name;
 

@@ -43,8 +43,8 @@ pub(crate) struct Database {
     /// waits until the engine is released, and then reports that all files are closed. That is true only if
     /// the directory was closed first, whichever thread drops the database.
     dir: Option<HeldDir>,
-    /// The state machine, which a snapshot from the leader replaces. The `Arc` is for the deprecated API.
-    machine: Arc<ArcSwap<Machine>>,
+    /// The state machine, which a snapshot from the leader replaces.
+    machine: ArcSwap<Machine>,
     quota_bytes: Option<u64>,
     /// The engine's last measured size.
     size: Mutex<Size>,
@@ -80,7 +80,7 @@ impl Database {
             member_id,
             dir,
             compacted: watch::Sender::new(i64::MIN),
-            machine: Arc::new(ArcSwap::from_pointee(machine)),
+            machine: ArcSwap::from_pointee(machine),
             quota_bytes,
             size: Mutex::default(),
             is_size_stale: Arc::default(),
@@ -107,11 +107,6 @@ impl Database {
     /// The current state machine, for an operation that takes long or moves to another thread.
     pub(crate) fn owned_machine(&self) -> Arc<Machine> {
         self.machine.load_full()
-    }
-
-    /// The cell that holds the state machine. Only the deprecated API uses it, for a public field.
-    pub(crate) fn machine_cell(&self) -> Arc<ArcSwap<Machine>> {
-        self.machine.clone()
     }
 
     /// Replaces the state machine by that of a snapshot, and returns the old one. Only the apply loop calls

@@ -137,9 +137,6 @@ pub enum DataLoss {
 pub enum Divergence {
     #[error("its committed log entry {index} differs from the leader's")]
     Entry { index: u64 },
-    /// This variant is never returned. It remains so that code which names it still compiles.
-    #[error("it is at revision {revision}, which the majority has not reached")]
-    AheadOfMajority { revision: i64 },
     #[error("no majority of the voters has the same data (if some are down, start them and try again)")]
     NoMajority,
     #[error("a majority of the voters had different data (recorded as {})", finding_path(Finding::Outvoted))]

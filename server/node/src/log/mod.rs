@@ -63,8 +63,8 @@ pub(crate) struct Stopped;
 /// * **Leadership.** A term has at most one leader, and terms only rise. A new leader commits an entry in its
 ///   term, an empty one if need be: the member takes over the leases when it has applied that.
 ///
-/// Only [`Log::checkpoint`] may block. (`Any` lets the deprecated API reach raft's own status.)
-pub(crate) trait Log: Any + Send + Sync {
+/// Only [`Log::checkpoint`] may block.
+pub(crate) trait Log: Send + Sync {
     /// Whether a majority of the listed voters commits entries and elects leaders. Otherwise a leader needs
     /// no other member, each member adds itself to the list, and the list may name members that are gone.
     fn has_quorum_rule(&self) -> bool;

@@ -41,8 +41,6 @@ pub struct Admission {
     small_read_threads: Arc<Threads>,
     exclusive: Mutex<HashMap<ClientId, Weak<tokio::sync::Mutex<()>>>>,
     reporter: Arc<Reporter>,
-    #[expect(deprecated, reason = "deprecated methods lend what it holds")]
-    pub(crate) wrappers: crate::deprecated::Wrappers,
 }
 
 impl Admission {
@@ -61,7 +59,6 @@ impl Admission {
             small_read_threads: Threads::new(memory.small_read_threads(), 0),
             exclusive: Mutex::default(),
             reporter,
-            wrappers: Default::default(),
         }
     }
 

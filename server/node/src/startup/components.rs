@@ -1,6 +1,6 @@
 //! Builds the components of a member, each from those that it depends on.
 //!
-//! Only the code that starts or stops a member, [`Node`](crate::Node) and the deprecated API see all
+//! Only the code that starts or stops a member and [`Node`](crate::Node) see all
 //! components. `startup` imports every worker and handle, so none of them can name [`Components`] without an
 //! import cycle, which `cargo xtask tidy` refuses.
 
