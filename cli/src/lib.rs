@@ -1,4 +1,17 @@
-#![doc = include_str!("../README.md")]
+//! `etcdctl` and `etcdutl`, as binaries and as a library.
+//!
+//! Each binary is a tree of `args::Command`s, each in its own file. `args::run` selects a command, parses its
+//! flags and runs it. `print` prints responses in five formats, and `go` has the Go text formats that etcd's
+//! tools use. `ctl` is etcdctl, `utl` is etcdutl, and `v2ctl` is etcdctl for the v2 API.
+//!
+//! ```
+//! use oxetcd_cli::{args, ctl::ETCDCTL, print::Output};
+//!
+//! #[tokio::main]
+//! async fn main() {
+//!     assert_eq!(args::run(&ETCDCTL, vec!["version".into()], Output::stdout()).await, 0);
+//! }
+//! ```
 
 // First, so that all other modules have its macros.
 #[macro_use]
@@ -28,7 +41,5 @@ pub mod utl;
 pub mod v2ctl;
 mod waiting;
 
-#[doc(hidden)]
 pub use interrupt::exit_on_signals_as_init;
-#[doc(hidden)]
 pub use transfer::is_importable;

@@ -77,9 +77,7 @@ fn write_workspace(metadata: &Metadata, dir: &Path) -> Result<()> {
         )?;
         members.push(name);
         if publish.is_none() {
-            for file in ["README.md", "LICENSE"] {
-                ensure!(directory.join(file).exists(), "the package {name} has no {file}");
-            }
+            ensure!(directory.join("LICENSE").exists(), "the package {name} has no LICENSE");
             for tests in ["tests", "benches"] {
                 ensure!(
                     !directory.join(tests).exists(),
@@ -108,10 +106,13 @@ fn write_readmes(packages: &[Package], dir: &Path) -> Result<()> {
     let mut source = String::new();
     for Package { name, version, .. } in packages.iter().filter(|package| package.publish.is_none()) {
         manifest += &format!("{name} = '{version}'\n");
-        source += &format!(
-            "#[doc = include_str!(\"../../{name}/README.md\")]\nmod {} {{}}\n",
-            name.replace('-', "_")
-        );
+        // Only the crates for users have a README.
+        if dir.with_file_name(name).join("README.md").exists() {
+            source += &format!(
+                "#[doc = include_str!(\"../../{name}/README.md\")]\nmod {} {{}}\n",
+                name.replace('-', "_")
+            );
+        }
     }
     fs::create_dir_all(dir.join("src"))?;
     fs::write(dir.join("Cargo.toml"), manifest + &third_parties(packages))?;

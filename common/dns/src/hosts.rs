@@ -22,7 +22,6 @@ static HOSTS: Cache<String, Vec<SocketAddr>> = Cache::new();
 ///
 /// # Errors
 /// When the name does not exist, or has never been resolved and the resolver gives up.
-#[doc(hidden)]
 pub fn resolve(host: &str) -> impl Future<Output = io::Result<Vec<IpAddr>>> + use<> {
     let query = query(host);
     async { Ok(query?.answer().await?.iter().map(SocketAddr::ip).collect()) }

@@ -1,4 +1,25 @@
-#![doc = include_str!("../README.md")]
+//! Finds the members of an etcd cluster by DNS SRV records, and connects to them, through a forward proxy if
+//! the environment names one.
+//!
+//! ```no_run
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let resolver = oxetcd_dns::Resolver::of_system()?;
+//!     let endpoints = oxetcd_dns::clients(&resolver, "example.org", "").await?;
+//!     println!("{endpoints:?}"); // https://a.example.org.:2379 ...
+//!     Ok(())
+//! }
+//! ```
+//!
+//! Four TCP services are queried: `etcd-client-ssl` and `etcd-client` for client URLs, `etcd-server-ssl` and
+//! `etcd-server` for peer URLs. Each may have the suffix `-NAME`, for several clusters in one domain.
+//! `Resolver` sends the queries; `clients` and `members` interpret the records as etcd does.
+//!
+//! `connect` connects to a host name, some of whose addresses may be unreachable. `Proxies` does so through
+//! the proxy that the environment names. Both use a name's last good addresses while the resolver is slow or
+//! silent.
+//!
+//! Host names keep DNS's trailing dot, as in etcd.
 
 mod cache;
 #[cfg(feature = "resolver")]

@@ -133,7 +133,6 @@ impl Proxies {
     ///
     /// # Errors
     /// When that name cannot be resolved.
-    #[doc(hidden)]
     pub async fn resolve(&self, address: &str, traffic: Traffic) -> io::Result<()> {
         let address = with_port(address, traffic);
         let proxy = self.proxy_for(&address, traffic);
@@ -141,14 +140,12 @@ impl Proxies {
     }
 
     /// The `host:port` of the proxy through which `address` is reached, if there is one.
-    #[doc(hidden)]
     pub fn proxy_for(&self, address: &str, traffic: Traffic) -> Option<String> {
         self.select(&with_port(address, traffic), traffic).map(|url| url.address(traffic))
     }
 
     /// Formats a message about a connection to `address`, and appends the proxy that the connection uses,
     /// unless the message names it already. A timeout or a reset would otherwise blame the destination.
-    #[doc(hidden)]
     pub fn mention(&self, address: &str, traffic: Traffic, message: impl fmt::Display) -> String {
         let message = message.to_string();
         let is_named = |proxy: &str| {

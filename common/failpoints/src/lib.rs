@@ -1,4 +1,13 @@
-#![doc = include_str!("../README.md")]
+//! Failpoints: named locations at which a test can crash or delay a member, controlled as etcd's are
+//! (`GOFAIL_FAILPOINTS`, `GOFAIL_HTTP`).
+//!
+//! ```
+//! oxetcd_failpoints::set("beforeCommit", "sleep(1)").unwrap();
+//! oxetcd_failpoints::hit("beforeCommit");
+//! ```
+//!
+//! Other crates depend on this one only with their feature `failpoints`, so release builds contain no
+//! failpoints.
 
 mod http;
 mod registry;

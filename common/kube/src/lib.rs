@@ -1,4 +1,18 @@
-#![doc = include_str!("../README.md")]
+//! Decodes the objects that Kubernetes stores in etcd to YAML, with the fields that `kubectl get -o yaml`
+//! shows. It does no I/O.
+//!
+//! ```
+//! let value = b"k8s\0\x0a\x09\x0a\x02v1\x12\x03Pod\x12\x07\x0a\x05\x0a\x03web";
+//! let Ok(oxetcd_kube::Decoded::Object(pod)) = oxetcd_kube::decode(value) else { panic!("not an object") };
+//! assert_eq!(pod.to_yaml(), "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\n");
+//! ```
+//!
+//! Built-in kinds are stored as protobuf, and need the table of `schema.txt`. Custom resources are JSON or
+//! CBOR. All three become one tree, which is written as YAML. Any input is safe: depth is bounded, memory is
+//! linear in the input's size, and the output has no control characters but tabs and line feeds.
+//!
+//! `src/schema.txt` is derived from the Go modules `k8s.io/api` and `k8s.io/apimachinery`, copyright The
+//! Kubernetes Authors, under the Apache License 2.0.
 
 // To add a release of Kubernetes, list it in `generate/main.go` and run `cargo xtask kube --write`.
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 /// A wait that is shortened only by its name, such as `peer_healthy_ms=500`. `small` and seeds leave it
 /// alone, because clients can observe it.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Timer {

@@ -1,4 +1,10 @@
-#![doc = include_str!("../README.md")]
+//! Asks for a password without echo, and restores the terminal also after Ctrl+C.
+//!
+//! ```
+//! fn password() -> std::io::Result<String> {
+//!     oxetcd_prompt::ask_beside_output("Password: ")
+//! }
+//! ```
 
 use nix::sys::termios::{
     LocalFlags, SetArg,

@@ -1,4 +1,12 @@
-#![doc = include_str!("../README.md")]
+//! Measures and preallocates disk space.
+//!
+//! A file system without a size, such as ramfs or an unlimited tmpfs, reports no free blocks. Its free space
+//! is unknown, not zero.
+//!
+//! A `fallocate` that does not fit takes all free blocks before it fails, and ext4 leaves them with the file.
+//! `reserve` and `extend` release them, but other writers find the disk full until then. So if a
+//! preallocation is optional, call `check_spare` first. If the space is essential, request it without that
+//! check, because a file system may grant more than it reports as free.
 #![expect(clippy::disallowed_methods, reason = "this crate is the replacement for `statvfs`")]
 
 mod smb;

@@ -105,7 +105,6 @@ pub fn probe(address: SocketAddr, path: &str) -> io::Result<String> {
 ///
 /// # Errors
 /// On I/O errors, and after `timeout` of silence.
-#[doc(hidden)]
 pub fn try_http(
     address: SocketAddr,
     (method, path): (&str, &str),
@@ -154,7 +153,6 @@ impl Streamed {
     }
 
     /// The next chunk of a chunked body; empty at its end.
-    #[doc(hidden)]
     pub fn chunk(&mut self) -> io::Result<String> {
         if self.buffer.is_empty() && !self.has_ended {
             self.receive()?;
@@ -200,7 +198,6 @@ pub fn is_healthy(address: SocketAddr, path: &str) -> bool {
 ///
 /// Wait for this after startup or a fault. An alarm survives a restart, and fails a plain `/health` until it
 /// is disarmed.
-#[doc(hidden)]
 pub fn is_serving(address: SocketAddr) -> bool {
     is_healthy(address, "/health?exclude=NOSPACE&exclude=CORRUPT")
 }
@@ -211,7 +208,6 @@ pub fn is_serving(address: SocketAddr) -> bool {
 /// A healthy etcd may have neither. It sets them in the background: usually at once, but four seconds later
 /// if its monitor starts after the first election. oxetcd takes data from that time for a new cluster's, and
 /// sets its own version.
-#[doc(hidden)]
 pub fn has_decided_versions(address: SocketAddr) -> bool {
     let Ok(answer) = try_http(address, ("GET", "/version"), &[], "", PROBE_TIMEOUT) else { return false };
     let field = |name: &str| answer.body.split_once(&format!(r#""{name}":""#))?.1.split('"').next();

@@ -33,7 +33,6 @@ impl Trace {
     }
 
     /// As [`Trace::of`], where the directory holds an empty file `name` that is a mount point.
-    #[doc(hidden)]
     pub fn with_mounted_file(
         name: &str,
         work: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>,
@@ -134,7 +133,6 @@ impl Trace {
     }
 
     /// Counts the events of `step` that match `pattern`.
-    #[doc(hidden)]
     pub fn count(&self, step: &str, pattern: &str) -> usize {
         self.0.get(step).into_iter().flatten().filter(|event| matches(pattern, event)).count()
     }

@@ -58,7 +58,6 @@ pub struct Accepted<S> {
 
 impl<S> Accepted<S> {
     /// The common name of the client's verified certificate, even if it does not count as a user name.
-    #[doc(hidden)]
     pub fn certificate_common_name(&self) -> Option<String> {
         let leaf = self.stream.get_ref().1.peer_certificates()?.first()?;
         Some(Certificate::parse(leaf).ok()?.common_name).filter(|name| !name.is_empty())
@@ -112,7 +111,6 @@ impl ServerTls {
     /// A copy of this acceptor that offers no ALPN protocol, so that clients fall back to HTTP/1.1 if they
     /// can.
     #[must_use]
-    #[doc(hidden)]
     pub fn without_alpn(&self) -> ServerTls {
         ServerTls {
             names_of: self.names_of.clone(),

@@ -27,7 +27,6 @@ impl<S> ClientStream<S> {
     }
 
     /// The certificates that the server presented, its own first.
-    #[doc(hidden)]
     pub fn server_expiries(&self) -> Vec<Expiry> {
         let chain = self.0.get_ref().1.peer_certificates().unwrap_or_default();
         chain.iter().filter_map(|der| Certificate::parse(der).ok()).map(Expiry::of).collect()

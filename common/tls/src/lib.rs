@@ -1,4 +1,23 @@
-#![doc = include_str!("../README.md")]
+//! TLS for members and clients, on rustls and ring, with etcd's rules: certificate files, reloading, and
+//! verification of clients and peers. It also generates certificates.
+//!
+//! ```
+//! use oxetcd_tls::{Authority, Subject};
+//!
+//! let subject = Subject { hosts: vec!["localhost".into()], ..Default::default() };
+//! println!("{}", Authority::new("test").unwrap().issue(&subject).unwrap().cert);
+//! ```
+//!
+//! `TlsOptions` holds file paths and verification rules, `ServerTls` accepts connections, and `ClientTls`
+//! opens them. Both check their files at every handshake and reload those that changed, so certificates,
+//! keys, CAs and revocation lists rotate without a restart; established connections are unaffected. If a
+//! reload fails, perhaps on a partly written file, the previous state stays in use and the failure is logged
+//! and counted (`reloads`). The exception is a revocation list: while it is unreadable, every certificate is
+//! rejected.
+//!
+//! Verification follows etcd. A client certificate is required if a trusted CA is set. Allowed common names,
+//! allowed host names and revocations are checked after the chain. A peer's certificate must also match its
+//! source address.
 
 mod accept;
 mod authority;
@@ -27,7 +46,6 @@ pub use client::{ClientTls, Protocol};
 pub use client_stream::ClientStream;
 pub use crypto::X25519MlKem768;
 pub use error::TlsError;
-#[doc(hidden)]
 pub use expiry::Expiry;
 pub use load::certificate_name;
 pub use options::{TlsOptions, TlsVersion};

@@ -1,4 +1,8 @@
-#![doc = include_str!("../README.md")]
+//! Listeners, and HTTP/1.1 and HTTP/2 connections as etcd's clients use them. The member and the proxies
+//! listen through this crate, and the client takes its connection limits from it.
+//!
+//! hyper and h2 speak the protocols. Their defaults suit web servers, and refuse traffic that grpc-go
+//! accepts, so this crate sets them all, and the server puts a frame filter between the socket and h2.
 
 pub mod client;
 mod cork;
@@ -13,5 +17,4 @@ pub mod server;
 
 /// Public for its fuzz target only.
 #[cfg(feature = "server")]
-#[doc(hidden)]
 pub use http2::Filter;

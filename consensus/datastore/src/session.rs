@@ -10,7 +10,6 @@ const MARK: u64 = 0x5e_a1ed;
 const RANDOM_BITS: u32 = 40;
 
 /// A running member, as its database shows it.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Registration {
     /// The member's session.
@@ -29,7 +28,6 @@ impl Registration {
 }
 
 /// The sessions that accompany a message. Both are 0 in a message of an earlier release.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seal {
     /// The sender's session.

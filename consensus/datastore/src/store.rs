@@ -40,7 +40,6 @@ pub trait LogStore: Send + Sync {
     /// `reason`. If the head is halted already, its reason is written again instead. Returns the stored
     /// reason, or `None` if nothing was written. The default implementation is not atomic, so it suits only a
     /// single server.
-    #[doc(hidden)]
     fn halt_if_behind(&self, evidence: Evidence, reason: String) -> StoreFuture<'_, Option<String>> {
         Box::pin(async move {
             let head = self.head().await?;
@@ -54,7 +53,6 @@ pub trait LogStore: Send + Sync {
     }
 
     /// Makes the next call look at every address of the database for a better server.
-    #[doc(hidden)]
     fn reconnect(&self) {}
 }
 
@@ -83,7 +81,6 @@ pub struct Head {
 }
 
 /// Commits that a member knows to be durable. A server that lacks them is stale, or has lost data.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Evidence {

@@ -25,21 +25,18 @@ pub trait PeerHost: Send + Sync + 'static {
     /// Whether to declare two abilities to peers: this member appends a proposal that is stamped with a term
     /// only in that term, and as a leader it is safe to replace before its election timeout. The result must
     /// never change.
-    #[doc(hidden)]
     fn declares_failover(&self) -> bool {
         false
     }
 
     /// All streams from member `id` have ended, and it has refused a new connection. Called once for each
     /// such loss.
-    #[doc(hidden)]
     fn refused(&self, id: u64) {
         let _ = id;
     }
 
     /// Reports that a peer that is not a known member has requested a stream, and has named this member's id
     /// and cluster id.
-    #[doc(hidden)]
     fn dialed_by_unknown(&self, id: u64) {
         let _ = id;
     }
@@ -62,14 +59,12 @@ pub trait PeerHost: Send + Sync + 'static {
     }
 
     /// An id for this run of the member's process, for hosts whose member id alone does not identify it.
-    #[doc(hidden)]
     fn session(&self) -> Option<u64> {
         None
     }
 
     /// Whether a peer with this session may open a stream. A new stream closes the previous one of the same
     /// member id.
-    #[doc(hidden)]
     fn admits(&self, session: Option<u64>) -> bool {
         let _ = session;
         true

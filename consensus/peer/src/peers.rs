@@ -80,7 +80,6 @@ impl Peers {
     }
 
     /// The URL at which this member answers `id`, which may be a sender that is no known member.
-    #[doc(hidden)]
     pub fn url_of(&self, id: u64) -> Option<String> {
         let table = self.registry.table.read();
         let peer = table.known(id)?;
@@ -94,7 +93,6 @@ impl Peers {
 
     /// Whether a peer holds a stream that it has opened to this member, which shows that it can reach this
     /// member's URLs.
-    #[doc(hidden)]
     pub fn is_dialed_by(&self, id: u64) -> bool {
         self.registry.peer(id).is_some_and(|peer| peer.outbox(Kind::Message).has_link())
     }
@@ -105,7 +103,6 @@ impl Peers {
     }
 
     /// Whether a member's latest headers [declare fast failover](PeerHost::declares_failover).
-    #[doc(hidden)]
     pub fn declares_failover(&self, id: u64) -> bool {
         self.registry.peer(id).is_some_and(|peer| peer.ability.declares_failover())
     }

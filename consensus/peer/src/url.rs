@@ -57,13 +57,11 @@ impl PeerUrl {
     }
 
     /// The kind of traffic, which selects the forward proxy.
-    #[doc(hidden)]
     pub fn traffic(&self) -> Traffic {
         if self.is_tls() { Traffic::Https } else { Traffic::Http }
     }
 
     /// Formats `message`, and appends the proxy through which this URL is reached, if there is one.
-    #[doc(hidden)]
     pub fn mention_proxy(&self, proxies: &Proxies, message: impl fmt::Display) -> String {
         match self.address() {
             Some(address) => proxies.mention(address, self.traffic(), message),

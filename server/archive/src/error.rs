@@ -19,7 +19,6 @@ pub enum Error {
     Store { url: String, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("archive {url}: the store did not answer in time")]
     Timeout { url: String },
-    #[doc(hidden)]
     #[error("panicked: {0}")]
     Panicked(String),
     #[error("interrupted")]
@@ -42,17 +41,14 @@ pub enum Error {
     Export(#[from] oxetcd_datadir::ExportFailure),
     #[error("the member no longer holds the log entry at which the base snapshot was taken")]
     BaseOutsideLog,
-    #[doc(hidden)]
     #[error(
         "the store accepted {0}, but does not list it; a WebDAV server must list directories to any depth"
     )]
     NotListed(String),
-    #[doc(hidden)]
     #[error(
         "the archive is encrypted, so this member adds nothing: set its --archive-recipients, or use another URL"
     )]
     Plaintext,
-    #[doc(hidden)]
     #[error(
         "--archive-recipients-file could not be read at the start, so this member uploads nothing until it is restarted"
     )]
@@ -65,7 +61,6 @@ pub enum Error {
     UnknownHistory(String),
     #[error("several histories match ({}): choose one with --history", .0.join(", "))]
     Ambiguous(Vec<String>),
-    #[doc(hidden)]
     #[error(
         "history {ended} ends before that time, and the oldest state that history {later} still has is after it; to \
          restore the end of the former, however old, pass --history {ended}"
@@ -96,7 +91,6 @@ pub enum Damage {
     Malformed(String),
     #[error("{name} does not replay as the cluster applied it, at entry {index}")]
     Diverged { name: String, index: u64 },
-    #[doc(hidden)]
     #[error("{name} cannot be read: {cause}")]
     Unreadable { name: String, cause: String },
 }

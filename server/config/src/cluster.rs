@@ -144,7 +144,6 @@ impl ClusterConfig {
     ///
     /// # Errors
     /// As [`members_for_bootstrap`](Self::members_for_bootstrap).
-    #[doc(hidden)]
     pub fn try_members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
         validate_initial_members(&self.initial, name, &self.advertise_peer)
     }
@@ -199,7 +198,6 @@ impl ClusterConfig {
 ///
 /// # Errors
 /// As [`ClusterConfig::members_for_bootstrap`].
-#[doc(hidden)]
 pub fn founding_members(initial: &str, name: &str, advertised: &[Url]) -> Result<Members, ClusterError> {
     let dns_retry = DnsRetry::start();
     loop {

@@ -14,7 +14,6 @@ pub struct DatastoreConfig {
     /// Capacity of the record cache. A member lowers the default to half of its memory budget.
     pub cache_bytes: u64,
     /// Whether `--datastore-cache-bytes` was given, even if with its default.
-    #[doc(hidden)]
     pub is_cache_flag_set: bool,
     /// A member that is silent for this long loses its claim on old rows, and is removed.
     pub member_timeout: Duration,

@@ -89,7 +89,6 @@ impl Config {
     ///
     /// # Errors
     /// [`ConfigError::EmptyBesideData`].
-    #[doc(hidden)]
     pub fn check_unnamed_dir(&self, lists_member: impl FnOnce(&Path) -> bool) -> Result<(), ConfigError> {
         // A program may have chosen a directory after parsing.
         if self.extensions().empty_default_dir.as_ref() == Some(&self.member.data_dir)

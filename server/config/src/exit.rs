@@ -60,7 +60,6 @@ impl Exit {
 
     /// Names `commit` if this is the output of `--version`. The program supplies it, so that a new commit
     /// does not rebuild this crate and its dependents.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_commit(mut self, commit: &str) -> Self {
         if self.stdout == help::version(None) {

@@ -37,7 +37,6 @@ impl ExtensionConfig {
     }
 
     /// The settings of automatic defragmentation; `None` if it is disabled, and on an external database.
-    #[doc(hidden)]
     pub fn auto_defrag(&self) -> Option<AutoDefragConfig> {
         self.auto_defrag.filter(|_| self.datastore.endpoint.is_none())
     }
@@ -82,7 +81,6 @@ impl ExtensionConfig {
     }
 
     /// `--root-password-file`.
-    #[doc(hidden)]
     pub fn root_password_file(&self) -> Option<&Path> {
         self.root_password_file.as_deref()
     }
@@ -108,7 +106,6 @@ pub struct ArchiveConfig {
 
 /// When a member defragments by itself. Both thresholds must be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct AutoDefragConfig {
     /// The share of the database that must be unused, from 1 to 99.

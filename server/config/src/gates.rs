@@ -188,7 +188,6 @@ impl FeatureGates {
     }
 
     /// Whether a gate was switched on by its own name, rather than by default.
-    #[doc(hidden)]
     pub fn is_requested(&self, name: &str) -> bool {
         self.is_named(name) && self.enabled(name)
     }

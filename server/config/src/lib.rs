@@ -1,4 +1,19 @@
-#![doc = include_str!("../README.md")]
+//! etcd's flags, environment variables and configuration file, parsed into typed settings.
+//!
+//! ```
+//! let config = oxetcd_config::Config::parse_flags(["--name=a"]).unwrap();
+//! assert_eq!(config.member.name, "a");
+//! ```
+//!
+//! Every flag is one row of a table (`GROUPS`) with its name, type, default, help text, file key and effect.
+//! The command line, the environment, the file and `--help` are all driven by that table, so they cannot
+//! disagree.
+//!
+//! Values are first collected by name, and values that use the old names of etcd 3.5 and 3.6 are moved to the
+//! current names. They are then validated and converted to a `Config`: plain structs grouped by subject.
+//!
+//! Precedence follows etcd: with a configuration file, flags and environment variables are ignored, and
+//! setting both a flag and its variable is an error. Messages are etcd's wherever a script might match them.
 
 mod arguments;
 mod checks;
@@ -52,7 +67,6 @@ pub use datastore::{DatastoreConfig, DatastoreEndpoint};
 pub use duration::GoDuration;
 pub use error::ConfigError;
 pub use exit::Exit;
-#[doc(hidden)]
 pub use extensions::AutoDefragConfig;
 pub use extensions::{ArchiveConfig, AutopilotConfig, ExtensionConfig};
 pub use file::UNKNOWN_KEY;
@@ -64,13 +78,11 @@ pub use listen::{Keepalive, ListenConfig, SocketOptions};
 pub use member::MemberConfig;
 pub use observe::{MetricsLevel, ObserveConfig, TracingConfig};
 pub use oxetcd_gotext::url::MemberUrlError;
-#[doc(hidden)]
 pub use paths::Locate;
 pub use peer_urls::{DnsRetry, compare_peer_urls};
 pub use raft::RaftConfig;
 pub use reference::{reference, sample};
 pub use secrets::shown_arguments;
-#[doc(hidden)]
 pub use sections::{Section, decode_text, parse_sections};
 pub use security::{AuthConfig, SecurityConfig, TlsConfig, TlsOptions, TlsVersion};
 pub use storage::{AutoCompaction, StorageConfig};
@@ -194,7 +206,6 @@ impl Config {
     ///
     /// # Errors
     /// As [`Config::parse`].
-    #[doc(hidden)]
     pub fn parse_relocated(
         args: &[String],
         env: &[(String, String)],

@@ -16,7 +16,6 @@ const DNS_TIMEOUT: Duration = Duration::from_secs(30);
 const DNS_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Schedules the retries of a comparison that failed with [`UrlMismatch::Unresolved`].
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct DnsRetry {
     deadline: Instant,
@@ -54,7 +53,6 @@ impl DnsRetry {
 ///
 /// # Errors
 /// When the lists differ, or a name does not resolve.
-#[doc(hidden)]
 pub fn compare_peer_urls(advertised: &[Url], initial: &[Url]) -> Result<(), UrlMismatch> {
     if advertised.len() != initial.len() {
         return Err(UrlMismatch::Count { advertised: advertised.to_vec(), initial: initial.to_vec() });

@@ -9,14 +9,12 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// The settings of one section, by key. A single value is a list of one.
-#[doc(hidden)]
 pub type Section = BTreeMap<String, Vec<String>>;
 
 /// Parses the content of `file` into its sections, by name.
 ///
 /// # Errors
 /// When the content is not a mapping of mappings, a key is repeated, or a value is empty or nested.
-#[doc(hidden)]
 pub fn parse_sections(content: &[u8], file: &str) -> Result<BTreeMap<String, Section>, FileError> {
     let text = decode_text(content, file)?;
     sections(&text).map_err(|Located { line, error }| FileError::new(file, &text, line, error))
@@ -26,7 +24,6 @@ pub fn parse_sections(content: &[u8], file: &str) -> Result<BTreeMap<String, Sec
 ///
 /// # Errors
 /// When the content is not valid in that encoding.
-#[doc(hidden)]
 pub fn decode_text(content: &[u8], file: &str) -> Result<String, FileError> {
     decoded(content).map_err(|error| FileError::new(file, "", None, error.into()))
 }

@@ -69,7 +69,6 @@ impl fmt::Display for Url {
 ///
 /// # Errors
 /// When a URL is invalid.
-#[doc(hidden)]
 pub fn parse_urls(text: &str) -> Result<Vec<Url>, MemberUrlError> {
     let urls = text.split(',').map(Url::from_str).collect::<Result<BTreeSet<_>, _>>()?;
     Ok(urls.into_iter().collect())

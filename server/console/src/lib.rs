@@ -1,4 +1,13 @@
-#![doc = include_str!("../README.md")]
+//! The browser console of oxetcd: the files of `web/`, and the headers they are served with.
+//!
+//! The page uses only the public routes (`/v3`, `/v2/keys`, `/metrics`, `/debug/vars`) and the decoder at
+//! `/console/decode`, so it has no privileges of its own, and this crate does not depend on the server.
+//!
+//! ```
+//! let page = oxetcd_console::respond(&http::Method::GET, "/console/").expect("a path of the console");
+//! assert_eq!(page.headers()["content-type"], "text/html; charset=utf-8");
+//! assert!(oxetcd_console::respond(&http::Method::GET, "/health").is_none());
+//! ```
 
 mod files;
 

@@ -31,7 +31,6 @@ use std::{
 
 /// The outcome of a conversion.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct Converted {
     /// The previous engine.
@@ -61,7 +60,6 @@ pub fn convert_engine(
 ///
 /// # Errors
 /// As [`convert_engine`].
-#[doc(hidden)]
 pub fn convert_and_measure(
     data_dir: &Path,
     target: &str,

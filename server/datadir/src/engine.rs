@@ -149,7 +149,6 @@ pub(crate) fn is_compiled_out(name: &str) -> bool {
 }
 
 /// Estimates the disk space that a record of `bytes` takes in a new directory of the engine `name`.
-#[doc(hidden)]
 pub fn record_footprint(name: &str, bytes: u64) -> u64 {
     const HEADER_BYTES: u64 = 16;
     let bytes = bytes + HEADER_BYTES;

@@ -96,14 +96,12 @@ impl EngineHome {
     }
 
     /// Limits the cache of the built-in engines that it opens.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_cache_limit(self, cache_limit_bytes: usize) -> Self {
         EngineHome { tuning: Tuning { cache_limit_bytes, ..self.tuning }, ..self }
     }
 
     /// Lets the built-in engines keep this many more files open.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_extra_files(self, extra_files: u16) -> Self {
         EngineHome { tuning: Tuning { extra_files, ..self.tuning }, ..self }
@@ -111,7 +109,6 @@ impl EngineHome {
 
     /// Lets bolt or RocksDB open without reading their records, if `cache` may hold a usable key index. The
     /// store must then be opened through `cache`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_index_cache(self, cache: &IndexCache) -> Self {
         let is_resuming = if self.is_in_place() {
@@ -148,7 +145,6 @@ impl EngineHome {
     ///
     /// # Errors
     /// When they cannot be listed.
-    #[doc(hidden)]
     pub fn generations(&self) -> Result<Vec<PathBuf>, DatadirError> {
         generations(&self.snap_dir, &self.name)
     }
@@ -214,7 +210,6 @@ impl EngineHome {
     ///
     /// # Errors
     /// As [`EngineHome::install_file`].
-    #[doc(hidden)]
     pub fn install_and_index(&self, path: &Path, index: &mut IndexBuilder) -> Result<Opened, DatadirError> {
         let visit = &mut |rev_key: &[u8], record: &[u8]| index.add(rev_key, record);
         self.installed(path, Bolt::adopt_visiting(path, &self.snap_dir.join(DATABASE), visit))
@@ -232,7 +227,6 @@ impl EngineHome {
     ///
     /// # Errors
     /// File system errors.
-    #[doc(hidden)]
     pub fn discard(&self, generation: &Path) -> Result<(), DatadirError> {
         let removed = self.set_aside(generation).and_then(|path| remove(&path));
         removed.map_err(|source| DatadirError::Remove { path: generation.to_owned(), source })

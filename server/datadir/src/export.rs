@@ -101,7 +101,6 @@ impl Export {
     ///
     /// # Errors
     /// As [`Export::plan`].
-    #[doc(hidden)]
     pub fn snapshot_file(&self) -> Result<SnapshotFile<'_>, ExportFailure> {
         let copy = if self.omits_storage_version() {
             None
@@ -127,7 +126,6 @@ impl Export {
     ///
     /// # Errors
     /// When the file cannot be read or written.
-    #[doc(hidden)]
     pub fn sign(file: &std::fs::File) -> Result<(), DatadirError> {
         Ok(oxetcd_storage_bolt::sign(file)?)
     }

@@ -69,7 +69,6 @@ impl Database {
     ///
     /// # Errors
     /// When the file is damaged.
-    #[doc(hidden)]
     pub fn in_use_bytes(&self) -> Result<u64, DatadirError> {
         let report = self.reader.check().map_err(DatadirError::in_database(&self.path))?;
         Ok(in_use_bytes(&self.reader, &report))

@@ -1,4 +1,22 @@
-#![doc = include_str!("../README.md")]
+//! The data directory of an etcd member: engines, import, export, restore and ids. The server uses it while
+//! it runs, and etcdutl while the member is stopped.
+//!
+//! ```text
+//!   member/wal/                     the write-ahead log
+//!   member/index-cache              the key index of a large store; safe to delete
+//!   member/snap/db                  the data in etcd's own file, on which the bolt engine works in place
+//!   member/snap/<engine>[.<index>]  the data in another engine's files: see EngineHome
+//!   member/snap/<term>-<index>.snap the membership, as etcd 3.6 and older read it
+//! ```
+//!
+//! If a data directory holds both an engine's directory and etcd's file `db`, the one with the higher applied
+//! index is current. `Database` imports a file in etcd's format into an engine, and `Export` writes one. Ids
+//! and encodings are etcd's.
+//!
+//! ```
+//! let id = oxetcd_datadir::member_id(&["http://localhost:2380".into()], "etcd-cluster");
+//! assert_eq!(id, 0x8e9e05c52164694d);
+//! ```
 
 mod altered;
 mod backup;
@@ -15,10 +33,8 @@ mod file_status;
 mod finding;
 mod identity;
 mod import;
-#[doc(hidden)]
 pub mod index_cache;
 mod marker;
-#[doc(hidden)]
 pub mod members;
 pub mod membership_json;
 mod migrate;
@@ -42,25 +58,20 @@ pub use conf_state::{decode_conf_state, encode_state};
 pub use convert::{Converted, convert_and_measure, convert_engine};
 pub use dirs::{make_dir, sync_name};
 pub use engine::{EngineOptions, validate_engine};
-#[doc(hidden)]
 pub use engine::{record_footprint, reserve_bytes};
 pub use engine_home::{EngineHome, Opened, remove};
 pub use error::{DatadirError, MigrateError, OwnershipError, ReplaceError};
-#[doc(hidden)]
 pub use export::SnapshotFile;
 pub use export::{Export, ExportFailure};
 pub use file_engine::FileEngine;
 pub use file_status::FileStatus;
-#[doc(hidden)]
 pub use finding::Finding;
 pub use identity::{cluster_id, member_id};
 pub use import::Database;
-#[doc(hidden)]
 pub use marker::Marker;
 pub use migrate::{Migrated, migrate_schema};
 pub use new_dir::ensure_complete;
 pub use offline::{Offline, open_reader, read_applied_index};
-#[doc(hidden)]
 pub use old_export::OldExport;
 pub use ownership::keep_ownership;
 pub use oxetcd_machine::Member;

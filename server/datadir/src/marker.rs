@@ -69,7 +69,6 @@ impl Marker {
     ///
     /// # Errors
     /// File system errors, except those of the note.
-    #[doc(hidden)]
     pub fn store_noting(self, snap_dir: &Path, note: &str) -> io::Result<()> {
         self.store(snap_dir)?;
         if let Ok(mut file) = File::create(self.path(snap_dir)) {
@@ -79,7 +78,6 @@ impl Marker {
     }
 
     /// Its note, which is empty if it cannot be read; `None` if it is not stored.
-    #[doc(hidden)]
     pub fn note(self, snap_dir: &Path) -> Option<String> {
         self.exists(snap_dir).then(|| fs::read_to_string(self.path(snap_dir)).unwrap_or_default())
     }

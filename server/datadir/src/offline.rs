@@ -46,7 +46,6 @@ impl Offline {
     ///
     /// # Errors
     /// When it ends earlier, and the snapshot's database is not waiting to be installed.
-    #[doc(hidden)]
     pub fn check_reaches(snap_dir: &Path, applied: u64, index: u64) -> Result<(), DatadirError> {
         if applied >= index || snap_dir.join(format!("{index:016x}.snap.db")).exists() {
             return Ok(());

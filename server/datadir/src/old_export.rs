@@ -16,7 +16,6 @@ use std::{
 };
 
 /// A `db` whose data the engine holds durably.
-#[doc(hidden)]
 pub struct OldExport {
     path: PathBuf,
     metadata: Metadata,

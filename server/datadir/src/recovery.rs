@@ -118,7 +118,6 @@ impl Recovery {
 
 /// The last index of a log, if that is before the index `applied` of its database. A member refuses to start
 /// with such a log: it has lost acknowledged entries, or is a stale copy.
-#[doc(hidden)]
 pub fn short_log_end(snapshot_index: u64, entries: &[Entry], applied: u64) -> Option<u64> {
     Some(entries.last().map_or(snapshot_index, Entry::index)).filter(|last| *last < applied)
 }

@@ -182,7 +182,6 @@ fn is_trusted(path: &Path, entry: &Metadata) -> bool {
 
 /// Whether `path` is a regular file that cannot be a partly written database, which begins with bbolt's
 /// header or with zeros.
-#[doc(hidden)]
 pub fn is_foreign(path: &Path) -> bool {
     let mut head = [0; 20];
     path.symlink_metadata().is_ok_and(|file| file.is_file())
@@ -217,7 +216,6 @@ fn is_at(file: &File, path: &Path) -> bool {
 
 /// A file's owner, group, mode, ACL and SELinux label, which its successor inherits.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct FileAccess {
     ownership: Ownership,
     /// The extended attributes that control access, where the file system supports them.

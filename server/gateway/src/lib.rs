@@ -1,4 +1,12 @@
-#![doc = include_str!("../README.md")]
+//! etcd's JSON gateway, with WebSockets: every call as `POST /v3/...`, for clients without gRPC.
+//!
+//! The gateway acts as a client of its own member. A request becomes an in-memory gRPC request and takes the
+//! normal path, so limits, permissions and metrics apply to it. No code is specific to a message: types come
+//! from the descriptors, and a table maps paths to methods.
+//!
+//! A unary method returns its message; a streaming one returns one line per message, `{"result": ...}`, and
+//! `{"error": ...}` on failure. The request of a bidirectional stream is a sequence of JSON values; responses
+//! continue after the request has ended.
 
 mod encoder;
 mod headers;

@@ -14,7 +14,6 @@ use std::{
 };
 
 /// A file or a named pipe that lines are appended to.
-#[doc(hidden)]
 pub struct LogFile {
     path: PathBuf,
     writer: LineWriter<File>,

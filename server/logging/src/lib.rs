@@ -1,4 +1,13 @@
-#![doc = include_str!("../README.md")]
+//! A `tracing` subscriber that writes etcd's log formats, with rotation and sampling. By default that is one
+//! JSON object per line on stderr, as the zap library writes it.
+//!
+//! `install` installs a layer that formats each `tracing` event as a line and puts it into one queue per
+//! output. A dedicated thread drains each queue, so that a blocked output (a full disk, an unread pipe) never
+//! blocks a request. Lines that do not fit a queue are dropped and counted, and once the output works again,
+//! a line there reports how many were lost.
+//!
+//! Field names are logged verbatim, so quote those with hyphens: `"local-member-id" = id`. Wrap lists and
+//! objects in `json`.
 
 mod backups;
 mod error;
@@ -21,7 +30,6 @@ mod tests;
 mod time;
 
 pub use error::LogError;
-#[doc(hidden)]
 pub use file::LogFile;
 pub use json::{Json, json};
 pub use layer::{EXIT, FATAL};

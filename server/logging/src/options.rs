@@ -23,7 +23,6 @@ pub struct LogStyle {
     /// Whether a terminal gets compact text instead of JSON.
     pub text_on_terminal: bool,
     /// Whether that text omits the routine lines of startup, if a person reads it.
-    #[doc(hidden)]
     pub brief_start: bool,
     /// Rotated files are compressed with gzip.
     pub compress_rotated: bool,

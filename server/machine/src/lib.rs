@@ -1,4 +1,18 @@
-#![doc = include_str!("../README.md")]
+//! etcd's replicated state: applies log entries to keys, leases, users, members and alarms.
+//!
+//! ```
+//! use oxetcd_storage::{Buffer, Memory};
+//! use std::sync::Arc;
+//!
+//! let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
+//! let (machine, _) = oxetcd_machine::Machine::open(buffer, Default::default()).unwrap();
+//! assert_eq!(machine.store().revision(), 1);
+//! ```
+//!
+//! Every member feeds the same log entries, in the same order, to `Turn::apply` and reaches the same state:
+//! keys, leases, users, membership and alarms. It is synchronous, and uses neither a clock (`now` is an
+//! argument) nor the network. An entry's side effects, such as events for watchers or a background
+//! compaction, are returned as data in `Effects`.
 
 mod alarms;
 mod auth;
@@ -32,6 +46,5 @@ pub use roster::Roster;
 pub use turn::Turn;
 pub use v2_apply::{of_change as v2_counts, replay as v2_replay};
 pub use v2_records::V2Records;
-#[doc(hidden)]
 pub use v2_request::cluster_change;
 pub use v2_request::{V2Change, v2_change, v2_is_for_tree, v2_request};

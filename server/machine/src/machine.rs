@@ -40,7 +40,6 @@ impl Machine {
     ///
     /// # Errors
     /// As [`Machine::open`].
-    #[doc(hidden)]
     pub fn open_with(
         buffer: Arc<Buffer>,
         leases: LeaseConfig,
@@ -83,7 +82,6 @@ impl Machine {
 
     /// Whether the leader of `term` may continue from the stored lease checkpoints. It may only if no member
     /// that runs etcd can have renewed a lease since they were logged.
-    #[doc(hidden)]
     pub fn checkpoints_count_in(&self, term: u64) -> bool {
         self.checkpoint_term.counts_in(term)
     }

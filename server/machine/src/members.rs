@@ -120,7 +120,6 @@ impl Members {
     }
 
     /// Replaces the members and the removed ids.
-    #[doc(hidden)]
     pub fn replace(&self, step: &Step<'_>, members: BTreeMap<u64, Member>, removed: BTreeSet<u64>) {
         let mut state = self.state.write();
         for id in state.members.keys() {
@@ -158,13 +157,11 @@ impl Members {
     }
 
     /// As [`meta::storage_version`], without reading the engine.
-    #[doc(hidden)]
     pub fn storage_version(&self) -> Option<String> {
         self.state.read().storage_version.clone()
     }
 
     /// Stores the cluster version, and the storage version that follows from it.
-    #[doc(hidden)]
     pub fn set_versions(&self, step: &Step<'_>, version: String) {
         meta::follow_cluster_version(step, &version);
         self.state.write().storage_version = Some(meta::storage_version_under(&version).to_owned());

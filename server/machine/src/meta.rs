@@ -17,7 +17,6 @@ pub const STORAGE_VERSION: &[u8] = b"storageVersion";
 /// the log, and this key is then deleted.
 pub const V2_STALE: &[u8] = b"staleV2Records";
 /// Key of the term in which the stored lease checkpoints were logged. Without it the checkpoints are ignored.
-#[doc(hidden)]
 pub const CHECKPOINT_TERM: &[u8] = b"leaseCheckpointTerm";
 /// The first storage version that is recorded in the database.
 const FIRST_RECORDED_VERSION: (u64, u64) = (3, 6);
@@ -144,7 +143,6 @@ fn is_unrecorded(version: &str) -> bool {
 }
 
 /// Sets the storage version to the cluster version. Version 3.5 is represented by the key's absence.
-#[doc(hidden)]
 pub fn follow_cluster_version(step: &Step<'_>, version: &str) {
     if is_unrecorded(version) {
         step.delete(Table::Meta, STORAGE_VERSION);

@@ -14,12 +14,10 @@ pub struct ArchiveMetrics {
     /// The newest archived revision.
     pub revision: IntGauge,
     /// The highest revision of any history in the archive.
-    #[doc(hidden)]
     pub highest_revision: IntGauge,
     /// Failed attempts to update the archive.
     pub failures: IntCounter,
     /// How often an object needed to restore the newest state was found missing.
-    #[doc(hidden)]
     pub losses: IntCounter,
 }
 

@@ -25,10 +25,8 @@ pub struct AutopilotMetrics {
     /// 1 while autopilot cannot act.
     pub waiting: IntGauge,
     /// 1 if clients must authenticate and peers need not, so that autopilot changes no membership.
-    #[doc(hidden)]
     pub lacks_peer_auth: IntGauge,
     /// 1 on a leader whose `--max-learners` leaves no place for a replacement.
-    #[doc(hidden)]
     pub lacks_learner_place: IntGauge,
 }
 

@@ -1,4 +1,18 @@
-#![doc = include_str!("../README.md")]
+//! A member's Prometheus metrics, under the names that etcd's dashboards and alert rules use, and its traces.
+//!
+//! ```
+//! let metrics = oxetcd_metrics::Metrics::new(Default::default());
+//! assert!(metrics.render().contains("etcd_server_has_leader 0"));
+//! ```
+//!
+//! Each subsystem has a struct of handles (`metrics.disk.wal_fsync`, `metrics.server.has_leader`). A handle
+//! is an atomic behind an `Arc`, so counting needs no lock, lookup or label formatting. Labelled series are
+//! resolved once: gRPC methods at construction, request outcomes at first use. Values that their owner
+//! already tracks, such as the database size, are pulled at each scrape by the callbacks of
+//! `Metrics::on_scrape`.
+//!
+//! Names, types, labels and buckets are etcd's, including gauges named `_total`. The few metrics of etcd that
+//! do not apply here are listed in `ABSENT`, with reasons.
 
 mod absent;
 mod appends;
@@ -29,7 +43,6 @@ mod traces;
 pub use absent::ABSENT;
 pub use appends::{AppendStats, Rate};
 pub use archive::ArchiveMetrics;
-#[doc(hidden)]
 pub use autopilot::AutopilotMetrics;
 pub use disk::DiskMetrics;
 pub use grpc::{GrpcMethod, GrpcMetrics};
@@ -84,7 +97,6 @@ pub struct Metrics {
     /// Continuous backups.
     pub archive: ArchiveMetrics,
     /// Autopilot.
-    #[doc(hidden)]
     pub autopilot: AutopilotMetrics,
     /// Append statistics, for the v2 API only.
     pub appends: AppendStats,

@@ -123,7 +123,6 @@ impl QueueMetrics {
     }
 
     /// Records when the certificate in the file of `flag` expires, in seconds since 1970.
-    #[doc(hidden)]
     pub fn set_certificate_expiry(&self, flag: &str, not_after_s: i64) {
         self.certificate_expiry.with_label_values(&[flag]).set(not_after_s);
     }

@@ -17,19 +17,14 @@ pub struct ServerMetrics {
     /// 1 when this member is a learner.
     pub is_learner: IntGauge,
     /// 1 when the member list and raft's configuration disagree.
-    #[doc(hidden)]
     pub membership_mismatch: IntGauge,
     /// 1 while this member sends its clients to others.
-    #[doc(hidden)]
     pub redirecting_clients: IntGauge,
     /// 1 once a client has written through the v2 API.
-    #[doc(hidden)]
     pub v2_written: IntGauge,
     /// 1 from when a corruption check is given up until a later one completes.
-    #[doc(hidden)]
     pub corruption_check_abandoned: IntGauge,
     /// Panics of tasks that are started again.
-    #[doc(hidden)]
     pub monitor_panics: IntCounter,
     /// Leader changes seen.
     pub leader_changes: IntCounter,
@@ -266,7 +261,6 @@ impl ServerMetrics {
     }
 
     /// Records oxetcd's own release and commit.
-    #[doc(hidden)]
     pub fn identify_build(&self, version: &str, commit: &str) {
         self.families.build.with_label_values(&[version, commit]).set(1);
     }

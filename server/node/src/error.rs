@@ -62,7 +62,6 @@ pub enum Error {
     NameTooLong(&'static str),
     /// A grant would leave a right in force that it omits. The text says what to do. etcd reports success
     /// instead.
-    #[doc(hidden)]
     #[error("etcdserver: the role would keep its earlier permission on this range; {0}")]
     PermissionKept(String),
     /// The password cannot be hashed.
@@ -76,7 +75,6 @@ pub enum Error {
     #[error("etcdserver: too many requests")]
     TooManyRequests,
     /// The sorts of a request cannot fit the member's memory. Nothing was written. etcd has no such error.
-    #[doc(hidden)]
     #[error(
         "etcdserver: sorting needs {bytes} bytes of memory, more than {limit_bytes}: set a limit, narrow the range, or raise \
          --memory-budget-bytes"
@@ -108,7 +106,6 @@ pub enum Error {
     TimeoutDisconnected,
     /// The call has had no effect and will have none, so it may be repeated. clientv3 recognizes the text,
     /// and does so.
-    #[doc(hidden)]
     #[error("there is no connection available")]
     Withdrawn,
     /// The leadership transfer timed out.
@@ -196,7 +193,6 @@ pub enum Error {
     Storage(#[source] StoreError),
     /// The shared database has lost a record. Unlike after [`Error::Storage`], clients must not retry: a
     /// watch that needs the record as a previous value would reconnect forever.
-    #[doc(hidden)]
     #[error("etcdserver: {0}")]
     RecordLost(#[source] StoreError),
     /// A snapshot could not be sent completely.

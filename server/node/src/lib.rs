@@ -1,4 +1,23 @@
-#![doc = include_str!("../README.md")]
+//! A running member of oxetcd without its wire protocols.
+//!
+//! `Node` is the only entry point. It offers one handle per kind of request (`Keys`, `Leases`, `Watches`,
+//! `Users`, `Cluster`, `Maintenance`, `V2`). A request carries a `Context` that identifies its caller, is
+//! authorized by its handle, and fails with an `Error`.
+//!
+//! ```
+//! use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
+//! use oxetcd_node::{Context, Credentials, Error, Node};
+//!
+//! /// Registers a service as the user of `token`, and counts all services.
+//! async fn register(node: &Node, token: &str) -> Result<i64, Error> {
+//!     let context = Context::new(Credentials::from_token(token));
+//!     node.keys().put(&context, PutRequest::new("/services/a", "10.0.0.1")).await?;
+//!     Ok(node.keys().range(&context, &RangeRequest::prefix("/services/")).await?.count)
+//! }
+//! ```
+//!
+//! A member is started through `PreparedNode`, `OpenedNode` and `RunningNode`, which fail with a
+//! `FatalError`.
 
 mod advice;
 mod authn;
@@ -24,7 +43,6 @@ mod node;
 mod observe;
 mod overload;
 mod peer;
-#[doc(hidden)]
 pub mod protocol;
 mod space;
 mod startup;
@@ -33,7 +51,6 @@ mod tls;
 mod workers;
 
 pub use authz::{Context, Credentials, UserSlot};
-#[doc(hidden)]
 pub use autopilot::{Unreached, WaitingRoom, note_failure};
 pub use clock::unix_nanos;
 pub use error::{Error, ErrorKind};
@@ -45,13 +62,11 @@ pub use handles::{
     Cluster, Encoded, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, RangePages, RangeRemainder,
     Reread, SnapshotStream, Users, V2, WatchStream, Watches,
 };
-#[doc(hidden)]
 pub use handles::{LaterEvents, WatchStreamOptions};
 pub use lifecycle::{
     Closer, OpenedNode, PreparedNode, RunningNode, check_archive, check_auth_tokens, check_datastore,
     check_initial_cluster, check_tls, probe_archive,
 };
-#[doc(hidden)]
 pub use lifecycle::{DataCheck, Served, check_data, open_copy, scan_limit_bytes};
 pub use log::{MemberProgress, Replication};
 pub use log_client::{Progress, RequestLimits};
@@ -61,7 +76,6 @@ pub use observe::describe::request as describe_request;
 #[cfg(feature = "failpoints")]
 pub use overload::background::failpoint;
 pub use overload::background::{offload, offload_unless_small};
-#[doc(hidden)]
 pub use overload::{async_workers, datastore_cache_bytes, free_memory_bytes};
 pub use peer::routes as peer_routes;
 pub use workers::StoreHistory;

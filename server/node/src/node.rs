@@ -85,7 +85,6 @@ impl Node {
     }
 
     /// Whether this member has had no leader for an election timeout, or since its start.
-    #[doc(hidden)]
     pub fn is_leaderless(&self) -> bool {
         // The first check takes no lock.
         self.progress().leader == 0 && self.0.log.leadership().is_leaderless()
@@ -93,7 +92,6 @@ impl Node {
 
     /// Fails if the caller is to be redirected. For the start of a call of several requests, which cannot be
     /// redirected later.
-    #[doc(hidden)]
     pub async fn admit(&self, context: &Context) -> Result<(), Error> {
         self.0.health.redirection().admit(context.retries).await
     }
@@ -109,7 +107,6 @@ impl Node {
     }
 
     /// The memory that client connections may hold.
-    #[doc(hidden)]
     pub fn memory(&self) -> &Arc<Memory> {
         &self.0.admission.connections
     }

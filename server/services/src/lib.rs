@@ -1,4 +1,7 @@
-#![doc = include_str!("../README.md")]
+//! etcd's gRPC services over a member.
+//!
+//! `Dispatch` routes a call to its service, and records it in the metrics and the audit log. The services
+//! only translate: they call a handle of `oxetcd_node::Node`, and turn its errors into statuses.
 
 mod audit;
 mod call;

@@ -14,7 +14,6 @@ impl Tree {
     ///
     /// # Errors
     /// When the tree is not in use, and the request would fail.
-    #[doc(hidden)]
     pub fn check_first_write(&mut self, request: &Request) -> Result<(), V2Error> {
         if self.in_use {
             return Ok(());

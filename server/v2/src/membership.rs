@@ -50,7 +50,6 @@ impl Tree {
 
     /// Whether etcd 3.6 would refuse a snapshot of it. That release overlooks hidden keys, and the auth
     /// directories and `enabled` flag that remain once all users and roles are deleted.
-    #[doc(hidden)]
     pub fn has_visible_content(&self) -> bool {
         const AUTH: &str = "2";
         let is_filled = |node: &Node| node.visible_children(true).next().is_some();
@@ -62,7 +61,6 @@ impl Tree {
 
     /// Whether every member must support v2: the tree has visible content, or keys whose expiry is logged as
     /// v2 entries.
-    #[doc(hidden)]
     pub fn needs_v2_support(&self) -> bool {
         self.has_visible_content() || self.has_ttl_keys()
     }

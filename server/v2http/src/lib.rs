@@ -1,4 +1,7 @@
-#![doc = include_str!("../README.md")]
+//! etcd's v2 HTTP API: a tree of keys over plain HTTP and JSON, which etcd dropped with 3.6.
+//!
+//! Requests become entries of the same log as everything else, in the encoding of etcd 3.5, and are applied
+//! by `oxetcd-v2`. Until the first v2 write, the v2 API adds nothing to the log or to the engine.
 
 mod audit;
 mod auth;

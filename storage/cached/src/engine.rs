@@ -67,19 +67,16 @@ impl CachedEngine {
     }
 
     /// Whether any member, this one included, had [`Options::is_forced`] when it was last seen.
-    #[doc(hidden)]
     pub fn has_forced_reader(&self) -> bool {
         !self.shared.control.lock().forced.is_empty()
     }
 
     /// The session under which this start is registered.
-    #[doc(hidden)]
     pub fn session(&self) -> u64 {
         self.shared.session
     }
 
     /// The number of heartbeats so far, and the registrations at the last one, by their readers' ids.
-    #[doc(hidden)]
     pub fn roster(&self) -> (u64, Vec<(u64, Registration)>) {
         let control = self.shared.control.lock();
         let registration = |reader: &Reader| {
@@ -93,33 +90,28 @@ impl CachedEngine {
 
     /// Declares that this member follows the log, so that the leader may expect progress of it. `names` are
     /// those of the members, by their readers' ids, for messages.
-    #[doc(hidden)]
     pub fn set_following(&self, names: BTreeMap<u64, String>) {
         self.shared.control.lock().names = Some(names);
     }
 
     /// How long the last successful heartbeat took, which is one commit.
-    #[doc(hidden)]
     pub fn heartbeat_time(&self) -> Duration {
         self.shared.control.lock().heartbeat_time
     }
 
     /// For how long this member's heartbeats have gone unconfirmed by the database.
-    #[doc(hidden)]
     pub fn outage(&self) -> Duration {
         self.shared.control.lock().unconfirmed_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Asks the background thread to probe whether the log has room for a batch of `bytes` (at least
     /// `PROBE_BYTES_MIN`). The thread repeats the probe until it succeeds.
-    #[doc(hidden)]
     pub fn probe_space(&self, bytes: usize) {
         let wanted = &mut self.shared.control.lock().probe_bytes;
         *wanted = (*wanted).max(Some(bytes.max(PROBE_BYTES_MIN)));
     }
 
     /// Whether the database refused the last probe that `probe_space` requested.
-    #[doc(hidden)]
     pub fn is_refused(&self) -> bool {
         self.shared.control.lock().is_refused
     }

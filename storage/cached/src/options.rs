@@ -19,7 +19,6 @@ pub struct Options {
     pub interval: Duration,
     /// Whether the member has `--force-new-cluster`, which its registration tells the others. Default:
     /// `false`.
-    #[doc(hidden)]
     pub is_forced: bool,
     /// Called once, on any thread, when the member must stop. It must not block.
     pub on_fatal: Box<dyn Fn(Error) + Send + Sync>,

@@ -105,7 +105,6 @@ pub trait RecordStore: Send + Sync + 'static {
 
     /// Inserts a row of `bytes` into the log, and rolls that back. Fails as an append of that size would on a
     /// full disk.
-    #[doc(hidden)]
     fn probe_space(&self, bytes: usize) -> Result<(), StoreError> {
         let _ = bytes;
         Ok(())

@@ -24,7 +24,6 @@ pub struct Database {
 }
 
 /// The state of the database as a starting member would find it.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Inspection {
@@ -97,7 +96,6 @@ impl Database {
     ///
     /// # Errors
     /// As those.
-    #[doc(hidden)]
     pub async fn inspect(settings: &Settings, must_exist: bool) -> Result<Inspection, StoreError> {
         let hosts = Hosts::new(settings);
         let pool = Pool::new(hosts.clone(), 1);

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 /// Removes the empty, `.` and `..` segments of an absolute path, as Go's HTTP router does. A final slash
 /// stays.
-#[doc(hidden)]
 pub fn clean_path(path: &str) -> Cow<'_, str> {
     if path.starts_with('/') && !path.contains("//") && !path.contains("/.") {
         return Cow::Borrowed(path);

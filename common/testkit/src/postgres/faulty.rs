@@ -53,7 +53,6 @@ impl FaultyPostgres {
     }
 
     /// Kills the primary and starts it again. Does nothing on an external database.
-    #[doc(hidden)]
     pub fn crash(&self) {
         if self.standby.is_some() {
             self.primary.restart();
@@ -68,7 +67,6 @@ impl FaultyPostgres {
 
     /// Like [`FaultyPostgres::fail_over`], but the old primary runs on until the next failover. It cannot
     /// commit.
-    #[doc(hidden)]
     pub fn supersede(&mut self) -> bool {
         // Two coordinators would resolve each other's prepared transactions, so Citus needs the old one
         // stopped.

@@ -13,7 +13,6 @@ use tempfile::TempDir;
 
 /// A PgBouncer that outlives the servers behind it. It is restarted if it exits, as 1.18 does when a client
 /// is killed while it cancels a query.
-#[doc(hidden)]
 pub struct Pooler {
     process: Arc<Mutex<Process>>,
     port: u16,

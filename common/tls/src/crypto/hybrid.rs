@@ -14,7 +14,6 @@ const X25519_BYTES: usize = 32;
 const INVALID: Error = Error::PeerMisbehaved(PeerMisbehaved::InvalidKeyShare);
 
 /// The key exchange group.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct X25519MlKem768;
 

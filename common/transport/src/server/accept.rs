@@ -47,20 +47,17 @@ pub trait Handler: Send + Sync + 'static {
     }
 
     /// The paths of HTTP/2 requests that must not queue behind others, and the runtime for them.
-    #[doc(hidden)]
     fn urgent_paths(&self) -> Option<(&'static [&'static str], Handle)> {
         None
     }
 
     /// Whether a new connection may use HTTP/2. Otherwise it gets one HTTP/1.1 request, and gRPC clients go
     /// elsewhere.
-    #[doc(hidden)]
     fn accepts_http2(&self) -> bool {
         true
     }
 
     /// The memory that the listener's connections are charged to, if there is one.
-    #[doc(hidden)]
     fn memory(&self) -> Option<Arc<Memory>> {
         None
     }

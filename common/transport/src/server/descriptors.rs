@@ -47,7 +47,6 @@ pub fn raise_limit() {
 }
 
 /// The descriptors beyond the fixed reserve that connections leave to the storage engine.
-#[doc(hidden)]
 pub fn extra_engine_files() -> u16 {
     engine_share_of(soft_limit())
 }
@@ -78,7 +77,6 @@ pub fn connection_permits() -> Result<Arc<Semaphore>, FileLimitError> {
 ///
 /// # Errors
 /// As [`connection_permits`].
-#[doc(hidden)]
 pub fn share_descriptors(
     clients: [&mut [Listener]; 2],
     peers: &mut [Listener],

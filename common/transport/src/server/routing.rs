@@ -12,7 +12,6 @@ use tonic::body::Body;
 /// This is an access rule. A gRPC call skips the check of its host name, and runs as the user of the
 /// connection's certificate. The content type alone must not grant that, because any web page, and any client
 /// of a reverse proxy, can set it on an HTTP/1 request.
-#[doc(hidden)]
 pub fn is_grpc<B>(request: &Request<B>) -> bool {
     let content_type = request.headers().get(header::CONTENT_TYPE);
     let suffix = content_type.and_then(|value| value.as_bytes().strip_prefix(b"application/grpc"));
@@ -25,7 +24,6 @@ pub fn is_grpc<B>(request: &Request<B>) -> bool {
 ///
 /// A client sends such a path if its endpoint ends in a slash. The status is etcd's 307, after which a client
 /// repeats its method and its body.
-#[doc(hidden)]
 pub fn redirect_to_clean_path<B>(request: &Request<B>) -> Option<Response<Body>> {
     let path = request.uri().path();
     let clean = clean_path(path);
@@ -42,7 +40,6 @@ pub fn redirect_to_clean_path<B>(request: &Request<B>) -> Option<Response<Body>>
 }
 
 /// A redirect in the form of Go's HTTP server, which adds a link for GET requests.
-#[doc(hidden)]
 pub fn redirect(method: &Method, status: StatusCode, location: &str) -> Response<Body> {
     let mut body = String::new();
     if method == Method::GET {

@@ -32,7 +32,6 @@ pub trait Outgoing: Send + 'static {
 
     /// Waits until the next part can be written. An error aborts the response, because the message cannot be
     /// completed.
-    #[doc(hidden)]
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
         Poll::Ready(Ok(()))
     }
@@ -187,7 +186,6 @@ impl<M: Outgoing + Unpin> http_body::Body for Pieces<M> {
 /// error when the server cancels it. Only a stream that ends with `Unavailable` gets a reason through: the
 /// client then creates its watches again, each from its last revision, and reports an error if the server
 /// refuses to create one.
-#[doc(hidden)]
 pub fn drops_cancel_reasons(user_agent: &[u8]) -> bool {
     String::from_utf8_lossy(user_agent).contains("grpc-go/")
 }

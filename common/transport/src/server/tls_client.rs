@@ -41,7 +41,6 @@ impl From<Identity> for TlsClient {
 
 /// The common name of the certificate with which a request's client has connected. It is meant for logs, and
 /// need not be the request's user.
-#[doc(hidden)]
 pub fn certificate_name(extensions: &Extensions) -> Option<&str> {
     let user = extensions.get::<Arc<Identity>>()?.common_name.as_deref();
     user.or_else(|| extensions.get::<NameForLogs>().map(|name| &*name.0))

@@ -92,7 +92,6 @@ where
 ///
 /// No status can follow half a message. The stream is reset instead, and gRPC's clients derive `Unavailable`
 /// from this code only.
-#[doc(hidden)]
 pub fn retryable(mut status: Status) -> Status {
     status.set_source(Arc::new(h2::Error::from(h2::Reason::REFUSED_STREAM)));
     status

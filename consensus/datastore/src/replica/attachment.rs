@@ -51,7 +51,6 @@ impl Attachment {
 impl<R> Replica<R> {
     /// Reports how long this member has been failing to renew its registration. Time in which it has not
     /// tried, as during a flush that waits for a shard, does not count.
-    #[doc(hidden)]
     pub fn set_outage(&mut self, outage: Duration) {
         self.attachment.outage = outage;
     }

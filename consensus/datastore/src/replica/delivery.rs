@@ -132,7 +132,6 @@ impl Delivery {
 
 impl<R> Replica<R> {
     /// The state that the database has confirmed so far, and must show to every later call.
-    #[doc(hidden)]
     pub fn evidence(&self) -> Evidence {
         Evidence { term: self.term, index: 0, position: self.delivery.confirmed }
     }
@@ -163,7 +162,6 @@ impl<R> Replica<R> {
     }
 
     /// The reason to stop if the database has lost the commits of [`Replica::evidence`].
-    #[doc(hidden)]
     pub fn rollback(&self) -> Stop {
         let index = self.delivery.confirmed.map_or(self.delivery.index, |confirmed| confirmed.index);
         Stop::RolledBack { index, term: self.term }

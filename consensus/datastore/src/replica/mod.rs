@@ -195,7 +195,6 @@ impl<R> Replica<R> {
     /// A replica that takes part in failovers. Besides its outputs, the host carries out
     /// [`Replica::take_recovery`], passes it the [roster](Replica::set_roster), and [seals](Replica::seal)
     /// its messages. `session` is not 0.
-    #[doc(hidden)]
     pub fn with_session(config: Config, session: u64) -> Self {
         let mut replica = Replica::new(config);
         replica.roster.own_session = optional_id(session);

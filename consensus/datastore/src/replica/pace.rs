@@ -24,13 +24,11 @@ pub(super) struct Pace([Duration; 2]);
 
 impl<R> Replica<R> {
     /// Reports how long a successful renewal of this member's registration took.
-    #[doc(hidden)]
     pub fn renewed(&mut self, took: Duration) {
         self.pace = Pace([self.pace.0[1], took]);
     }
 
     /// How long a leader may go without a confirmed write before it counts as stalled.
-    #[doc(hidden)]
     pub fn write_timeout(&self) -> Duration {
         let Pace([earlier, later]) = self.pace;
         self.timeout_for(earlier.min(later))

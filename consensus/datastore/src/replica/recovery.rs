@@ -17,7 +17,6 @@ use std::time::Duration;
 const MAX_SEARCH_INTERVAL: u32 = 8;
 
 /// Work for the host of a replica that has a session, besides its [`Output`]s.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Recovery {
     /// Call [`LogStore::reconnect`](crate::LogStore::reconnect).
@@ -58,14 +57,12 @@ impl Recovering {
 
 impl<R> Replica<R> {
     /// The work that [`Replica::poll`] has found. It must be started before that poll's calls.
-    #[doc(hidden)]
     pub fn take_recovery(&mut self) -> Vec<Recovery> {
         std::mem::take(&mut self.recovering.work)
     }
 
     /// Ends a [`Recovery::Verify`] that has succeeded. A failure is a
     /// [`Response::Failed`](super::Response::Failed).
-    #[doc(hidden)]
     pub fn verified(&mut self, now: Duration, halted: Option<String>) {
         self.now = now;
         self.read_lane.finish(false, now);

@@ -108,7 +108,6 @@ impl Roster {
 impl<R> Replica<R> {
     /// Replaces the roster. The host calls this whenever it has read the registrations in a transaction that
     /// has committed.
-    #[doc(hidden)]
     pub fn set_roster(&mut self, now: Duration, registrations: &[Registration]) {
         let roster = &mut self.roster;
         roster.registered = registrations.iter().map(|row| (row.session, roster.updated(row, now))).collect();
@@ -117,7 +116,6 @@ impl<R> Replica<R> {
     }
 
     /// The seal that must accompany a message to member `to`.
-    #[doc(hidden)]
     pub fn seal(&self, to: u64) -> Seal {
         let to = self.roster.sessions.get(&to).copied().unwrap_or(0);
         Seal { from: self.roster.own_session.unwrap_or(0), to, is_detached: self.is_detached() }
@@ -125,7 +123,6 @@ impl<R> Replica<R> {
 
     /// [`Replica::step`], if the sender and this member use the same database. Returns whether the sender is
     /// registered.
-    #[doc(hidden)]
     pub fn step_sealed(&mut self, now: Duration, from: u64, seal: Seal, message: Message) -> bool {
         if !seal.is_from(self.roster.registered.keys().copied()) {
             return false;
@@ -159,7 +156,6 @@ impl<R> Replica<R> {
     }
 
     /// The sessions of the stranded members, if this member leads.
-    #[doc(hidden)]
     pub fn stranded(&self) -> Vec<u64> {
         if !self.is_serving_leader() {
             return Vec::new();

@@ -61,7 +61,6 @@ pub struct Verified {
     /// How many of those were only checksummed, for lack of an identity.
     pub undecrypted: usize,
     /// How many are not encrypted although others are.
-    #[doc(hidden)]
     pub plaintext: usize,
     /// An [`Error::Unreachable`] for each unusable object.
     pub problems: Vec<Error>,
@@ -82,10 +81,8 @@ pub struct Restored {
     pub log_ends_early: bool,
     /// Set if the archive cannot tell that the revision reached was the current one at the requested time.
     /// Holds the lowest and the highest possible revision; the highest is `None` if there is no upper bound.
-    #[doc(hidden)]
     pub between: Option<(i64, Option<i64>)>,
     /// The highest revision that any history in the store has reached.
-    #[doc(hidden)]
     pub highest_revision: i64,
 }
 
@@ -102,7 +99,6 @@ impl Archive {
     ///
     /// # Errors
     /// As [`Archive::open`].
-    #[doc(hidden)]
     pub fn open_at(
         store: Store,
         identities: Identities,

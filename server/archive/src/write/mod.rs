@@ -54,7 +54,6 @@ pub trait Source: Send + Sync {
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>>;
 
     /// Publishes the member's name and URLs again, which appends a log entry but changes no state.
-    #[doc(hidden)]
     fn announce(&self) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }
@@ -90,7 +89,6 @@ pub struct Options {
     /// continued.
     pub is_forced: bool,
     /// Whether the recipients could not be read. Nothing is uploaded then.
-    #[doc(hidden)]
     pub lacks_recipients: bool,
 }
 
@@ -135,12 +133,10 @@ pub struct Status {
     /// The newest archived revision; 0 until one is known.
     pub revision: i64,
     /// The highest revision of any history, at the last listing.
-    #[doc(hidden)]
     pub highest_revision: i64,
     /// Failed attempts to upload or delete.
     pub failures: u64,
     /// How often an object needed to restore the newest state was found missing.
-    #[doc(hidden)]
     pub losses: u64,
 }
 
@@ -199,14 +195,12 @@ impl Archiver {
     }
 
     /// Notes that a snapshot from the leader has replaced the state. Call it before readers see that state.
-    #[doc(hidden)]
     pub fn skip(&self) {
         self.context.tail.lock().skip(self.context.now());
     }
 
     /// Writes the entries that are not archived to `path`, after [`Archiver::finish`]. A failure is only
     /// logged.
-    #[doc(hidden)]
     pub fn save(&self, path: &Path, machine: &Machine) {
         self.context.loaded.lock().take();
         let Some(tail) = self.context.tail.lock().save(self.context.now()) else { return };
@@ -218,7 +212,6 @@ impl Archiver {
 
     /// Continues from the file of [`Archiver::save`], if it ends where `machine` is. Call it before the first
     /// batch.
-    #[doc(hidden)]
     pub fn load(&self, path: &Path, machine: &Machine) {
         let fits = |saved: &SavedTail| {
             let last = saved.records.last().unwrap_or(&saved.start);

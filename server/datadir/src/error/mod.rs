@@ -272,7 +272,6 @@ pub enum DatadirError {
     #[error(
         "{path} is damaged, compressed or no snapshot: none has {bytes} bytes, so its checksum cannot be verified"
     )]
-    #[doc(hidden)]
     SnapshotLength {
         /// The file.
         path: PathBuf,
@@ -369,24 +368,20 @@ pub enum DatadirError {
     Io(#[from] io::Error),
     /// A conversion has failed.
     #[error("{source}. The data stays in the {engine} engine")]
-    #[doc(hidden)]
     NotConverted { engine: &'static str, source: Box<DatadirError> },
     /// An engine has lost entries that the log no longer has.
     #[error(
         "the {engine} data in {} is damaged, or an older copy: it ends at entry {applied}, before the snapshot of entry {index}",
         .snap_dir.display()
     )]
-    #[doc(hidden)]
     BehindSnapshot { engine: &'static str, snap_dir: PathBuf, applied: u64, index: u64 },
     /// A conversion would run out of disk space.
     #[error("the conversion needs about {needed_bytes} bytes in {}, and {free_bytes} are free", .path.display())]
-    #[doc(hidden)]
     NoSpace { path: PathBuf, needed_bytes: u64, free_bytes: u64 },
 }
 
 impl DatadirError {
     /// Whether the cause is damage in a database file of etcd's format.
-    #[doc(hidden)]
     pub fn is_damaged_file(&self) -> bool {
         use DatadirError::{Bolt, Database, OpenDatabase};
         matches!(self, OpenDatabase { source, .. } | Database { source, .. } | Bolt(source) if source.is_damage())

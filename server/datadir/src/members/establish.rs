@@ -121,7 +121,6 @@ pub fn establish(
 /// Whether the directory of member `id`, whose database lists `members`, comes from the `backup` command of
 /// etcd 3.5. That command replaces all members by a placeholder with a new id, and removes the membership
 /// changes from the log. The WAL keeps the old id, so only a forced startup makes this member part of it.
-#[doc(hidden)]
 pub fn is_etcd_backup<'a>(members: impl IntoIterator<Item = &'a Member>, id: u64) -> bool {
     let members = Vec::from_iter(members);
     matches!(members[..], [only] if only.id != id && only.peer_urls == [BACKUP_PEER_URL])

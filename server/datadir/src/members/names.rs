@@ -13,7 +13,6 @@ const LOCK_WAIT: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// When the database is locked or damaged.
-#[doc(hidden)]
 pub fn stored_members(data: &Offline) -> Result<Vec<Member>, DatadirError> {
     Ok(Members::open(&*data.open_buffer(LOCK_WAIT)?)?.list())
 }

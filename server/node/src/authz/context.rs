@@ -67,7 +67,6 @@ impl Context {
     }
 
     /// Sets the account of the request's connection.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_account(self, account: Option<Arc<Account>>) -> Self {
         Context { account, ..self }
@@ -75,7 +74,6 @@ impl Context {
 
     /// Sets whether a request that this member cannot serve fails with [`Error::Withdrawn`]. The client then
     /// repeats its whole call, which must therefore have had no other effect.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_retries(self, retries: bool) -> Self {
         Context { retries: if retries { Retries::Promptly } else { Retries::Never }, ..self }
@@ -83,7 +81,6 @@ impl Context {
 
     /// As [`Context::with_retries`], for a client that makes a limited number of attempts within `timeout`,
     /// if it has one.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_limited_retries(self, timeout: Option<Duration>) -> Self {
         let remaining_ms =
@@ -94,7 +91,6 @@ impl Context {
     /// Fixes the caller as `user`, even if the token later expires or is revoked. Each check still uses that
     /// user's current permissions. The credentials must have passed a linearizable permission check as that
     /// user.
-    #[doc(hidden)]
     #[must_use]
     pub fn identified_as(self, user: &str) -> Self {
         Context { identified: Some(user.into()), ..self }

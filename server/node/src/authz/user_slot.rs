@@ -16,14 +16,12 @@ struct Noted {
 
 impl UserSlot {
     /// A slot that already holds the name of the certificate with which `request` came.
-    #[doc(hidden)]
     pub fn for_request<B>(request: &http::Request<B>) -> UserSlot {
         let certificate = certificate_name(request.extensions()).map(str::to_owned);
         UserSlot(Arc::new(Noted { certificate, ..Noted::default() }))
     }
 
     /// The common name of the connection's client certificate, whether or not it has identified the user.
-    #[doc(hidden)]
     pub fn certificate(&self) -> Option<&str> {
         self.0.certificate.as_deref()
     }
@@ -39,7 +37,6 @@ impl UserSlot {
     }
 
     /// The id of a lease that the call has proposed to grant. The server may have chosen it.
-    #[doc(hidden)]
     pub fn granted_lease(&self) -> &OnceLock<i64> {
         &self.0.granted_lease
     }

@@ -41,7 +41,6 @@ pub(crate) struct Pilot {
 /// The peers do not reach a member at the URLs that the member list gives it.
 #[derive(Debug, thiserror::Error)]
 #[error("too few voters reach this member at its listed peer URLs {listed}; it advertises {advertised}")]
-#[doc(hidden)]
 pub struct Unreached {
     listed: String,
     advertised: String,

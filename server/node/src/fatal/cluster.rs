@@ -34,7 +34,6 @@ pub enum MembershipError {
         "error validating peerURLs: PeerURLs: no match found for existing member ({id:x}, {peer_urls:?}): \
          cannot resolve host {host:?}"
     )]
-    #[doc(hidden)]
     UnresolvedMember { id: u64, peer_urls: Vec<String>, host: String },
     #[error("error validating peerURLs: {name:?} is not a member of the cluster")]
     NotAMember { name: String },
@@ -69,13 +68,11 @@ pub enum MembershipError {
     #[error(transparent)]
     ReadBarrier(Box<crate::Error>),
     #[error("{fault}. Autopilot does not replace this member: {reason}")]
-    #[doc(hidden)]
     NotReplaced { fault: String, reason: String },
     #[error(
         "member {id:x} has been replaced, so this data dir is outdated. If that is unexpected, check that the right volume is \
          mounted: the newer data may be hidden below it"
     )]
-    #[doc(hidden)]
     Replaced { id: u64 },
     #[error(
         "member {id:x} has lost acknowledged log entries, so it must not vote: its data dir lists no other voter, but another \
@@ -84,7 +81,6 @@ pub enum MembershipError {
          Otherwise replace it. {}",
         marker_path(Marker::UnlistedPeer), replace_member(*id)
     )]
-    #[doc(hidden)]
     UnlistedPeer { id: u64 },
     #[error(
         "member {id:x} has another name or other URLs than at its last start, which had --force-new-cluster too, and its cluster \
@@ -92,7 +88,6 @@ pub enum MembershipError {
          are lost, delete {}",
         marker_path(Marker::Forced)
     )]
-    #[doc(hidden)]
     ForcedCopy { id: u64 },
 }
 
@@ -119,14 +114,12 @@ pub enum DataLoss {
          delete {})",
         marker_path(Marker::Wiped)
     )]
-    #[doc(hidden)]
     WipedEarlier,
     #[error(
         "a leader has shown at an earlier start that its data dir was wiped or rolled back (if all members were rolled back on \
          purpose, delete {})",
         marker_path(Marker::LostEntries)
     )]
-    #[doc(hidden)]
     TruncatedEarlier,
 }
 
@@ -140,25 +133,21 @@ pub enum Divergence {
     #[error("no majority of the voters has the same data (if some are down, start them and try again)")]
     NoMajority,
     #[error("a majority of the voters had different data (recorded as {})", finding_path(Finding::Outvoted))]
-    #[doc(hidden)]
     Outvoted,
     #[error(
         "a majority of the voters had a different history (recorded as {})",
         marker_path(Marker::Diverged)
     )]
-    #[doc(hidden)]
     OtherHistory,
     #[error(
         "a voter had different data, and no majority has confirmed this member's data since (recorded as {})",
         marker_path(Marker::Disputed)
     )]
-    #[doc(hidden)]
     Disputed,
     #[error(
         "at an earlier start, a committed log entry differed from the leader's (if the others have their former data again, \
          delete {})",
         marker_path(Marker::ConflictingLog)
     )]
-    #[doc(hidden)]
     EntryEarlier,
 }

@@ -78,22 +78,16 @@ pub enum DataError {
          to find database snapshot file (snap: snapshot file doesn't exist): {}). {DAMAGED_DATABASE}",
         path.display(), snapshot.display()
     )]
-    #[doc(hidden)]
     EngineBehindWal { path: PathBuf, applied: u64, index: u64, snapshot: PathBuf },
     #[error("cannot load the data in {}: {source}. {DAMAGED_DATABASE}", path.display())]
-    #[doc(hidden)]
     Load { path: PathBuf, source: Box<FatalError> },
     #[error("{source}. The data stays in {}: to start on it, leave out --backend", path.display())]
-    #[doc(hidden)]
     NotImported { path: PathBuf, source: Box<FatalError> },
     #[error("autopilot cannot access {}: {}", path.display(), system_text(source))]
-    #[doc(hidden)]
     Autopilot { path: PathBuf, source: io::Error },
     #[error("refusing to take over etcd's data, which is unchanged: {0}")]
-    #[doc(hidden)]
     NotTakenOver(Box<Refusal>),
     #[error("the data dir was made by etcd's `backup` command: start it once with --force-new-cluster")]
-    #[doc(hidden)]
     UnforcedBackup,
 }
 

@@ -116,13 +116,11 @@ impl<'a> Cluster<'a> {
     }
 
     /// What this member tells its leader about itself, as JSON.
-    #[doc(hidden)]
     pub fn report(self) -> String {
         serde_json::to_string(&self.health.own_report()).unwrap_or_default()
     }
 
     /// This member's autopilot report as JSON; `None` without autopilot, and an error once the member stops.
-    #[doc(hidden)]
     pub fn autopilot_report(self) -> Option<Result<String, Error>> {
         let pilot = self.autopilot?;
         let report = || serde_json::to_string(&pilot.report()).unwrap_or_default();
@@ -130,7 +128,6 @@ impl<'a> Cluster<'a> {
     }
 
     /// Makes autopilot fetch the report of the process at these comma-separated peer URLs.
-    #[doc(hidden)]
     pub fn autopilot_called_by(self, urls: &str) {
         if let Some(pilot) = &self.autopilot {
             pilot.called_by(urls);
@@ -138,19 +135,16 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether the peers reach this member at its listed URLs. Only autopilot checks that.
-    #[doc(hidden)]
     pub fn check_reached(self) -> Result<(), Unreached> {
         self.autopilot.map_or(Ok(()), |pilot| pilot.check_reached())
     }
 
     /// Whether this member runs with autopilot.
-    #[doc(hidden)]
     pub fn has_autopilot(self) -> bool {
         self.autopilot.is_some()
     }
 
     /// Whether this member is a learner that autopilot is going to promote.
-    #[doc(hidden)]
     pub fn awaits_promotion(self) -> bool {
         self.autopilot.is_some_and(|pilot| pilot.awaits_promotion())
     }

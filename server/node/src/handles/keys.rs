@@ -185,20 +185,17 @@ impl Keys<'_> {
     }
 
     /// The size of the previous value that a put would return or write again now, in bytes.
-    #[doc(hidden)]
     pub fn previous_len_of_put(self, request: &PutRequest) -> usize {
         previous_len::of_put(self.database.machine().store(), request)
     }
 
     /// The size of the previous value that the deletion of a single key would return now, in bytes.
-    #[doc(hidden)]
     pub fn previous_len_of_delete(self, request: &DeleteRangeRequest) -> usize {
         previous_len::of_delete(self.database.machine().store(), request)
     }
 
     /// The size of the previous values that a transaction's single-key writes would return or write again
     /// now, in bytes.
-    #[doc(hidden)]
     pub fn previous_len_of_txn(self, request: &TxnRequest) -> usize {
         previous_len::of_txn(self.database.machine().store(), request)
     }

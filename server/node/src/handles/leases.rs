@@ -166,7 +166,6 @@ impl Leases<'_> {
     }
 
     /// The memory that listing the keys of a lease takes; zero if it needs no reservation.
-    #[doc(hidden)]
     pub async fn sort_bytes_of_keys(self, context: &Context, id: LeaseId) -> Result<usize, Error> {
         let caller = context.require_user(self.authorizer).await?;
         let client = Client::new(caller.as_ref(), context.client);
@@ -189,7 +188,6 @@ impl Leases<'_> {
     }
 
     /// The memory that [`Leases::list`] takes; zero if it needs no reservation.
-    #[doc(hidden)]
     pub async fn sort_bytes_of_list(self, context: &Context) -> Result<usize, Error> {
         context.require_user(self.authorizer).await?;
         Ok(zero_if_small(self.reads.machine().leases().lock().len() * LISTED_LEASE_BYTES))
@@ -200,7 +198,6 @@ impl Leases<'_> {
     /// The leader's confirmation by a quorum can wait for four syncs, each of which can take an election
     /// timeout without causing an election. The whole request timeout would be too long, because a follower
     /// that runs etcd tries a new leader only after this member has responded.
-    #[doc(hidden)]
     pub fn forwarded_timeout(self) -> Duration {
         (4 * self.log.leadership().election).max(Duration::from_secs(1))
     }

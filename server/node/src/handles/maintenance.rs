@@ -187,7 +187,6 @@ impl Maintenance<'_> {
 
     /// Whether this member answers a request for its hash. The request is from a peer's integrity gate if
     /// `is_for_gate`, and otherwise from a leader's periodic check.
-    #[doc(hidden)]
     pub fn tells_hash(&self, is_for_gate: bool) -> bool {
         self.integrity.tells_hash(is_for_gate)
     }
@@ -224,7 +223,6 @@ impl Maintenance<'_> {
 
     /// Checks that a restart would find the database that this member writes. The future can be dropped while
     /// the disk hangs.
-    #[doc(hidden)]
     pub async fn check_files(self) -> io::Result<()> {
         let permit = FILE_CHECKS.acquire().await.map_err(io::Error::other)?;
         let database = self.database.clone();

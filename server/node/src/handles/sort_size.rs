@@ -21,7 +21,6 @@ impl Keys<'_> {
     ///
     /// # Errors
     /// [`Error::SortTooLarge`].
-    #[doc(hidden)]
     pub async fn sort_size(self, context: &Context, request: &RangeRequest) -> Result<SortSize, Error> {
         let size = self.measure_sort(context, request).await?;
         self.check_sort(size.peak_bytes).map(|_| size)
@@ -31,7 +30,6 @@ impl Keys<'_> {
     ///
     /// # Errors
     /// [`Error::SortTooLarge`].
-    #[doc(hidden)]
     pub async fn sort_bytes_of_txn(self, context: &Context, request: &TxnRequest) -> Result<usize, Error> {
         let mut peak_bytes = 0;
         for branch in [&request.success, &request.failure] {

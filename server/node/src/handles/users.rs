@@ -146,7 +146,6 @@ impl Users<'_> {
     }
 
     /// As [`Users::authenticate`], for a caller that may be redirected. Its credentials are ignored.
-    #[doc(hidden)]
     pub async fn log_in(
         self,
         context: &Context,
@@ -188,7 +187,6 @@ impl Users<'_> {
     }
 
     /// Whether this user was added with `--no-password`, in this member's state.
-    #[doc(hidden)]
     pub fn is_passwordless(self, name: &str) -> bool {
         self.authorizer.machine().auth().is_passwordless(name)
     }

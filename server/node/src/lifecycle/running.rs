@@ -89,7 +89,6 @@ impl RunningNode {
 
     /// Waits until the entries that were committed before startup are applied, which needs no quorum. After a
     /// crash, the last writes and membership changes are only in the log.
-    #[doc(hidden)]
     pub async fn replay_log(&self) {
         let Components { log, tasks, .. } = &*self.member;
         tasks.shutdown().token().run_until_cancelled(log.when_applied(self.committed)).await;
@@ -143,7 +142,6 @@ impl RunningNode {
     }
 
     /// Makes a panic in `work` stop the member. The caller spawns the result.
-    #[doc(hidden)]
     pub fn essential<F: Future<Output = ()>>(
         &self,
         name: &'static str,

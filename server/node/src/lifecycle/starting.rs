@@ -62,7 +62,6 @@ impl PreparedNode {
     }
 
     /// Present if autopilot must find a cluster for this member first.
-    #[doc(hidden)]
     pub fn waiting_room(&self) -> Option<Arc<WaitingRoom>> {
         self.waiting_room.clone()
     }
@@ -72,7 +71,6 @@ impl PreparedNode {
     ///
     /// # Errors
     /// When the member's data is unusable, and it cannot be replaced.
-    #[doc(hidden)]
     pub async fn wait_for_cluster(&mut self) -> Result<(), FatalError> {
         let Some(room) = &self.waiting_room else { return Ok(()) };
         self.waiting_room = match room.wait(&self.config, &self.client).await? {

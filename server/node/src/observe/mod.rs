@@ -9,6 +9,5 @@ use std::sync::Arc;
 
 /// The names in a plain HTTP request, for the audit log. The API that parses the request leaves fields and
 /// their values in this request extension.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct RequestNames(pub Arc<Mutex<Vec<(&'static str, String)>>>);

@@ -16,14 +16,11 @@ pub const ID_NOT_FOUND: &str = "membership: ID not found";
 pub const V2_SUPPORTED: &str = "/v2/spoken";
 /// Returns a process's autopilot report. A POST of peer URLs asks for theirs to be fetched. etcd does not
 /// have this route.
-#[doc(hidden)]
 pub const AUTOPILOT: &str = "/autopilot";
 /// Returns a member's term and the speed of its disk, even while that hangs. etcd does not have this route.
-#[doc(hidden)]
 pub const MEMBER_REPORT: &str = "/members/report";
 /// The header of a peer's `/members` response that holds the revision of its bump marker.
 pub const BUMP_REVISION_HEADER: &str = "x-oxetcd-bump-revision";
 /// The header of a request for a hash that comes from a member's gate, and not from a leader's periodic
 /// check.
-#[doc(hidden)]
 pub const GATE_HEADER: &str = "x-oxetcd-gate";

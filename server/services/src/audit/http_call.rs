@@ -11,7 +11,6 @@ use std::{
 use tonic::Code;
 
 /// A request in progress. It is recorded when it is dropped; without a status, as cancelled.
-#[doc(hidden)]
 pub struct HttpCall {
     audit: Arc<Audit>,
     /// The HTTP method and path. The query is left out, because it can hold a key's value.

@@ -98,7 +98,6 @@ impl HttpBody for Outgoing {
 impl Charge {
     /// Moves `data.len()` bytes of this charge into the returned `Bytes`. They stay charged until its last
     /// slice is dropped.
-    #[doc(hidden)]
     pub fn move_into(&self, data: Bytes) -> Bytes {
         let mut charge = self.lock();
         let reservation = charge.account().charge(data.len());

@@ -55,7 +55,6 @@ impl Account {
     }
 
     /// The underlying admission account.
-    #[doc(hidden)]
     pub fn inner(&self) -> &Arc<admission::Account> {
         &self.inner
     }
@@ -97,7 +96,6 @@ impl Account {
     }
 
     /// As [`Account::reserve`], for a call that is too far along to be refused.
-    #[doc(hidden)]
     pub async fn wait(&self, bytes: usize, idle_bytes: usize) -> Charge {
         self.inner.wait(bytes, idle_bytes).await.into()
     }
@@ -105,7 +103,6 @@ impl Account {
     /// As [`Account::wait`], inside a response body. A body is polled only while its client reads, so a
     /// separate task waits for the memory. Until the body takes the reservation, it counts as waiting for the
     /// client.
-    #[doc(hidden)]
     pub async fn wait_in_body(&self, bytes: usize) -> Charge {
         if let Some(charge) = self.try_reserve(bytes) {
             return charge;
@@ -133,7 +130,6 @@ impl Account {
     ///
     /// # Errors
     /// The errors of `build` and of [`Account::reserve`].
-    #[doc(hidden)]
     pub async fn build<T, E: From<Exhausted>, F: Future<Output = Result<T, E>>>(
         account: Option<&Self>,
         idle_bytes: usize,
@@ -183,7 +179,6 @@ impl Charge {
     }
 
     /// The underlying reservation.
-    #[doc(hidden)]
     pub fn lock(&self) -> parking_lot::MutexGuard<'_, Reservation> {
         self.0.lock()
     }

@@ -59,7 +59,6 @@ pub struct Watches<'a> {
 }
 
 /// The options of a stream that depend on its protocol.
-#[doc(hidden)]
 #[derive(Default)]
 #[non_exhaustive]
 pub struct WatchStreamOptions {
@@ -103,7 +102,6 @@ impl Watches<'_> {
     }
 
     /// As [`Watches::open`], with `options`.
-    #[doc(hidden)]
     pub fn open_with<E: 'static>(
         self,
         context: Context,
@@ -193,7 +191,6 @@ impl Stream for WatchStream {
 impl WatchStream {
     /// The same responses in bounded memory. A frame that comes with [`LaterEvents`] supplies only
     /// [`Frame::encode_fields`].
-    #[doc(hidden)]
     pub fn in_parts(mut self) -> impl Stream<Item = Result<(Frame, Option<LaterEvents>), Error>> + Send {
         self.lookups.is_in_parts = true;
         futures::stream::poll_fn(move |context| self.poll_message(context))
