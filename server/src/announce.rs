@@ -21,11 +21,11 @@ fn member(line: Notice, config: &Config) -> Notice {
     let raft = &config.raft;
     let member_dir = member.data_dir.join("member");
     let log_dir = member.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
-    let line = match &config.datastore().endpoint {
+    let line = match &config.datastore.endpoint {
         Some(endpoint) => line
             .with("datastore-endpoint", endpoint.to_string())
             .with("datastore-cache-bytes", oxetcd_node::datastore_cache_bytes(config))
-            .with("datastore-member-timeout", time(config.datastore().member_timeout)),
+            .with("datastore-member-timeout", time(config.datastore.member_timeout)),
         None => line,
     };
     let dedicated = member.wal_dir.as_deref().map(shown).unwrap_or_default();

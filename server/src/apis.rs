@@ -49,7 +49,7 @@ impl Apis {
         let grpc = Arc::new(grpc);
         let gateway = gateway::Route::new(member, &grpc).filter(|_| listen.grpc_gateway);
         Apis {
-            console: gateway.is_some() && config.extensions().console(),
+            console: gateway.is_some() && config.listen.console,
             v2: v2::Route::new(member, closing).filter(|_| listen.v2),
             decode: Decode::new(config.limits.max_request_bytes),
             http: Http::new(config, member, Role::Client, audit),

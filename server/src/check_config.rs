@@ -68,7 +68,7 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
             Ok(checked) => checked,
             Err(exit) => return exit,
         };
-    if let Some(config) = config.filter(|config| config.datastore().endpoint.is_none()) {
+    if let Some(config) = config.filter(|config| config.datastore.endpoint.is_none()) {
         findings.try_data(&config, offline.is_empty());
     }
     findings.report()
@@ -116,7 +116,7 @@ impl Findings {
     ) -> Result<(Option<Config>, Self), Exit> {
         let mut findings = Findings::default();
         let mut notices = Vec::new();
-        let parsed = Config::parse_relocated(command, env, &mut notices, locate).map(|(config, _)| config);
+        let parsed = Config::parse(command, env, &mut notices, locate);
         match &parsed {
             Ok(config) => {
                 findings.look(config);
@@ -161,7 +161,7 @@ impl Findings {
             }
             // A check in a systemd unit must not prevent startup: the member itself decides what to do about
             // damaged data, and with autopilot it replaces the data.
-            Err(error) if !is_online || config.extensions().autopilot().is_some() => {
+            Err(error) if !is_online || config.autopilot.is_some() => {
                 self.warnings.push(error.to_string());
                 self.doubt = Some("the member would refuse the data at startup");
             }
@@ -189,7 +189,7 @@ impl Findings {
             });
         }
         self.errors.extend(check_auth_tokens(config).err().map(|error| format!("--auth-token: {error}")));
-        if config.datastore().endpoint.is_none() {
+        if config.datastore.endpoint.is_none() {
             self.note(check_dir("--data-dir", &config.member.data_dir));
         }
         if let Some(dir) = &config.member.wal_dir {
@@ -198,7 +198,7 @@ impl Findings {
         let snap_dir = config.member.data_dir.join("member").join("snap");
         let home =
             EngineHome::for_engine(&config.member.backend, &snap_dir, EngineOptions { max_bytes: None });
-        if config.datastore().endpoint.is_none() {
+        if config.datastore.endpoint.is_none() {
             let is_in_place = home.as_ref().is_ok_and(EngineHome::is_in_place);
             self.try_permissions(config, is_in_place && EngineHome::found_in(&snap_dir).is_none());
         }
@@ -211,8 +211,8 @@ impl Findings {
 
     fn try_root_password(&mut self, config: &Config) {
         let may_have_users = config.member.data_dir.join("member").exists()
-            || config.datastore().endpoint.is_some()
-            || config.extensions().autopilot().is_some()
+            || config.datastore.endpoint.is_some()
+            || config.autopilot.is_some()
             || matches!(config.cluster.state, ClusterState::Existing);
         match read_root_password(config, |text| self.warnings.push(text.to_owned())) {
             Ok(Some(RootPassword::Malformed(error))) if may_have_users => {
@@ -227,7 +227,7 @@ impl Findings {
     fn try_permissions(&mut self, config: &Config, is_in_place: bool) {
         for denied in permissions::denied(config, is_in_place) {
             // Autopilot may set the data aside, and start without them.
-            if denied.prevents_start && config.extensions().autopilot().is_none() {
+            if denied.prevents_start && config.autopilot.is_none() {
                 self.errors.push(denied.message);
             } else {
                 self.denied.push(denied.message);

@@ -5,13 +5,12 @@
 mod announce;
 mod apis;
 mod audit;
-pub mod check_config;
-#[doc(hidden)]
-pub mod check_move;
+mod check_config;
+mod check_move;
 mod error;
 mod http;
 mod member;
-pub mod notify;
+mod notify;
 mod port;
 mod self_check;
 #[cfg(feature = "testing")]
@@ -19,25 +18,34 @@ mod testing;
 
 pub use error::Error;
 pub use member::{Addresses, Member};
-/// A member's settings, for `Member::launch`.
-///
-#[doc(inline)]
-pub use oxetcd_config as config;
-/// Logging in etcd's format.
-///
-#[doc(inline)]
-pub use oxetcd_logging as logging;
 pub use oxetcd_node::{DataError, FatalError, MembershipError, SettingError};
-pub use oxetcd_transport::server::raise_limit;
 #[cfg(feature = "testing")]
 pub use testing::{TestCluster, TestMember};
 
-/// The member's metrics, under etcd's names.
-pub mod metrics {
-    pub use oxetcd_metrics::*;
-    #[cfg(not(without_grpc))]
-    pub use oxetcd_services::ProxyMeter;
+/// A member's settings, for [`Member::launch`].
+pub mod config {
+    pub use oxetcd_config::{
+        ArchiveConfig, AuthConfig, AutoCompaction, AutoDefragConfig, AutopilotConfig, ClusterConfig,
+        ClusterState, Config, ConfigError, DatastoreConfig, DatastoreEndpoint, FeatureGates, LimitsConfig,
+        ListenConfig, MemberConfig, MetricsLevel, ObserveConfig, RaftConfig, SecurityConfig, StorageConfig,
+        Url,
+    };
+}
+
+/// Logging in etcd's format: call `install(&config.log, config.log_style)`, and keep its result.
+pub mod logging {
+    pub use oxetcd_logging::{
+        Format, Level, LogError, LogOptions, LogStyle, Logging, Output, Rotation, install,
+    };
+}
+
+/// What the binary `etcd` needs of this library. It has no stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::{
+        check_config::run as check_config, check_move::run as check_move, notify::ready as notify_ready,
+    };
 }
 
 /// The etcd version that this server implements and reports to clients.
-pub const VERSION: &str = config::VERSION;
+pub const VERSION: &str = oxetcd_config::VERSION;

@@ -3,12 +3,14 @@
 
 mod entry_point;
 
+use oxetcd_config::{self as config, Config, Program, Run};
 use oxetcd_gotext::hint;
+use oxetcd_logging as logging;
 use oxetcd_server::{
-    Member, check_config, check_move,
-    config::{self, Config, Program, Run},
-    logging, notify, raise_limit,
+    Member,
+    internal::{check_config, check_move, notify_ready},
 };
+use oxetcd_transport::server::raise_limit;
 use std::{future::Future, process::ExitCode, time::Duration};
 use tokio::{
     runtime::Builder,
@@ -57,16 +59,17 @@ fn main() -> ExitCode {
                 logging::LogStyle::interactive(),
                 &run.notices,
                 Builder::new_multi_thread(),
-                proxy(run.program, &args),
+                proxy(run.program),
             )
         }),
         None if args.get(1).is_some_and(|arg| arg == "check-config") => {
-            Err(check_config::run(&args[2..], &config::environment()))
+            Err(check_config(&args[2..], &config::environment()))
         }
         None if args.get(1).is_some_and(|arg| arg == "check-move") => {
-            Err(check_move::run(&args[2..], &config::environment()))
+            Err(check_move(&args[2..], &config::environment()))
         }
-        None => Config::load_styled(&args, &config::environment()).map(|(config, style)| {
+        None => Config::load(&args, &config::environment()).map(|config| {
+            let style = config.log_style;
             let log = config.log.clone();
             let notices = config.notices.clone();
             // A member brings its own worker threads.
@@ -137,7 +140,7 @@ async fn member(config: Config) -> Result<(), ProgramError> {
             // Startup may wait for peers indefinitely. No client is served yet, and all writes are durable.
             () = signals.any() => return Ok(()),
         };
-        notify::ready();
+        notify_ready();
         let has_failed = tokio::select! {
             () = signals.any() => false,
             () = member.failed() => true,
@@ -149,24 +152,19 @@ async fn member(config: Config) -> Result<(), ProgramError> {
     }
 }
 
-async fn proxy(program: Program, args: &[String]) -> Result<(), ProgramError> {
+async fn proxy(program: Program) -> Result<(), ProgramError> {
     let mut signals = Signals::new()?;
     match program {
         Program::Gateway(options) => {
             let gateway = oxetcd_proxy::gateway::Gateway::listen(options).await?;
-            notify::ready();
+            notify_ready();
             tokio::select! { () = signals.any() => {}, () = gateway.run() => {} }
         }
         Program::GrpcProxy(options) => {
-            let mut proxy = oxetcd_proxy::grpc::Proxy::listen(*options).await?;
+            let proxy = oxetcd_proxy::grpc::Proxy::listen(*options).await?;
             #[cfg(not(without_grpc))]
-            {
-                proxy = proxy.with_meter(oxetcd_server::metrics::ProxyMeter::default());
-            }
-            if let Some(prefix) = Run::leasing_prefix(args) {
-                proxy = proxy.with_leasing_prefix(prefix)?;
-            }
-            notify::ready();
+            let proxy = proxy.with_meter(oxetcd_services::ProxyMeter::default());
+            notify_ready();
             proxy.run_until(signals.any()).await;
         }
     }

@@ -186,7 +186,7 @@ impl Member {
     /// which they may prevent.
     async fn check_membership(&self, config: &Config) {
         // On an external database, a member registers its URLs anew at every startup.
-        if config.datastore().endpoint.is_some() {
+        if config.datastore.endpoint.is_some() {
             return;
         }
         self.running.replay_log().await;

@@ -15,6 +15,7 @@ use std::{
 
 /// Cluster membership and discovery settings.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ClusterConfig {
     /// Peer URLs advertised to other members.
     pub advertise_peer: Vec<Url>,
@@ -50,6 +51,7 @@ pub enum ClusterState {
 
 /// How the initial members are discovered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Discovery {
     /// A discovery service and the cluster's token.
     pub service: Option<Service>,

@@ -71,7 +71,7 @@ pub(super) fn check_data_dir(
     let named = places.into_iter().find(has_other_data);
     let unnamed = Some(base.join(UNNAMED_DIR)).filter(has_other_data);
     if unnamed.is_some() && !is_chosen {
-        config.extensions_mut().empty_default_dir = Some(config.member.data_dir.clone());
+        config.empty_default_dir = Some(config.member.data_dir.clone());
     }
     let Some(found) = named.or(unnamed.filter(|_| is_chosen)) else { return Ok(()) };
     let found = found.canonicalize().unwrap_or(found);
@@ -91,7 +91,7 @@ impl Config {
     /// [`ConfigError::EmptyBesideData`].
     pub fn check_unnamed_dir(&self, lists_member: impl FnOnce(&Path) -> bool) -> Result<(), ConfigError> {
         // A program may have chosen a directory after parsing.
-        if self.extensions().empty_default_dir.as_ref() == Some(&self.member.data_dir)
+        if self.empty_default_dir.as_ref() == Some(&self.member.data_dir)
             && let Ok(found) = Path::new(UNNAMED_DIR).canonicalize()
             && lists_member(&found)
         {

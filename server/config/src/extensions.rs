@@ -1,90 +1,7 @@
-//! The settings of features that etcd lacks.
+//! The settings of continuous backups, automatic defragmentation and autopilot, which etcd lacks.
 
-use crate::{datastore::DatastoreConfig, duration::GoDuration};
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
-
-/// The settings of oxetcd's own features, from [`Config::extensions`](crate::Config::extensions).
-// A new setting goes here: a new field in a struct with only public fields breaks programs that construct it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ExtensionConfig {
-    /// The external database, from the `--datastore-*` flags.
-    pub(crate) datastore: DatastoreConfig,
-    /// Continuous backups; `None` without `--archive-url`.
-    pub(crate) archive: Option<Box<ArchiveConfig>>,
-    /// Automatic defragmentation; `None` without `--auto-defrag-free-percent`.
-    pub(crate) auto_defrag: Option<AutoDefragConfig>,
-    /// Autopilot; `None` without `--autopilot`.
-    pub(crate) autopilot: Option<AutopilotConfig>,
-    /// `--memory-budget-bytes`; 0 selects a share of the available memory.
-    pub(crate) memory_budget_bytes: u64,
-    /// The inverse of `--enable-console`, so that `Default` leaves the console on.
-    pub(crate) console_disabled: bool,
-    /// `--stop-export-timeout`; `None` selects the flag's default.
-    pub(crate) stop_export_timeout: Option<Duration>,
-    /// `--root-password-file`.
-    pub(crate) root_password_file: Option<PathBuf>,
-    /// The default data directory, if it is empty and `default.etcd` beside it holds data.
-    pub(crate) empty_default_dir: Option<PathBuf>,
-}
-
-impl ExtensionConfig {
-    /// The settings of continuous backups; `None` without `--archive-url`.
-    pub fn archive(&self) -> Option<&ArchiveConfig> {
-        self.archive.as_deref()
-    }
-
-    /// The settings of automatic defragmentation; `None` if it is disabled, and on an external database.
-    pub fn auto_defrag(&self) -> Option<AutoDefragConfig> {
-        self.auto_defrag.filter(|_| self.datastore.endpoint.is_none())
-    }
-
-    /// The settings of autopilot; `None` without `--autopilot`, and on an external database.
-    pub fn autopilot(&self) -> Option<&AutopilotConfig> {
-        self.autopilot.as_ref().filter(|_| self.datastore.endpoint.is_none())
-    }
-
-    /// The memory for work in flight (`--memory-budget-bytes`); `None` for a share of the available memory.
-    pub fn memory_budget_bytes(&self) -> Option<u64> {
-        Some(self.memory_budget_bytes).filter(|bytes| *bytes > 0)
-    }
-
-    /// Sets [`memory_budget_bytes`](Self::memory_budget_bytes); 0 selects the default.
-    pub fn set_memory_budget_bytes(&mut self, bytes: u64) {
-        self.memory_budget_bytes = bytes;
-    }
-
-    /// Whether the browser console is served beside the JSON gateway (`--enable-console`).
-    pub fn console(&self) -> bool {
-        !self.console_disabled
-    }
-
-    /// Turns the browser console on or off.
-    pub fn set_console(&mut self, enabled: bool) {
-        self.console_disabled = !enabled;
-    }
-
-    /// Timeout for exporting an etcd-compatible database at shutdown (`--stop-export-timeout`); zero disables
-    /// the export.
-    pub fn stop_export_timeout(&self) -> Duration {
-        let flag = || crate::table::flags().find(|flag| flag.name == "stop-export-timeout");
-        self.stop_export_timeout
-            .or_else(|| GoDuration::parse(flag()?.default).map(GoDuration::wait))
-            .unwrap_or_default()
-    }
-
-    /// Sets [`stop_export_timeout`](Self::stop_export_timeout).
-    pub fn set_stop_export_timeout(&mut self, timeout: Duration) {
-        self.stop_export_timeout = Some(timeout);
-    }
-
-    /// `--root-password-file`.
-    pub fn root_password_file(&self) -> Option<&Path> {
-        self.root_password_file.as_deref()
-    }
-}
+use crate::{error::ConfigError, settings::Settings};
+use std::{path::PathBuf, time::Duration};
 
 /// Settings of the archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,4 +42,86 @@ pub struct AutopilotConfig {
     pub remove_after: Option<Duration>,
     /// `--leader-priority`.
     pub leader_priority: i64,
+}
+
+impl ArchiveConfig {
+    /// `None` without `--archive-url`.
+    pub(super) fn of(settings: &Settings) -> Result<Option<Self>, ConfigError> {
+        let url = settings.text("archive-url");
+        if url.is_empty() {
+            let stray = settings
+                .changed()
+                .find(|flag| flag.name.starts_with("archive-") && flag.name != "archive-url");
+            return stray.map_or(Ok(None), |flag| Err(ConfigError::ArchiveWithoutUrl(flag.name)));
+        }
+        // A number in a file counts nanoseconds, so `archive-retention: 168` would delete nearly everything.
+        let duration = |flag, may_be_zero: bool| match settings.duration(flag) {
+            duration if duration.wait() >= Duration::from_millis(1) || may_be_zero && duration.0 == 0 => {
+                Ok(duration.wait())
+            }
+            _ => Err(ConfigError::ArchiveDuration(flag)),
+        };
+        Ok(Some(ArchiveConfig {
+            url: url.to_owned(),
+            interval: duration("archive-interval", false)?,
+            base_interval: duration("archive-base-interval", false)?,
+            retention: duration("archive-retention", true)?,
+            recipients: settings
+                .list("archive-recipients")
+                .iter()
+                .filter(|key| !key.is_empty())
+                .cloned()
+                .collect(),
+            recipients_file: settings.path("archive-recipients-file"),
+        }))
+    }
+}
+
+impl AutoDefragConfig {
+    /// `None` if `--auto-defrag-free-percent` is 0.
+    pub(super) fn of(settings: &Settings) -> Result<Option<Self>, ConfigError> {
+        const PERCENT_FLAG: &str = "auto-defrag-free-percent";
+        const SIZE_FLAG: &str = "auto-defrag-free-megabytes";
+        let free_bytes = settings.uint(SIZE_FLAG).saturating_mul(1 << 20);
+        match settings.uint(PERCENT_FLAG) {
+            0 if !settings.is_given(PERCENT_FLAG)
+                && settings.changed().any(|flag| flag.name == SIZE_FLAG) =>
+            {
+                Err(ConfigError::AutoDefragWithoutPercent)
+            }
+            0 => Ok(None),
+            free_percent @ 1..100 => Ok(Some(AutoDefragConfig { free_percent, free_bytes })),
+            free_percent => Err(ConfigError::AutoDefragPercent(free_percent)),
+        }
+    }
+}
+
+impl AutopilotConfig {
+    /// `None` without `--autopilot`, and on a database, whose members join and leave by themselves.
+    pub(super) fn of(settings: &Settings) -> Result<Option<Self>, ConfigError> {
+        let mut changed = settings.changed().map(|flag| flag.name);
+        let dependent = changed.find(|name| name.starts_with("autopilot-") || *name == "leader-priority");
+        if !settings.bool("autopilot") {
+            return dependent.map_or(Ok(None), |flag| Err(ConfigError::NeedsAutopilot(flag)));
+        }
+        if !settings.text("datastore-endpoint").is_empty() {
+            let reason = "members on a database need no autopilot";
+            return dependent
+                .map_or(Ok(None), |flag| Err(ConfigError::ConflictsWithDatastore { flag, reason }));
+        }
+        if !settings.list("discovery-endpoints").is_empty() {
+            return Err(ConfigError::AutopilotWithDiscovery);
+        }
+        // A number in a file counts nanoseconds.
+        let after = settings.duration("autopilot-remove-after");
+        if after.0 != 0 && after.wait() < Duration::from_secs(1) {
+            return Err(ConfigError::AutopilotRemoveAfter);
+        }
+        let founders = settings.list("autopilot-founders").iter().filter(|name| !name.is_empty());
+        Ok(Some(AutopilotConfig {
+            founders: founders.cloned().collect(),
+            remove_after: (after.0 != 0).then(|| after.wait()),
+            leader_priority: settings.int("leader-priority"),
+        }))
+    }
 }

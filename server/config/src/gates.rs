@@ -1,6 +1,6 @@
 //! Feature gates: switches for single features, by stage.
 
-use crate::{extensions::ExtensionConfig, flag::Effect};
+use crate::flag::Effect;
 use oxetcd_gotext::number::{NumberError, parse_bool};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -135,9 +135,6 @@ pub struct FeatureGates {
     gates: BTreeMap<&'static str, bool>,
     /// The gates that were set by name, not by their stage.
     named: BTreeSet<&'static str>,
-    /// The storage behind `Config::extensions`. A new field in `Config` would break programs that construct
-    /// it.
-    pub(super) extensions: ExtensionConfig,
 }
 
 impl FeatureGates {

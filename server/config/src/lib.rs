@@ -26,7 +26,6 @@ mod duration;
 mod environment;
 mod error;
 mod exit;
-mod extension_flags;
 mod extensions;
 mod file;
 mod file_error;
@@ -67,8 +66,7 @@ pub use datastore::{DatastoreConfig, DatastoreEndpoint};
 pub use duration::GoDuration;
 pub use error::ConfigError;
 pub use exit::Exit;
-pub use extensions::AutoDefragConfig;
-pub use extensions::{ArchiveConfig, AutopilotConfig, ExtensionConfig};
+pub use extensions::{ArchiveConfig, AutoDefragConfig, AutopilotConfig};
 pub use file::UNKNOWN_KEY;
 pub use file_error::FileError;
 pub use flag::{Effect, Flag, Key, Kind};
@@ -94,13 +92,14 @@ pub use value::ValueError;
 use legacy::Source;
 use oxetcd_logging::{Level, LogOptions, LogStyle, Notice};
 use settings::Settings;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The etcd version that this server is compatible with and reports to clients.
 pub const VERSION: &str = "3.7.1";
 
 /// The server's complete configuration.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Config {
     /// Name, directories and storage engine.
     pub member: MemberConfig,
@@ -120,12 +119,24 @@ pub struct Config {
     pub auth: AuthConfig,
     /// Logging.
     pub log: LogOptions,
+    /// How the log's outputs are presented.
+    pub log_style: LogStyle,
     /// Metrics and traces.
     pub observe: ObserveConfig,
-    /// Feature gates. Replacing this field also replaces [`Config::extensions`] and [`Config::datastore`].
+    /// Feature gates.
     pub features: FeatureGates,
+    /// The external database.
+    pub datastore: DatastoreConfig,
+    /// Continuous backups; `None` without `--archive-url`.
+    pub archive: Option<ArchiveConfig>,
+    /// Autopilot; `None` without `--autopilot`, and on an external database.
+    pub autopilot: Option<AutopilotConfig>,
+    /// Automatic defragmentation; `None` if it is disabled, and on an external database.
+    pub auto_defrag: Option<AutoDefragConfig>,
     /// Messages to log once logging is set up.
     pub notices: Vec<Notice>,
+    /// The default data directory, if it is empty and `default.etcd` beside it holds data.
+    empty_default_dir: Option<PathBuf>,
 }
 
 /// Parses a duration in Go's syntax (`1h30m`); a negative one becomes zero.
@@ -140,42 +151,14 @@ pub fn environment() -> Vec<(String, String)> {
 }
 
 impl Config {
-    /// The settings of features that etcd lacks, such as the archive, autopilot and the memory budget.
-    pub fn extensions(&self) -> &ExtensionConfig {
-        &self.features.extensions
-    }
-
-    /// [`Config::extensions`], for changing them.
-    pub fn extensions_mut(&mut self) -> &mut ExtensionConfig {
-        &mut self.features.extensions
-    }
-
-    /// The external database.
-    pub fn datastore(&self) -> &DatastoreConfig {
-        &self.extensions().datastore
-    }
-
-    /// The external database, for changing its settings.
-    pub fn datastore_mut(&mut self) -> &mut DatastoreConfig {
-        &mut self.extensions_mut().datastore
-    }
-
     /// Loads the configuration from a command line (starting with the program name), an environment, and the
     /// file that either may name.
     ///
     /// # Errors
     /// When the program should print something and exit: help, the version, or an error.
     pub fn load(args: &[String], env: &[(String, String)]) -> Result<Config, Exit> {
-        Config::load_styled(args, env).map(|(config, _)| config)
-    }
-
-    /// [`Config::load`], which also returns the log style for [`install`](oxetcd_logging::install).
-    ///
-    /// # Errors
-    /// As [`Config::load`].
-    pub fn load_styled(args: &[String], env: &[(String, String)]) -> Result<(Config, LogStyle), Exit> {
         let mut notices = Vec::new();
-        Config::parse(args, env, &mut notices).map_err(|error| Exit::of(&error, &notices, args))
+        Config::parse(args, env, &mut notices, None).map_err(|error| Exit::of(&error, &notices, args))
     }
 
     /// Parses flags of the `etcd` binary, such as `["--name=a", "--data-dir=/srv/a"]`, ignoring the
@@ -186,10 +169,11 @@ impl Config {
     pub fn parse_flags(flags: impl IntoIterator<Item = impl Into<String>>) -> Result<Config, ConfigError> {
         let args: Vec<String> =
             ["etcd".to_owned()].into_iter().chain(flags.into_iter().map(Into::into)).collect();
-        Config::parse(&args, &[], &mut Vec::new()).map(|(config, _)| config)
+        Config::parse(&args, &[], &mut Vec::new(), None)
     }
 
-    /// [`Config::load_styled`] with a typed error. Warnings are appended to `notices` even if it fails.
+    /// [`Config::load`] with a typed error. Warnings are appended to `notices` even if it fails. For the
+    /// settings of another process, `locate` turns each of its paths into one that this process can open.
     ///
     /// # Errors
     /// When the configuration is invalid, or the command line has `--help` or `--version`.
@@ -197,21 +181,8 @@ impl Config {
         args: &[String],
         env: &[(String, String)],
         notices: &mut Vec<Notice>,
-    ) -> Result<(Config, LogStyle), ConfigError> {
-        Config::parse_relocated(args, env, notices, None)
-    }
-
-    /// [`Config::parse`] for another process's settings. `locate` turns each of its paths into one that this
-    /// process can open.
-    ///
-    /// # Errors
-    /// As [`Config::parse`].
-    pub fn parse_relocated(
-        args: &[String],
-        env: &[(String, String)],
-        notices: &mut Vec<Notice>,
         locate: Option<Locate<'_>>,
-    ) -> Result<(Config, LogStyle), ConfigError> {
+    ) -> Result<Config, ConfigError> {
         let mut settings = flag_settings(args.get(1..).unwrap_or_default())?;
         let file = file_path(&settings, env).map(|path| locate.map(|locate| locate(&path)).unwrap_or(path));
         let mut settings = match &file {
@@ -233,8 +204,8 @@ impl Config {
         if let Some(locate) = locate {
             paths::relocate(&mut settings, locate);
         }
-        let (mut config, style) = Config::of(&settings, file.is_some(), notices)?;
-        if config.datastore().endpoint.is_none() {
+        let mut config = Config::of(&settings, file.is_some(), notices)?;
+        if config.datastore.endpoint.is_none() {
             defaults::check_data_dir(&mut config, is_dir_chosen, notices)?;
         }
         if let Some(path) = &file {
@@ -242,7 +213,7 @@ impl Config {
         }
         notices.push(Notice::new(Level::Info, "Running: ").with("args", shown_arguments(args)));
         config.notices.clone_from(notices);
-        Ok((config, style))
+        Ok(config)
     }
 
     /// Validates flags (without the program name) and an environment. Opens no socket and does not read
@@ -269,17 +240,13 @@ impl Config {
     }
 
     fn check(settings: &Settings, from_file: bool) -> Result<(), ConfigError> {
-        Config::build(settings, from_file, &mut Vec::new())?.0.cluster.members()?;
+        Config::build(settings, from_file, &mut Vec::new())?.cluster.members()?;
         Ok(())
     }
 
     /// [`Config::build`], with the defaults that depend on this host.
-    fn of(
-        settings: &Settings,
-        from_file: bool,
-        notices: &mut Vec<Notice>,
-    ) -> Result<(Config, LogStyle), ConfigError> {
-        let (mut config, style) = Config::build(settings, from_file, notices)?;
+    fn of(settings: &Settings, from_file: bool, notices: &mut Vec<Notice>) -> Result<Config, ConfigError> {
+        let mut config = Config::build(settings, from_file, notices)?;
         legacy::check_v2_discovery(settings, &config.member)?;
         let name = config.member.name.clone();
         if let Some(host) =
@@ -292,16 +259,12 @@ impl Config {
             let notice = Notice::new(Level::Warn, "'data-dir' was empty; using default");
             notices.push(notice.with("data-dir", config.member.data_dir.display().to_string()));
         }
-        Ok((config, style))
+        Ok(config)
     }
 
     /// Validates the settings and groups them by subject.
-    fn build(
-        settings: &Settings,
-        from_file: bool,
-        notices: &mut Vec<Notice>,
-    ) -> Result<(Config, LogStyle), ConfigError> {
-        let (log, style) = log::options(settings)?;
+    fn build(settings: &Settings, from_file: bool, notices: &mut Vec<Notice>) -> Result<Config, ConfigError> {
+        let (log, log_style) = log::options(settings)?;
         checks::check(settings, from_file, notices)?;
         warn_of_ineffective_flags(settings, notices);
         let mut config = Config {
@@ -314,6 +277,7 @@ impl Config {
             security: SecurityConfig::of(settings)?,
             auth: AuthConfig::of(settings),
             log,
+            log_style,
             observe: ObserveConfig::of(settings)?,
             features: settings
                 .gates("feature-gates")
@@ -323,27 +287,25 @@ impl Config {
                         .map(|flag| settings.duration(flag).wait()),
                 )
                 .with_compact_check_time(settings.is_given("compact-hash-check-time")),
-            notices: Vec::new(),
-        };
-        *config.extensions_mut() = ExtensionConfig {
-            archive: ArchiveConfig::of(settings)?.map(Box::new),
+            archive: ArchiveConfig::of(settings)?,
             auto_defrag: AutoDefragConfig::of(settings)?,
             autopilot: AutopilotConfig::of(settings)?,
             datastore: DatastoreConfig::of(settings, notices)?,
-            memory_budget_bytes: settings.uint("memory-budget-bytes"),
-            console_disabled: !settings.bool("enable-console"),
-            stop_export_timeout: Some(settings.duration("stop-export-timeout").wait()),
-            root_password_file: settings.path("root-password-file"),
+            notices: Vec::new(),
             empty_default_dir: None,
         };
-        Ok((config, style))
+        if config.datastore.endpoint.is_some() {
+            config.auto_defrag = None;
+            config.autopilot = None;
+        }
+        Ok(config)
     }
 }
 
 impl Default for Config {
     /// The configuration without any flags.
     fn default() -> Self {
-        Config::of(&Settings::defaults(), false, &mut Vec::new()).expect("defaults pass the checks").0
+        Config::of(&Settings::defaults(), false, &mut Vec::new()).expect("defaults pass the checks")
     }
 }
 

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 /// Settings of listeners and connections.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ListenConfig {
     /// Peer listen URLs.
     pub peer: Vec<Url>,
@@ -22,6 +23,8 @@ pub struct ListenConfig {
     pub keepalive: Keepalive,
     /// Whether the JSON gateway is served.
     pub grpc_gateway: bool,
+    /// Whether the browser console is served beside the JSON gateway.
+    pub console: bool,
     /// Whether the v2 API is served.
     pub v2: bool,
     /// Allowed CORS origins; `*` allows all.
@@ -32,6 +35,7 @@ pub struct ListenConfig {
 
 /// Options of listening sockets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct SocketOptions {
     /// `SO_REUSEPORT`: several processes may listen on one port.
     pub reuse_port: bool,
@@ -41,6 +45,7 @@ pub struct SocketOptions {
 
 /// Keepalive settings of gRPC connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Keepalive {
     /// etcd's minimum interval between client pings; not enforced here.
     pub min_time: Duration,
@@ -69,6 +74,7 @@ impl ListenConfig {
                 timeout: settings.duration("grpc-keepalive-timeout").wait(),
             },
             grpc_gateway: settings.bool("enable-grpc-gateway"),
+            console: settings.bool("enable-console"),
             v2: serves_v2(settings),
             cors: set("cors"),
             host_whitelist: set("host-whitelist"),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 /// A member's name, directories and storage engine.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct MemberConfig {
     /// The member's name.
     pub name: String,

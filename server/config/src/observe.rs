@@ -15,6 +15,7 @@ pub enum MetricsLevel {
 
 /// Settings of metrics and traces.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ObserveConfig {
     /// The level of detail.
     pub metrics: MetricsLevel,

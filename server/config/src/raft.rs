@@ -5,6 +5,7 @@ use std::time::Duration;
 
 /// Raft settings.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct RaftConfig {
     /// Heartbeat interval, which is one tick, in milliseconds.
     pub heartbeat_ms: u64,

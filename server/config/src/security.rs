@@ -6,6 +6,7 @@ use std::time::Duration;
 
 /// TLS settings.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct SecurityConfig {
     /// For client connections.
     pub client: TlsConfig,
@@ -19,6 +20,7 @@ pub struct SecurityConfig {
 
 /// TLS settings of either client or peer connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TlsConfig {
     /// Certificate files and verification rules.
     pub options: TlsOptions,
@@ -99,6 +101,7 @@ impl TlsConfig {
 
 /// Auth token and password settings.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct AuthConfig {
     /// Token type and its options.
     pub token: String,
@@ -106,6 +109,8 @@ pub struct AuthConfig {
     pub bcrypt_cost: u64,
     /// TTL of simple tokens.
     pub token_ttl: Duration,
+    /// The file with the password of `root`, with which a new cluster enables authentication.
+    pub root_password_file: Option<std::path::PathBuf>,
 }
 
 impl AuthConfig {
@@ -114,6 +119,7 @@ impl AuthConfig {
             token: settings.text("auth-token").to_owned(),
             bcrypt_cost: settings.uint("bcrypt-cost"),
             token_ttl: Duration::from_secs(settings.uint("auth-token-ttl")),
+            root_password_file: settings.path("root-password-file"),
         }
     }
 }

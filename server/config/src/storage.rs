@@ -6,6 +6,7 @@ use std::time::Duration;
 
 /// Storage settings.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct StorageConfig {
     /// Space quota in bytes; `None` means unlimited.
     pub quota_bytes: Option<u64>,
@@ -27,6 +28,8 @@ pub struct StorageConfig {
     pub compact_hash_check_time: Duration,
     /// Defragment at startup if that frees at least this many megabytes; 0 disables it.
     pub bootstrap_defrag_threshold_mb: u64,
+    /// Timeout for exporting an etcd-compatible database at shutdown; zero disables the export.
+    pub stop_export_timeout: Duration,
     /// Whether fsync is skipped.
     pub unsafe_no_fsync: bool,
     /// Whether the process's memory is locked with `mlock`.
@@ -67,6 +70,7 @@ impl StorageConfig {
                 .filter(|time| !time.is_zero()),
             compact_hash_check_time: settings.duration("compact-hash-check-time").wait(),
             bootstrap_defrag_threshold_mb: settings.uint("bootstrap-defrag-threshold-megabytes"),
+            stop_export_timeout: settings.duration("stop-export-timeout").wait(),
             unsafe_no_fsync: settings.bool("unsafe-no-fsync"),
             memory_mlock: settings.bool("memory-mlock"),
         })

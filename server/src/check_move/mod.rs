@@ -112,7 +112,7 @@ async fn dry_run(config: &Config, options: &mut Options, report: &mut Report) {
             .add(Kind::Risk, "settings", "starting with --force-new-cluster removes all other members")
             .step("Remove --force-new-cluster.");
     }
-    if config.extensions().archive().is_some() {
+    if config.archive.is_some() {
         report
             .add(Kind::Unchecked, "archive", "--archive-url was not tried, since that writes to it")
             .step("Try the archive with `etcd check-config`.");

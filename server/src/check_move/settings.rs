@@ -69,8 +69,7 @@ impl Settings {
 
     /// The configuration, with paths that this process can open.
     pub(super) fn load(&self) -> Result<Config, ConfigError> {
-        self.with_paths(|locate| Config::parse_relocated(&self.command, &self.env, &mut Vec::new(), locate))
-            .map(|(config, _)| config)
+        self.with_paths(|locate| Config::parse(&self.command, &self.env, &mut Vec::new(), locate))
     }
 
     fn with_paths<T>(&self, parse: impl FnOnce(Option<Locate<'_>>) -> T) -> T {

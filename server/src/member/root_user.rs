@@ -26,7 +26,7 @@ pub(crate) enum RootPassword {
 /// The password in the file; `None` without the flag. `warn` is told of characters that are probably not
 /// meant to be in it.
 pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<Option<RootPassword>, Error> {
-    let Some(path) = config.extensions().root_password_file() else { return Ok(None) };
+    let Some(path) = &config.auth.root_password_file else { return Ok(None) };
     let error = |source| Error::RootPassword { path: path.to_owned(), source };
     let bytes = fs::read(path).map_err(error)?;
     let password = match password_in(&bytes) {

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 /// Warns if the member's data is on an SMB share, and returns the directory that is.
 pub(super) fn warn(config: &Config) -> Option<PathBuf> {
-    if config.datastore().endpoint.is_some() {
+    if config.datastore.endpoint.is_some() {
         return None;
     }
     let member = &config.member;

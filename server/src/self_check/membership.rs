@@ -20,7 +20,7 @@ fn other_peer_urls(config: &Config, record: &Member) -> Option<String> {
     let stored: BTreeSet<_> = record.peer_urls.iter().map(String::as_str).collect();
     let is_default = advertised.iter().all(|url| *url == DEFAULT_PEER_URL);
     // Autopilot updates the member list itself.
-    if advertised == stored || is_default || config.extensions().autopilot().is_some() {
+    if advertised == stored || is_default || config.autopilot.is_some() {
         return None;
     }
     let advertised = Vec::from_iter(advertised).join(",");
@@ -35,8 +35,7 @@ fn other_peer_urls(config: &Config, record: &Member) -> Option<String> {
 /// Warns a cluster's only member whose settings name others. Each of those may be a cluster of its own too.
 fn unexpectedly_alone(config: &Config) -> Option<String> {
     let named = config.cluster.members().ok()?.len();
-    let bootstraps_alone =
-        config.extensions().autopilot().is_some_and(|autopilot| autopilot.founders.len() == 1);
+    let bootstraps_alone = config.autopilot.as_ref().is_some_and(|autopilot| autopilot.founders.len() == 1);
     if named < 2 || bootstraps_alone || config.member.force_new_cluster {
         return None;
     }

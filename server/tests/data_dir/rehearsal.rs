@@ -148,7 +148,7 @@ fn rehearsal_reports_what_would_be_served_and_is_never_ready_untried() {
     fs::write(site.path("members/data0/member/snap/0000000000000002-0000000000100000.snap"), "").unwrap();
     site.assert_not_tried(site.command(&flags).arg("--user=root:secret"), "never continued the database");
 
-    let checked = oxetcd_server::check_config::run(&flags, &[]);
+    let checked = oxetcd_server::internal::check_config(&flags, &[]);
     assert!(checked.code == 0 && checked.stdout.contains("run `etcd check-move`"), "{checked:?}");
 }
 

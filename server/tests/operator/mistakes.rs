@@ -1,7 +1,7 @@
 //! Each file in `mistakes/` has one configuration mistake. Its last line is the expected message of
 //! `etcd check-config`.
 
-use oxetcd_server::check_config::run;
+use oxetcd_server::internal::check_config as run;
 use std::{fs, path::PathBuf};
 
 fn files() -> Vec<PathBuf> {

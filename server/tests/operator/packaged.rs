@@ -1,6 +1,6 @@
 //! What the packages and images rely on: their defaults, password files, and the removal script.
 
-use oxetcd_server::{check_config, config::Config};
+use oxetcd_server::{config::Config, internal::check_config};
 use oxetcd_testkit::{Process, Server, server_program};
 use std::{fs, path::Path, process::Command};
 
@@ -72,7 +72,7 @@ fn variables_and_flags_override_container_defaults() -> Outcome {
     assert_ne!(plain.cluster.advertise_client[0].host(), "0.0.0.0");
     let args = ["etcd", "--container-defaults", "--data-dir=elsewhere"].map(String::from);
     let env = [("ETCD_ADVERTISE_CLIENT_URLS".to_owned(), "http://member:1".to_owned())];
-    let (config, _) = Config::parse(&args, &env, &mut Vec::new())?;
+    let config = Config::parse(&args, &env, &mut Vec::new(), None)?;
     assert_eq!(config.member.data_dir, Path::new("elsewhere"));
     assert_eq!(config.cluster.advertise_client[0].to_string(), "http://member:1");
     assert_eq!(config.listen.client[0].to_string(), "http://0.0.0.0:2379");
@@ -139,7 +139,7 @@ fn doubtful_root_password_is_reported() -> Outcome {
         (b"a\0b\0", 1, true),
     ] {
         fs::write(&file, bytes)?;
-        let exit = check_config::run(&args, &[]);
+        let exit = check_config(&args, &[]);
         let said = exit.stdout + &exit.stderr;
         assert_eq!(
             (exit.code, said.contains("--root-password-file")),
@@ -151,7 +151,7 @@ fn doubtful_root_password_is_reported() -> Outcome {
     fs::create_dir(dir.path().join("member"))?;
     for text in ["two\nlines\n", "  \n"] {
         fs::write(&file, text)?;
-        let exit = check_config::run(&[&args[..], &["--offline".to_owned()]].concat(), &[]);
+        let exit = check_config(&[&args[..], &["--offline".to_owned()]].concat(), &[]);
         assert!(exit.code == 0 && exit.stdout.contains("warning: --root-password-file"), "{}", exit.stdout);
     }
     Ok(())

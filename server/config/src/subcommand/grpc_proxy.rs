@@ -131,6 +131,7 @@ pub(super) fn options(settings: &Settings) -> Result<Options, OptionsError> {
         clients_tls,
         self_signed: auto.then(|| (fixtures(settings), settings.uint("self-signed-cert-validity"))),
         namespace: text("namespace"),
+        leasing_prefix: Some(text("experimental-leasing-prefix")).filter(|prefix| !prefix.is_empty()),
         ordered: settings.bool("experimental-serializable-ordering"),
         register: (!prefix.is_empty()).then(|| (prefix.to_owned(), ttl_s)),
         log_calls: settings.bool("experimental-enable-grpc-logging"),

@@ -66,15 +66,6 @@ impl Run {
         Some(Run::of(command, &settings, args).map_err(|error| Exit::plain(1, &error.to_string())))
     }
 
-    /// `--experimental-leasing-prefix` of a command line that was [loaded](Run::load) as
-    /// `etcd grpc-proxy start`, for
-    /// [`Proxy::with_leasing_prefix`](oxetcd_proxy::grpc::Proxy::with_leasing_prefix).
-    pub fn leasing_prefix(args: &[String]) -> Option<String> {
-        let command = SUBCOMMANDS.iter().find(|command| command.name == "grpc-proxy")?;
-        let settings = arguments::parse(command, &without_start(command, args.get(2..)?)?).ok()?;
-        Some(settings.text("experimental-leasing-prefix").to_owned()).filter(|prefix| !prefix.is_empty())
-    }
-
     fn of(
         command: &Subcommand,
         settings: &Settings,

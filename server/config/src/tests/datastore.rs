@@ -8,7 +8,7 @@ const URL: &str = "postgres://me:s3cret@db:5432/etcd?sslmode=require";
 
 #[test]
 fn flags_variables_and_keys_are_read() {
-    assert_eq!(load(&[], &[]).unwrap().datastore(), &DatastoreConfig::default());
+    assert_eq!(load(&[], &[]).unwrap().datastore, DatastoreConfig::default());
     let flags =
         ["--datastore-password-file=/run/pw", "--datastore-cache-bytes=7", "--datastore-member-timeout=9s"];
     let file = format!(
@@ -23,7 +23,7 @@ fn flags_variables_and_keys_are_read() {
         member_timeout: Duration::from_secs(9),
     };
     for config in [load(&flags, &[&format!("ETCD_DATASTORE_ENDPOINT={URL}")]), load_file(&file)] {
-        assert_eq!(config.unwrap().datastore(), &expected);
+        assert_eq!(config.unwrap().datastore, expected);
     }
 }
 

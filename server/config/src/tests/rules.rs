@@ -34,9 +34,8 @@ fn no_flags_give_the_default_member() {
 
 #[test]
 fn automatic_defragmentation_needs_a_percentage_below_100_and_a_local_engine() {
-    let thresholds = |args: &[&str]| {
-        good(args).extensions().auto_defrag().map(|config| (config.free_percent, config.free_bytes))
-    };
+    let thresholds =
+        |args: &[&str]| good(args).auto_defrag.map(|config| (config.free_percent, config.free_bytes));
     assert_eq!(thresholds(&[]), None);
     assert_eq!(thresholds(&["--auto-defrag-free-percent=0", "--auto-defrag-free-megabytes=5"]), None);
     assert_eq!(thresholds(&["--auto-defrag-free-percent=99"]), Some((99, 100 << 20)));

@@ -18,8 +18,7 @@ pub fn note_failure(config: &Config, error: &FatalError) -> bool {
         return note_failure(config, cause);
     }
     let files = MemberFiles::of(config);
-    if config.extensions().autopilot().is_none() || config.member.force_new_cluster || !files.can_set_aside()
-    {
+    if config.autopilot.is_none() || config.member.force_new_cluster || !files.can_set_aside() {
         return false;
     }
     let Ok(mut record) = files.load().map(Option::unwrap_or_default) else { return false };

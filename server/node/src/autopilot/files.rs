@@ -61,7 +61,7 @@ impl MemberFiles {
     /// Saves the ids and the peers of the opened data in the autopilot record. Without autopilot, removes an
     /// existing record instead, because it would go stale.
     pub(crate) fn opened(&self, config: &Config, booted: &Booted) -> Result<(), FatalError> {
-        if config.extensions().autopilot().is_none() {
+        if config.autopilot.is_none() {
             return if self.record.exists() {
                 fs::remove_file(&self.record).map_err(failed(&self.record))
             } else {

@@ -19,7 +19,7 @@ pub(crate) async fn joined(
     cluster: &ClusterView,
     shutdown: &Shutdown,
 ) -> Result<(), FatalError> {
-    if config.extensions().autopilot().is_none() {
+    if config.autopilot.is_none() {
         return Ok(());
     }
     let files = MemberFiles::of(config);

@@ -59,8 +59,7 @@ fn sorted(urls: &[Url]) -> Vec<String> {
 fn listed_initial_members(config: &Config) -> Result<Vec<String>, ClusterError> {
     let cluster = &config.cluster;
     let initial = if cluster.discovery.srv.is_empty() { cluster.members()? } else { Vec::new() };
-    let named =
-        config.extensions().autopilot().map(|autopilot| autopilot.founders.clone()).unwrap_or_default();
+    let named = config.autopilot.as_ref().map(|autopilot| autopilot.founders.clone()).unwrap_or_default();
     Ok(if named.is_empty() { initial.into_iter().map(|(name, _)| name).collect() } else { named })
 }
 

@@ -56,7 +56,7 @@ impl Pilot {
         health: &Arc<Health>,
         metrics: &Arc<Metrics>,
     ) -> Option<Pilot> {
-        config.extensions().autopilot().map(|_| Pilot {
+        config.autopilot.as_ref().map(|_| Pilot {
             config: config.clone(),
             began: Instant::now(),
             callers: Mutex::default(),

@@ -71,7 +71,7 @@ impl Pilot {
     }
 
     async fn rounds(&self) {
-        let remove_after = self.config.extensions().autopilot().and_then(|autopilot| autopilot.remove_after);
+        let remove_after = self.config.autopilot.as_ref().and_then(|autopilot| autopilot.remove_after);
         let founders = listed_initial_members(&self.config).map_or(0, |names| names.len());
         let limits = Limits { max_learners: self.config.cluster.max_learners, remove_after, founders };
         let mut warned_at = None;

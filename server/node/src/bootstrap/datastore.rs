@@ -108,7 +108,7 @@ async fn open_engine(
         let mut options = Options::new(reader_id(&peer_urls(config)));
         options.cache_bytes = datastore_cache_bytes(config).try_into().unwrap_or(usize::MAX);
         options.backlog_bytes = options.backlog_bytes.min(MemoryBudget::of(config).write_buffer_bytes());
-        options.reader_timeout = config.datastore().member_timeout;
+        options.reader_timeout = config.datastore.member_timeout;
         options.is_forced = config.member.force_new_cluster;
         let failures = mailbox.clone();
         let records = records.clone();
@@ -184,7 +184,7 @@ fn apply_changes_after(after: u64, batch: &Batch, membership: &mut Membership) -
 
 #[cfg(feature = "postgres")]
 fn settings(config: &Config) -> Result<oxetcd_postgres::Settings, DatastoreError> {
-    let datastore = config.datastore();
+    let datastore = &config.datastore;
     let url = datastore.endpoint.as_ref().map_or("", |endpoint| endpoint.expose());
     let settings = oxetcd_postgres::Settings::parse(url, datastore.password_file.as_deref());
     Ok(settings.map_err(|error| StoreError::new(Severity::Refused, error))?)

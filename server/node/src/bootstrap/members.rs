@@ -47,7 +47,7 @@ impl MemberStart {
 
     pub(crate) fn of_config(config: &Config) -> Self {
         let member = &config.member;
-        let has_autopilot = config.extensions().autopilot().is_some();
+        let has_autopilot = config.autopilot.is_some();
         MemberStart {
             snap_dir: member.data_dir.join("member/snap"),
             wal_dir: member.wal_dir.clone().unwrap_or_else(|| member.data_dir.join("member/wal")),

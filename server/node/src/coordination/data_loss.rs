@@ -89,8 +89,7 @@ impl Returning {
             let mut others =
                 lists.iter().filter(|list| list.cluster_id != self.cluster_id).flat_map(|list| &list.members);
             let is_listed = others.any(|its| its.name == config.member.name && !its.client_urls.is_empty());
-            if has_served(id, of_cluster(&lists, self.cluster_id))
-                || is_listed && config.extensions().autopilot().is_some()
+            if has_served(id, of_cluster(&lists, self.cluster_id)) || is_listed && config.autopilot.is_some()
             {
                 return Err(MembershipError::DataLoss { id, kind: DataLoss::Restored }.into());
             }

@@ -50,7 +50,7 @@ impl Health {
         Health {
             began: Instant::now(),
             disk: Mutex::default(),
-            priority: config.extensions().autopilot().map_or(0, |autopilot| autopilot.leader_priority),
+            priority: config.autopilot.as_ref().map_or(0, |autopilot| autopilot.leader_priority),
             moved_in: AtomicU64::new(0),
             stopping: CancellationToken::new(),
             has_progressed: AtomicBool::new(false),

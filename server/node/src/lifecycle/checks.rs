@@ -74,7 +74,7 @@ fn on_own_thread<T: Send + 'static>(probe: impl FnOnce() -> T + Send + 'static) 
 /// # Errors
 /// When the URL is invalid, or the database is unreachable or would refuse a member.
 pub fn check_datastore(config: &Config, is_online: bool) -> Result<Vec<&'static str>, FatalError> {
-    if config.datastore().endpoint.is_none() {
+    if config.datastore.endpoint.is_none() {
         return Ok(Vec::new());
     }
     let config = config.clone();
@@ -90,7 +90,7 @@ pub fn check_datastore(config: &Config, is_online: bool) -> Result<Vec<&'static 
 /// # Errors
 /// When it is inconsistent with this member's name or peer URLs, or a database is given beside raft data.
 pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
-    if config.datastore().endpoint.is_some() {
+    if config.datastore.endpoint.is_some() {
         return check_no_raft_data(config);
     }
     if has_log(config) || config.cluster.discovery.is_set() {
@@ -98,7 +98,7 @@ pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
     }
     match config.cluster.state {
         // With autopilot, a member that `--initial-cluster` does not list is valid: it joins.
-        _ if config.extensions().autopilot().is_some() => config.cluster.members()?,
+        _ if config.autopilot.is_some() => config.cluster.members()?,
         ClusterState::New => config.cluster.members_for_bootstrap(&config.member.name)?,
         ClusterState::Existing => config.cluster.members_for_join(&config.member.name)?,
     };

@@ -49,7 +49,7 @@ pub fn open_copy(config: &Config, copy: &Path) -> Result<Served, FatalError> {
     config.member.data_dir = copy.to_owned();
     config.member.wal_dir = None;
     let mut options = boot_options(&config, &Metrics::new(config.observe.metrics));
-    if config.extensions().autopilot().is_some() {
+    if config.autopilot.is_some() {
         options.cluster.state = ClusterState::Existing;
     }
     let began = Instant::now();

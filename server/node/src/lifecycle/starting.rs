@@ -41,11 +41,11 @@ impl PreparedNode {
     /// member.
     pub async fn new(config: Config) -> Result<Self, FatalError> {
         oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
-        let has_datastore = config.datastore().endpoint.is_some();
+        let has_datastore = config.datastore.endpoint.is_some();
         if has_datastore {
             check_no_raft_data(&config)?;
         }
-        let has_autopilot = config.extensions().autopilot().is_some();
+        let has_autopilot = config.autopilot.is_some();
         let config =
             if has_datastore || has_autopilot { config } else { discover::first_members(config).await? };
         let tls = Secure::load(&config)?;
@@ -123,13 +123,13 @@ impl PreparedNode {
         if let Some(tracing) = &config.observe.tracing {
             self.metrics.traces.enable(tracing).map_err(SettingError::from)?;
         }
-        if config.datastore().endpoint.is_some() {
+        if config.datastore.endpoint.is_some() {
             let loaded = datastore::load(config, lease_config(config)).await?;
             return Ok(OpenedNode { prepared: self, data: Data::Datastore(Box::new(loaded)) });
         }
         let joining = self.joining.clone();
         let mut options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
-        if config.extensions().autopilot().is_some() {
+        if config.autopilot.is_some() {
             // Only autopilot bootstraps the cluster, never `--initial-cluster`.
             (options.joining, options.cluster.state) = (autopilot::joining(config)?, ClusterState::Existing);
         }

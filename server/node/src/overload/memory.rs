@@ -34,7 +34,7 @@ pub fn async_workers(config: &Config) -> usize {
 /// The capacity of the cache of an external database's records. The memory budget caps the default, but not a
 /// configured size.
 pub fn datastore_cache_bytes(config: &Config) -> u64 {
-    let datastore = config.datastore();
+    let datastore = &config.datastore;
     let is_chosen =
         datastore.is_cache_flag_set || datastore.cache_bytes != DatastoreConfig::default().cache_bytes;
     let limit_bytes = if is_chosen { u64::MAX } else { MemoryBudget::of(config).cache_bytes() as u64 };
@@ -58,7 +58,7 @@ impl MemoryBudget {
     }
 
     pub(crate) fn of(config: &Config) -> Self {
-        MemoryBudget::new(config.extensions().memory_budget_bytes())
+        MemoryBudget::new(config.limits.memory_budget_bytes)
     }
 
     /// The number of async workers, and also of threads for long reads.

@@ -138,7 +138,7 @@ mod tests {
     fn policy(engine: &'static str) -> Policy {
         let config =
             oxetcd_config::Config::parse_flags(["--auto-defrag-free-percent=40"]).expect("valid flags");
-        Policy::new(config.extensions().auto_defrag().expect("enabled"), engine)
+        Policy::new(config.auto_defrag.expect("enabled"), engine)
     }
 
     fn size(total_bytes: u64, in_use_bytes: u64) -> Size {

@@ -57,7 +57,7 @@ pub fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptions {
         pre_vote: config.raft.pre_vote,
         fsync: !config.storage.unsafe_no_fsync,
         defrag_threshold_mb: config.storage.bootstrap_defrag_threshold_mb,
-        stop_export_timeout: config.extensions().stop_export_timeout(),
+        stop_export_timeout: config.storage.stop_export_timeout,
         metrics: metrics.clone(),
     }
 }
@@ -221,7 +221,7 @@ fn spawn_monitors(config: &Config, member: &Components) {
         [integrity],
         check_periodically(&integrity, interval, compacted_interval)
     );
-    if let Some(thresholds) = config.extensions().auto_defrag().filter(|_| database.has_own_records()) {
+    if let Some(thresholds) = config.auto_defrag.filter(|_| database.has_own_records()) {
         monitor!(
             tasks,
             "auto-defrag",

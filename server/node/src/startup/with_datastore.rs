@@ -63,7 +63,7 @@ pub(crate) fn run_on_datastore(
             peers: member.cluster.transport().clone(),
             sink: member.sink.clone(),
             election_timeout: raft.election_timeout(),
-            member_timeout: config.datastore().member_timeout,
+            member_timeout: config.datastore.member_timeout,
         };
         ("log", move || {
             let _closing = closing;

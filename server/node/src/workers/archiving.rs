@@ -28,7 +28,7 @@ pub(crate) struct Settings {
 
 /// The archive that the configuration names, if any. Sends no request.
 pub(crate) fn settings(config: &Config) -> Result<Option<Settings>, SettingError> {
-    let Some(archive) = config.extensions().archive() else { return Ok(None) };
+    let Some(archive) = &config.archive else { return Ok(None) };
     let mut options = Options::default();
     options.interval = archive.interval;
     options.base_interval = archive.base_interval;

@@ -75,18 +75,10 @@ impl Proxy {
                 Some(Listener::bind_tcp(address.trim_end_matches('/'), false, tls).await?)
             }
         };
-        Ok(Proxy { listener, metrics_listener, upstream, leasing: None, meter: None, options })
-    }
-
-    /// Serves reads without a token from a [leasing](oxetcd_client::leasing) cache, whose ownership keys are
-    /// under `prefix`.
-    ///
-    /// # Errors
-    /// For an empty prefix.
-    pub fn with_leasing_prefix(self, prefix: String) -> Result<Proxy, StartError> {
         let leasing =
-            Leasing::new(self.upstream.keys(), prefix, LEASING_TTL_S).map_err(StartError::Leasing)?;
-        Ok(Proxy { leasing: Some(leasing), ..self })
+            options.leasing_prefix.clone().map(|prefix| Leasing::new(upstream.keys(), prefix, LEASING_TTL_S));
+        let leasing = leasing.transpose().map_err(StartError::Leasing)?;
+        Ok(Proxy { listener, metrics_listener, upstream, leasing, meter: None, options })
     }
 
     /// Reports each call to `meter`.

@@ -37,6 +37,9 @@ pub struct Options {
     pub self_signed: Option<(PathBuf, u64)>,
     /// The prefix added to all keys.
     pub namespace: String,
+    /// The prefix of the ownership keys of a [leasing](oxetcd_client::leasing) cache, which serves the reads
+    /// that have no token; `None` disables that cache.
+    pub leasing_prefix: Option<String>,
     /// Guarantees monotonic reads: none returns an older revision than an earlier one.
     pub ordered: bool,
     /// The key prefix under which proxies register, and the TTL in seconds; `None` disables registration.
