@@ -12,7 +12,7 @@ use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::Node;
 use oxetcd_transport::server::{
-    Account, Drained, Handler, Listener, Remote, ResponseFuture, boxed, redirect_to_clean_path,
+    Account, Drained, Listener, Remote, ResponseFuture, boxed, redirect_to_clean_path,
 };
 use std::{net::Ipv4Addr, sync::Arc};
 use tokio_util::sync::CancellationToken;
@@ -68,11 +68,6 @@ impl Apis {
         tracing::info!(url = format!("{scheme}://{address}/console/"), "serving the console");
     }
 
-    /// See [`Handler::inline_paths`].
-    pub(crate) fn inline_paths(&self) -> &'static [&'static str] {
-        self.grpc.inline_paths()
-    }
-
     /// Serves a gRPC call.
     pub(crate) fn rpc(
         &self,
@@ -93,7 +88,7 @@ impl Apis {
             let answer = Drained::serve(request, |request| gateway.serve_call(request, remote));
             return boxed(async { adapt(response_of(answer).await) });
         }
-        self.grpc.handle_with_account(request, remote, account)
+        self.grpc.rpc(request, remote, account)
     }
 
     /// Serves a request that is not gRPC.

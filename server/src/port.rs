@@ -5,7 +5,7 @@ use crate::{apis::Apis, http::Text};
 use http::StatusCode;
 use hyper::{Request, body::Incoming};
 use oxetcd_admission::Memory;
-use oxetcd_transport::server::{Account, Drained, Handler, Remote, ResponseFuture, boxed, is_grpc};
+use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed, is_grpc};
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
@@ -44,11 +44,7 @@ fn is_monitoring(path: &str) -> bool {
 }
 
 impl Handler for Port {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
-        self.handle_with_account(request, remote, None)
-    }
-
-    fn handle_with_account(
+    fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
         remote: Remote,
@@ -74,21 +70,28 @@ impl Handler for Port {
         }
     }
 
+    fn policy(self: &Arc<Self>) -> Policy {
+        let port = self.clone();
+        Policy {
+            audience: "client",
+            // These writes only wait for the log.
+            inline_paths: &[
+                "/etcdserverpb.KV/Put",
+                "/etcdserverpb.KV/DeleteRange",
+                "/etcdserverpb.Lease/LeaseGrant",
+                "/etcdserverpb.Lease/LeaseRevoke",
+            ],
+            urgent_paths: Some((&["/etcdserverpb.Lease/LeaseKeepAlive"], self.renewals.clone())),
+            accepts_http2: Box::new(move || port.accepts_http2()),
+            memory: Some(self.memory.clone()),
+        }
+    }
+}
+
+impl Port {
     /// Refuses HTTP/2 while this learner awaits its promotion, so that clients fail over to the voters. A
     /// learner would otherwise end the watches of clients that list its address.
     fn accepts_http2(&self) -> bool {
         !self.apis.http.member.cluster().awaits_promotion()
-    }
-
-    fn inline_paths(&self) -> &'static [&'static str] {
-        self.apis.inline_paths()
-    }
-
-    fn urgent_paths(&self) -> Option<(&'static [&'static str], Handle)> {
-        Some((&["/etcdserverpb.Lease/LeaseKeepAlive"], self.renewals.clone()))
-    }
-
-    fn memory(&self) -> Option<Arc<Memory>> {
-        Some(self.memory.clone())
     }
 }

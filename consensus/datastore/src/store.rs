@@ -38,22 +38,11 @@ pub trait LogStore: Send + Sync {
 
     /// Halts the cluster if `evidence` [refutes](Evidence::refutes) the head: sets [`Head::halted`] to
     /// `reason`. If the head is halted already, its reason is written again instead. Returns the stored
-    /// reason, or `None` if nothing was written. The default implementation is not atomic, so it suits only a
-    /// single server.
-    fn halt_if_behind(&self, evidence: Evidence, reason: String) -> StoreFuture<'_, Option<String>> {
-        Box::pin(async move {
-            let head = self.head().await?;
-            let is_behind = evidence.refutes(&head, None);
-            let halted = head.halted.or(is_behind.then_some(reason));
-            if halted.is_some() {
-                self.set_halted(halted.clone()).await?;
-            }
-            Ok(halted)
-        })
-    }
+    /// reason, or `None` if nothing was written. The check and the write must be one atomic step.
+    fn halt_if_behind(&self, evidence: Evidence, reason: String) -> StoreFuture<'_, Option<String>>;
 
     /// Makes the next call look at every address of the database for a better server.
-    fn reconnect(&self) {}
+    fn reconnect(&self);
 }
 
 /// A point in the log.

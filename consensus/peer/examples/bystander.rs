@@ -75,6 +75,22 @@ impl PeerHost for Bystander {
     fn observer(&self, id: u64) -> Arc<dyn PeerObserver> {
         Arc::new(Printer(id))
     }
+
+    fn declares_failover(&self) -> bool {
+        false
+    }
+
+    fn refused(&self, _: u64) {}
+
+    fn dialed_by_unknown(&self, _: u64) {}
+
+    fn session(&self) -> Option<u64> {
+        None
+    }
+
+    fn admits(&self, _: Option<u64>) -> bool {
+        true
+    }
 }
 
 struct Printer(u64);

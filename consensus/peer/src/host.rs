@@ -25,21 +25,15 @@ pub trait PeerHost: Send + Sync + 'static {
     /// Whether to declare two abilities to peers: this member appends a proposal that is stamped with a term
     /// only in that term, and as a leader it is safe to replace before its election timeout. The result must
     /// never change.
-    fn declares_failover(&self) -> bool {
-        false
-    }
+    fn declares_failover(&self) -> bool;
 
     /// All streams from member `id` have ended, and it has refused a new connection. Called once for each
     /// such loss.
-    fn refused(&self, id: u64) {
-        let _ = id;
-    }
+    fn refused(&self, id: u64);
 
     /// Reports that a peer that is not a known member has requested a stream, and has named this member's id
     /// and cluster id.
-    fn dialed_by_unknown(&self, id: u64) {
-        let _ = id;
-    }
+    fn dialed_by_unknown(&self, id: u64);
 
     /// Reports a snapshot transfer's result: `arrived` if the peer has it on disk.
     fn snapshot_sent(&self, id: u64, arrived: bool);
@@ -59,16 +53,11 @@ pub trait PeerHost: Send + Sync + 'static {
     }
 
     /// An id for this run of the member's process, for hosts whose member id alone does not identify it.
-    fn session(&self) -> Option<u64> {
-        None
-    }
+    fn session(&self) -> Option<u64>;
 
     /// Whether a peer with this session may open a stream. A new stream closes the previous one of the same
     /// member id.
-    fn admits(&self, session: Option<u64>) -> bool {
-        let _ = session;
-        true
-    }
+    fn admits(&self, session: Option<u64>) -> bool;
 
     /// A peer reports that this member was removed.
     fn this_member_was_removed(&self);

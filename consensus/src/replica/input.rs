@@ -101,37 +101,24 @@ pub trait Host<R> {
     /// that term, and it is safe to replace it before its election timeout. A host that returns `true` must
     /// give each proposal a unique payload, because stamped proposals are recognized in the log by their
     /// payloads.
-    #[doc(hidden)]
-    fn declares_failover(&self, _peer: u64) -> bool {
-        false
-    }
+    fn declares_failover(&self, peer: u64) -> bool;
 
     /// As [`Host::is_awaited`], but `false` for a proposal that the host keeps although its client has gone.
     /// A lost proposal is repeated only while this is true, because it could otherwise overwrite that
     /// client's next write.
-    #[doc(hidden)]
-    fn is_client_waiting(&self, id: u64) -> bool {
-        self.is_awaited(id)
-    }
+    fn is_client_waiting(&self, id: u64) -> bool;
 
     /// Marks the proposals that are about to be appended or forwarded, after which the host must not withdraw
     /// them. Returns the ids that the host has withdrawn already, which the replica then drops. Marking and
     /// withdrawing must exclude each other: a withdrawn proposal is repeated by its client, and could
-    /// otherwise be applied twice.
-    #[doc(hidden)]
-    fn mark_sent(&self, _ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
-        Vec::new()
-    }
+    /// otherwise be applied twice. A host that never withdraws a proposal returns no ids.
+    fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64>;
 
     /// Reverts [`Host::mark_sent`] for a proposal that is queued again: none of its attempts so far can
     /// commit.
-    #[doc(hidden)]
-    fn mark_unsent(&self, _id: u64) {}
+    fn mark_unsent(&self, id: u64);
 
     /// Whether this member proposes again the entries that it has appended as the leader, once a later leader
     /// has replaced them. Later proposals may overtake the repeated ones.
-    #[doc(hidden)]
-    fn repeats_appended(&self) -> bool {
-        false
-    }
+    fn repeats_appended(&self) -> bool;
 }

@@ -46,6 +46,16 @@ impl Host<()> for Machine {
     fn repeats_appended(&self) -> bool {
         true
     }
+
+    fn is_client_waiting(&self, id: u64) -> bool {
+        self.is_awaited(id)
+    }
+
+    fn mark_sent(&self, _ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn mark_unsent(&self, _id: u64) {}
 }
 
 struct Member {

@@ -15,7 +15,7 @@ use hyper::{Request, Response, body::Incoming};
 use oxetcd_admission::Memory;
 use oxetcd_node::{Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
-    Account, Handler, Remote, ResponseFuture, boxed, inflated, inflated_unary, is_compressed, timeout,
+    Account, Remote, ResponseFuture, boxed, inflated, inflated_unary, is_compressed, timeout,
 };
 use parking_lot::Mutex;
 use std::{borrow::Cow, fmt::Display, sync::Arc};
@@ -200,7 +200,7 @@ impl Dispatch {
         self.rpc(request, remote, None)
     }
 
-    fn rpc<B>(
+    pub fn rpc<B>(
         self: &Arc<Self>,
         mut request: Request<B>,
         remote: Remote,
@@ -227,34 +227,5 @@ impl Dispatch {
             Some(method) => self.unary(method, request, remote, account),
             None => self.streaming(Account::attach(account, request).map(Body::new), remote),
         }
-    }
-}
-
-impl Handler for Dispatch {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
-        self.rpc(request, remote, None)
-    }
-
-    fn handle_with_account(
-        self: &Arc<Self>,
-        request: Request<Incoming>,
-        remote: Remote,
-        account: Option<Account>,
-    ) -> ResponseFuture {
-        self.rpc(request, remote, account)
-    }
-
-    /// The methods that need no task of their own: these writes only wait for the log.
-    fn inline_paths(&self) -> &'static [&'static str] {
-        &[
-            "/etcdserverpb.KV/Put",
-            "/etcdserverpb.KV/DeleteRange",
-            "/etcdserverpb.Lease/LeaseGrant",
-            "/etcdserverpb.Lease/LeaseRevoke",
-        ]
-    }
-
-    fn memory(&self) -> Option<Arc<Memory>> {
-        Some(self.node.memory().clone())
     }
 }

@@ -3,7 +3,7 @@
 use crate::audit::Audit;
 use hyper::{Request, body::Incoming};
 use oxetcd_node::Node;
-use oxetcd_transport::server::{Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -15,10 +15,8 @@ impl Services {
     pub(crate) fn for_node(_: Node, _: CancellationToken, _: Option<Arc<Audit>>) -> Self {
         Services
     }
-}
 
-impl Handler for Services {
-    fn handle(self: &Arc<Self>, _: Request<Incoming>, _: Remote) -> ResponseFuture {
+    pub(crate) fn rpc(&self, _: Request<Incoming>, _: Remote, _: Option<Account>) -> ResponseFuture {
         boxed(async { tonic::Status::unimplemented(MISSING).into_http() })
     }
 }

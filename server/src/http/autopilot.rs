@@ -5,7 +5,7 @@ use http::{Method, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::{Request, body::Incoming};
 use oxetcd_node::{Node, WaitingRoom, peer_routes::AUTOPILOT};
-use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 
 const JSON: &str = "application/json";
@@ -66,7 +66,7 @@ impl WaitingHttp {
 }
 
 impl Handler for WaitingHttp {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
+    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote, _: Option<Account>) -> ResponseFuture {
         let this = self.clone();
         Drained::serve(request, move |request| {
             let intercepted = this.access.intercept(&request);
@@ -75,7 +75,7 @@ impl Handler for WaitingHttp {
         })
     }
 
-    fn audience(&self) -> &'static str {
-        if self.role == Role::Peer { "peer" } else { "client" }
+    fn policy(self: &Arc<Self>) -> Policy {
+        Policy::unbudgeted("peer")
     }
 }

@@ -23,7 +23,7 @@ use oxetcd_node::{
     Context, Credentials, Error, Node,
     peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT},
 };
-use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -174,11 +174,20 @@ fn internal(error: impl std::fmt::Display) -> Text {
 }
 
 impl Handler for Http {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
+    fn handle(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        remote: Remote,
+        _: Option<Account>,
+    ) -> ResponseFuture {
         let this = self.clone();
         Drained::serve(request, |request| match this.access.intercept(&request) {
             Some(response) => boxed(async { response }),
             None => boxed(async move { this.answer(request, remote).await }),
         })
+    }
+
+    fn policy(self: &Arc<Self>) -> Policy {
+        Policy::unbudgeted("client")
     }
 }

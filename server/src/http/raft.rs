@@ -3,7 +3,7 @@
 use super::{Http, internal};
 use hyper::{Request, body::Incoming};
 use oxetcd_node::peer_routes::{AUTOPILOT, LEASE_RENEW};
-use oxetcd_transport::server::{Drained, Handler, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::{runtime::Handle, task::JoinSet};
 
@@ -16,7 +16,12 @@ pub(crate) struct PeerHttp {
 }
 
 impl Handler for PeerHttp {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
+    fn handle(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        remote: Remote,
+        _: Option<Account>,
+    ) -> ResponseFuture {
         // Raft's routes need these checks too: one CA often signs the certificates of members and browsers.
         if let Some(response) = self.http.access.intercept(&request) {
             return Drained::serve(request, |_| boxed(async { response }));
@@ -27,11 +32,11 @@ impl Handler for PeerHttp {
             return boxed(async move { peers.handle(request).await.map(tonic::body::Body::new) });
         }
         if path == LEASE_RENEW || path == AUTOPILOT {
-            return self.http.handle(request, remote);
+            return self.http.handle(request, remote, None);
         }
         // Dropping the set cancels the request.
         let mut task = JoinSet::new();
-        task.spawn_on(self.http.handle(request, remote), &self.workers);
+        task.spawn_on(self.http.handle(request, remote, None), &self.workers);
         boxed(async move {
             match task.join_next().await {
                 Some(Ok(Ok(response))) => response,
@@ -40,7 +45,7 @@ impl Handler for PeerHttp {
         })
     }
 
-    fn audience(&self) -> &'static str {
-        "peer"
+    fn policy(self: &Arc<Self>) -> Policy {
+        Policy::unbudgeted("peer")
     }
 }

@@ -311,4 +311,8 @@ impl RecordStore for MemoryStore {
     fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
     }
+
+    fn probe_space(&self, _: usize) -> Result<(), StoreError> {
+        Ok(())
+    }
 }

@@ -105,10 +105,7 @@ pub trait RecordStore: Send + Sync + 'static {
 
     /// Inserts a row of `bytes` into the log, and rolls that back. Fails as an append of that size would on a
     /// full disk.
-    fn probe_space(&self, bytes: usize) -> Result<(), StoreError> {
-        let _ = bytes;
-        Ok(())
-    }
+    fn probe_space(&self, bytes: usize) -> Result<(), StoreError>;
 
     /// Makes the running calls of this trait, and all later ones, fail at once with
     /// [`Severity::Fatal`](oxetcd_datastore::Severity::Fatal). Does not block.

@@ -22,44 +22,44 @@ pub type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>
 
 /// Handles the requests of a listener.
 pub trait Handler: Send + Sync + 'static {
-    /// Handles one HTTP/1.1 or HTTP/2 request. Over TLS it has an `Arc<Identity>` among its extensions.
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, remote: Remote) -> ResponseFuture;
-
-    /// Handles a request for the listener. By default it adds `account` to the extensions, which costs three
-    /// allocations, and calls [`Handler::handle`].
-    fn handle_with_account(
+    /// Handles one HTTP/1.1 or HTTP/2 request. Over TLS it has an `Arc<Identity>` among its extensions. It
+    /// has an `account` if the listener has a [`Policy::memory`].
+    fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
         remote: Remote,
         account: Option<Account>,
-    ) -> ResponseFuture {
-        self.handle(Account::attach(account, request), remote)
-    }
+    ) -> ResponseFuture;
 
+    /// How the listener treats connections and requests. It is called once.
+    fn policy(self: &Arc<Self>) -> Policy;
+}
+
+/// How a listener schedules the requests of its [`Handler`], and bounds their memory.
+pub struct Policy {
     /// The name of the endpoint in the log: `client` or `peer`.
-    fn audience(&self) -> &'static str {
-        "client"
-    }
-
+    pub audience: &'static str,
     /// The paths of HTTP/2 requests that only wait, and so need no task of their own.
-    fn inline_paths(&self) -> &'static [&'static str] {
-        &[]
-    }
-
+    pub inline_paths: &'static [&'static str],
     /// The paths of HTTP/2 requests that must not queue behind others, and the runtime for them.
-    fn urgent_paths(&self) -> Option<(&'static [&'static str], Handle)> {
-        None
-    }
-
+    pub urgent_paths: Option<(&'static [&'static str], Handle)>,
     /// Whether a new connection may use HTTP/2. Otherwise it gets one HTTP/1.1 request, and gRPC clients go
     /// elsewhere.
-    fn accepts_http2(&self) -> bool {
-        true
-    }
+    pub accepts_http2: Box<dyn Fn() -> bool + Send + Sync>,
+    /// The memory that the listener's connections are charged to.
+    pub memory: Option<Arc<Memory>>,
+}
 
-    /// The memory that the listener's connections are charged to, if there is one.
-    fn memory(&self) -> Option<Arc<Memory>> {
-        None
+impl Policy {
+    /// Each request gets a task, and no memory is charged.
+    pub fn unbudgeted(audience: &'static str) -> Self {
+        Policy {
+            audience,
+            inline_paths: &[],
+            urgent_paths: None,
+            accepts_http2: Box::new(|| true),
+            memory: None,
+        }
     }
 }
 
@@ -87,12 +87,9 @@ pub fn serve<H: Handler>(
     // etcd ignores the interval unless there is a timeout.
     let interval =
         if limits.keepalive_timeout.is_zero() { Duration::ZERO } else { limits.keepalive_interval };
-    let placements = Placements { inline: handler.inline_paths(), urgent: handler.urgent_paths() };
-    let audience = handler.audience();
-    let memory = handler.memory();
-    let asked = handler.clone();
-    let accepts_http2 = Box::new(move || asked.accepts_http2());
-    let handle = move |request, remote, account| handler.handle_with_account(request, remote, account);
+    let Policy { audience, inline_paths, urgent_paths, accepts_http2, memory } = handler.policy();
+    let placements = Placements { inline: inline_paths, urgent: urgent_paths };
+    let handle = move |request, remote, account| handler.handle(request, remote, account);
     let server = Server::with_handler(audience, Box::new(handle))
         .with_max_concurrent_streams(limits.max_concurrent_streams)
         .with_keepalive(interval, limits.keepalive_timeout)

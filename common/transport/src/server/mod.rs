@@ -33,7 +33,7 @@ pub mod unary;
 
 pub use crate::limits::DEFAULT_PING_TIMEOUT;
 pub use crate::messages::message_too_large;
-pub use accept::{ConnectionLimits, Handler, ResponseFuture, boxed, serve};
+pub use accept::{ConnectionLimits, Handler, Policy, ResponseFuture, boxed, serve};
 pub use bind_error::BindError;
 pub use burst::Burst;
 pub use connection::Connection;
@@ -82,7 +82,7 @@ pub struct Server {
     ping_timeout: Duration,
     placements: Placements,
     memory: Option<Arc<Memory>>,
-    /// See [`Handler::accepts_http2`].
+    /// See [`Policy::accepts_http2`].
     accepts_http2: Box<dyn Fn() -> bool + Send + Sync>,
 }
 

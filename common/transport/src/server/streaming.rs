@@ -32,9 +32,7 @@ pub trait Outgoing: Send + 'static {
 
     /// Waits until the next part can be written. An error aborts the response, because the message cannot be
     /// completed.
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
-        Poll::Ready(Ok(()))
-    }
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Status>>;
 
     /// Appends the next part to `out`, and may return bytes that follow it without being copied.
     fn write_next(&mut self, out: &mut BytesMut) -> Option<Bytes>;

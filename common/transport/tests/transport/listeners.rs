@@ -3,7 +3,7 @@
 use crate::support::describe;
 use hyper::{Request, body::Incoming};
 use oxetcd_transport::server::{
-    BindError, ConnectionLimits, Handler, Remote, ResponseFuture, bind_all, boxed, serve,
+    Account, BindError, ConnectionLimits, Handler, Policy, Remote, ResponseFuture, bind_all, boxed, serve,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -15,8 +15,12 @@ use tokio_util::sync::CancellationToken;
 struct Describe;
 
 impl Handler for Describe {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
+    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote, _: Option<Account>) -> ResponseFuture {
         boxed(describe(request))
+    }
+
+    fn policy(self: &Arc<Self>) -> Policy {
+        Policy::unbudgeted("client")
     }
 }
 

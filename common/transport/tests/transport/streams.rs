@@ -27,6 +27,10 @@ impl Outgoing for Parts {
     fn is_done(&self) -> bool {
         self.0.is_none()
     }
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
 }
 
 fn response(shared: &[Bytes], end: Option<Status>) -> Body {

@@ -104,6 +104,16 @@ impl PeerHost for Host {
     fn snapshot_path(&self, index: u64) -> PathBuf {
         self.dir.path().join(format!("{index:016x}.snap.db"))
     }
+
+    fn dialed_by_unknown(&self, _: u64) {}
+
+    fn session(&self) -> Option<u64> {
+        None
+    }
+
+    fn admits(&self, _: Option<u64>) -> bool {
+        true
+    }
 }
 
 /// A member: its peers, its listener, and what it was told.

@@ -191,4 +191,8 @@ impl Host<u64> for HostState {
     fn is_removed(&self) -> bool {
         self.removed_since.is_some()
     }
+
+    fn is_client_waiting(&self, id: u64) -> bool {
+        self.is_awaited(id)
+    }
 }

@@ -54,9 +54,7 @@ pub trait Source: Send + Sync {
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>>;
 
     /// Publishes the member's name and URLs again, which appends a log entry but changes no state.
-    fn announce(&self) -> BoxFuture<'static, ()> {
-        Box::pin(async {})
-    }
+    fn announce(&self) -> BoxFuture<'static, ()>;
 
     /// Its state machine.
     fn machine(&self) -> Arc<Machine>;

@@ -35,6 +35,10 @@ impl Source for Buggy {
     fn spawn_background(&self, _: Box<dyn FnOnce() + Send>) -> io::Result<()> {
         unreachable!("no round starts")
     }
+
+    fn announce(&self) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
 }
 
 #[test]

@@ -77,6 +77,24 @@ impl Host<u64> for View {
     fn is_removed(&self) -> bool {
         false
     }
+
+    fn declares_failover(&self, _peer: u64) -> bool {
+        false
+    }
+
+    fn is_client_waiting(&self, id: u64) -> bool {
+        self.is_awaited(id)
+    }
+
+    fn mark_sent(&self, _ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn mark_unsent(&self, _id: u64) {}
+
+    fn repeats_appended(&self) -> bool {
+        false
+    }
 }
 
 impl Member {

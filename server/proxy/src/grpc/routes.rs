@@ -17,7 +17,7 @@ use hyper::body::Incoming;
 use oxetcd_api::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest};
 use oxetcd_client::leasing::Leasing;
 use oxetcd_transport::server::{
-    Drained, Handler, Remote, ResponseFuture, boxed, inflated, is_compressed, is_grpc,
+    Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed, inflated, is_compressed, is_grpc,
     redirect_to_clean_path,
     unary::{self, Reply},
 };
@@ -48,7 +48,7 @@ pub(crate) struct Port {
 }
 
 impl Handler for Port {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote) -> ResponseFuture {
+    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote, _: Option<Account>) -> ResponseFuture {
         let routes = self.routes.clone();
         if self.serves_grpc && is_grpc(&request) {
             boxed(async move { routes.handle(request).await })
@@ -60,6 +60,10 @@ impl Handler for Port {
     /// Every call gets a task of its own, because a write may search many cache entries.
     fn inline_paths(&self) -> &'static [&'static str] {
         &[]
+    }
+
+    fn policy(self: &Arc<Self>) -> Policy {
+        Policy::unbudgeted("client")
     }
 }
 

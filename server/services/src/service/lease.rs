@@ -56,4 +56,8 @@ impl Outgoing for Renewed {
     fn is_done(&self) -> bool {
         self.0.is_none()
     }
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
 }

@@ -65,4 +65,8 @@ impl Outgoing for Chunk {
     fn is_done(&self) -> bool {
         self.0.is_none()
     }
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
 }

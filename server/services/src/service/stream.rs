@@ -63,4 +63,8 @@ impl Outgoing for Whole {
     fn charge(&self) -> Option<&Charge> {
         self.charge.as_ref()
     }
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
 }

@@ -100,4 +100,12 @@ impl PeerHost for DatastoreHost {
     fn observer(&self, id: u64) -> Arc<dyn PeerObserver> {
         self.member.observer(id)
     }
+
+    fn declares_failover(&self) -> bool {
+        false
+    }
+
+    fn refused(&self, _: u64) {}
+
+    fn dialed_by_unknown(&self, _: u64) {}
 }

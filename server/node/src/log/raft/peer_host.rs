@@ -128,6 +128,14 @@ impl PeerHost for MemberHost {
         let peer = self.metrics.network.peer(self.id, id);
         Arc::new(Traffic { id, peer, metrics: self.metrics.clone() })
     }
+
+    fn session(&self) -> Option<u64> {
+        None
+    }
+
+    fn admits(&self, _: Option<u64>) -> bool {
+        true
+    }
 }
 
 /// Counts the traffic with one peer.

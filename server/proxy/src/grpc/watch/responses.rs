@@ -121,6 +121,10 @@ impl Outgoing for Queued {
     fn is_done(&self) -> bool {
         self.step > 2 * self.response.events.len()
     }
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
 }
 
 fn put_length(number: u32, length: usize, out: &mut impl BufMut) {
