@@ -181,11 +181,6 @@ impl EventSet {
         Ok(shared.cloned())
     }
 
-    /// Keeps the previous value of the event at position `at` for all watchers.
-    pub(crate) fn share_previous(&self, at: usize, record: Option<Bytes>) {
-        self.chunk.set_previous(self.picks.as_slice()[at] as usize, record);
-    }
-
     /// The numbers in the chunk of the events whose previous values are wanted, and not looked up yet.
     pub(crate) fn lacking_previous(&self) -> impl Iterator<Item = usize> {
         let picks = if self.previous { self.picks.as_slice() } else { &[] };

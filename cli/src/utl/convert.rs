@@ -26,7 +26,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     refuse_corrupt(&Path::new(&dir).join("member/snap")).map_err(failed)?;
     let bar = progress::known_bytes(0);
     let done = modify(&dir, |dir| {
-        oxetcd_datadir::convert_and_measure(dir, &target, wait(invocation), &mut |done, total| {
+        oxetcd_datadir::convert_engine(dir, &target, wait(invocation), &mut |done, total| {
             bar.set_length(total);
             bar.set_position(done);
         })

@@ -72,7 +72,7 @@ impl Files {
         let extended_dir = dir.join("snap2");
         let snaps = SnapStore::new(disk.clone(), &dir.join("snap"));
         // An I/O error is passed up, so that an unreadable log is not reported as lost.
-        if !Wal::try_exists(&*disk, &wal_dir)? {
+        if !Wal::exists(&*disk, &wal_dir)? {
             may_create()?;
             // `snap/` is created before the log, because this branch does not run once the log exists.
             create_durably(&*disk, &dir.join("snap"))?;
@@ -168,7 +168,7 @@ impl Files {
         // segment that is being written, and neither call removes a file that a restart needs.
         let mut failure = self.wal.purge(1).err().map(MemberError::from);
         for store in self.extended_snaps.iter().chain([&self.snaps]) {
-            failure = failure.or(store.purge_before(index, 0).err().map(MemberError::from));
+            failure = failure.or(store.purge(index, 0).err().map(MemberError::from));
         }
         match &failure {
             Some(error) if !self.is_purge_failing => {

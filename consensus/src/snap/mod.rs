@@ -203,27 +203,13 @@ impl SnapStore {
         raftpb::Snapshot::decode(data).map_err(|_| corrupt("not a snapshot"))
     }
 
-    /// Removes all but the newest `keep` files. Returns how many it removed.
-    ///
-    /// It does not consult the WAL. If the newest `keep` files have no record yet, it removes the file that a
-    /// restart needs.
-    ///
-    /// # Errors
-    /// [`SnapError::Io`].
-    pub fn purge(&self, keep: usize) -> Result<usize, SnapError> {
-        let names = self.names()?;
-        let surplus = names.len().saturating_sub(keep);
-        self.remove(names.iter().take(surplus))
-    }
-
-    /// As [`SnapStore::purge`], but keeps the file of the snapshot at `recorded` and all newer ones. etcd
-    /// starts from the newest file that the log has a record of, so a newer file does not replace an older
-    /// one before its record is durable.
+    /// Removes all but the newest `keep` files, and returns how many it removed. The file of the snapshot at
+    /// `recorded` and all newer ones stay in any case. etcd starts from the newest file that the log has a
+    /// record of, so a newer file does not replace an older one before its record is durable.
     ///
     /// # Errors
     /// [`SnapError::Io`].
-    #[doc(hidden)]
-    pub fn purge_before(&self, recorded: u64, keep: usize) -> Result<usize, SnapError> {
+    pub fn purge(&self, recorded: u64, keep: usize) -> Result<usize, SnapError> {
         let names = self.names()?;
         let surplus = names.iter().take(names.len().saturating_sub(keep));
         self.remove(surplus.filter(|name| position(name).is_some_and(|(_, index)| index < recorded)))

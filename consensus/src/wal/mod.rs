@@ -72,12 +72,20 @@ pub struct WalOptions {
     pub segment_bytes: u64,
     /// Whether to fsync. `false` is faster, but a power cut loses the last writes (`--unsafe-no-fsync`).
     pub fsync: bool,
+    /// Whether the entries stay on disk, for a log that may be larger than memory. The [`Replay`] then has
+    /// none, and `Wal::entries` reads them on demand.
+    #[doc(hidden)]
+    pub keeps_entries_on_disk: bool,
 }
 
 impl Default for WalOptions {
     /// 64,000,000-byte segments, with fsync.
     fn default() -> WalOptions {
-        WalOptions { segment_bytes: Limit::WalSegmentBytes.cap(64_000_000), fsync: true }
+        WalOptions {
+            segment_bytes: Limit::WalSegmentBytes.cap(64_000_000),
+            fsync: true,
+            keeps_entries_on_disk: false,
+        }
     }
 }
 

@@ -27,17 +27,11 @@ use crate::disk::{Disk, Open};
 use crate::pb::walpb;
 
 impl Wal {
-    /// Whether a directory holds a log; `false` if it cannot be listed. To decide whether to create a log,
-    /// use [`Wal::try_exists`], which does not mistake an I/O error for a new member.
-    pub fn exists(disk: &dyn Disk, dir: &Path) -> bool {
-        Wal::try_exists(disk, dir).unwrap_or(false)
-    }
-
     /// Whether a directory holds a log. A missing directory holds none.
     ///
     /// # Errors
     /// [`WalError::Io`] if the directory cannot be listed.
-    pub fn try_exists(disk: &dyn Disk, dir: &Path) -> Result<bool, WalError> {
+    pub fn exists(disk: &dyn Disk, dir: &Path) -> Result<bool, WalError> {
         Ok(!list_segments(disk, dir)?.is_empty())
     }
 
@@ -62,7 +56,7 @@ impl Wal {
         metadata: &[u8],
         options: WalOptions,
     ) -> Result<Wal, WalError> {
-        if Wal::try_exists(disk.as_ref(), dir)? {
+        if Wal::exists(disk.as_ref(), dir)? {
             return Err(WalError::Exists(dir.to_owned()));
         }
         disk.create_dir(dir).map_err(io_error("create", dir))?;
@@ -71,7 +65,7 @@ impl Wal {
         segments.take_next()?;
         // Another process may have created the log since the first check. The temporary file's lock now keeps
         // other processes out.
-        if Wal::try_exists(disk.as_ref(), dir)? {
+        if Wal::exists(disk.as_ref(), dir)? {
             return Err(WalError::Exists(dir.to_owned()));
         }
         let mut wal = Wal {
@@ -85,7 +79,7 @@ impl Wal {
             synced: 0,
             written_bytes: 0,
             poisoned: None,
-            entries: None,
+            entries: options.keeps_entries_on_disk.then(|| WalEntries::new(disk, dir, LogIndex::default())),
         };
         wal.put_header();
         wal.encoder.snapshot(&replay::initial_snapshot());
@@ -113,25 +107,20 @@ impl Wal {
         Wal::open_settled(disk, dir, start, options)
     }
 
+    /// Scans the log, repairs its end, and prepares to append there.
     fn open_settled(
         disk: Arc<dyn Disk>,
         dir: &Path,
         start: &walpb::Snapshot,
         options: WalOptions,
     ) -> Result<(Wal, Replay), WalError> {
-        let (mut replay, tail) = replay::scan(disk.as_ref(), dir, start, Open::Write)?;
-        replay.entries = read_all(disk.as_ref(), dir, &tail.index)?;
-        Wal::resume(disk, dir, replay, tail, options)
-    }
-
-    /// Repairs the end of a scanned log, and prepares to append there.
-    fn resume(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        mut replay: Replay,
-        mut tail: Tail,
-        options: WalOptions,
-    ) -> Result<(Wal, Replay), WalError> {
+        let (mut replay, mut tail) = replay::scan(disk.as_ref(), dir, start, Open::Write)?;
+        let mut entries = None;
+        if options.keeps_entries_on_disk {
+            entries = Some(WalEntries::new(disk.clone(), dir, std::mem::take(&mut tail.index)));
+        } else {
+            replay.entries = read_all(disk.as_ref(), dir, &tail.index)?;
+        }
         replay.repaired = tail.torn;
         truncate_tail(disk.as_ref(), dir, &mut tail, options)?;
         let mut wal = Wal {
@@ -146,7 +135,7 @@ impl Wal {
             synced: tail.offset,
             written_bytes: 0,
             poisoned: None,
-            entries: None,
+            entries,
         };
         // A later startup may begin to read at this segment, and then needs the metadata and the hard state.
         // So the header is written again.
@@ -187,52 +176,24 @@ impl Wal {
         Ok(Replay { entries: entries?, ..replay })
     }
 
-    /// As [`Wal::create`], with a handle that reads the entries back.
+    /// The handle that reads this log's entries back.
     ///
-    /// # Errors
-    /// As [`Wal::create`].
+    /// # Panics
+    /// Unless the log was opened or created with `keeps_entries_on_disk`.
     #[doc(hidden)]
-    pub fn create_indexed(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        metadata: &[u8],
-        options: WalOptions,
-    ) -> Result<(Wal, WalEntries), WalError> {
-        let mut wal = Wal::create(disk.clone(), dir, metadata, options)?;
-        let entries = WalEntries::new(disk, dir, LogIndex::default());
-        wal.entries = Some(entries.clone());
-        Ok((wal, entries))
+    pub fn entries(&self) -> WalEntries {
+        self.entries.clone().expect("the log has the option keeps_entries_on_disk")
     }
+}
 
-    /// As [`Wal::open_newest`], but the entries stay on disk: the [`Replay`] has none.
-    ///
-    /// # Errors
-    /// As [`Wal::open`].
-    #[doc(hidden)]
-    pub fn open_indexed(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        options: WalOptions,
-    ) -> Result<(Wal, Replay, WalEntries), WalError> {
-        if options.fsync {
-            settle(disk.as_ref(), dir)?;
-        }
-        let start = replay::newest_snapshot(disk.as_ref(), dir)?;
-        let (replay, mut tail) = replay::scan(disk.as_ref(), dir, &start, Open::Write)?;
-        let entries = WalEntries::new(disk.clone(), dir, std::mem::take(&mut tail.index));
-        let (mut wal, replay) = Wal::resume(disk, dir, replay, tail, options)?;
-        wal.entries = Some(entries.clone());
-        Ok((wal, replay, entries))
-    }
-
+impl WalEntries {
     /// As [`Wal::read_newest`], but the entries stay on disk: the [`Replay`] has none.
     ///
     /// The handle holds no lock, and keeps no segment. If a writer opens the log later, reads may fail.
     ///
     /// # Errors
     /// As [`Wal::open`].
-    #[doc(hidden)]
-    pub fn read_indexed(disk: Arc<dyn Disk>, dir: &Path) -> Result<(Replay, WalEntries), WalError> {
+    pub fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<(Replay, WalEntries), WalError> {
         let (replay, tail) = scan_unused(disk.as_ref(), dir)?;
         Ok((replay, WalEntries::new(disk, dir, tail.index)))
     }
@@ -242,12 +203,7 @@ impl Wal {
     ///
     /// # Errors
     /// As [`Wal::open`].
-    #[doc(hidden)]
-    pub fn entries_after(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        start: &walpb::Snapshot,
-    ) -> Result<WalEntries, WalError> {
+    pub fn after(disk: Arc<dyn Disk>, dir: &Path, start: &walpb::Snapshot) -> Result<WalEntries, WalError> {
         let (_, tail) = replay::scan(disk.as_ref(), dir, start, Open::Read)?;
         Ok(WalEntries::new(disk, dir, tail.index))
     }

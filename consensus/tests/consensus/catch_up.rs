@@ -86,8 +86,9 @@ impl Leader {
 
     /// With an empty state machine.
     fn open(disk: MemDisk) -> Leader {
-        let (wal, replay, entries) =
-            Wal::open_indexed(Arc::new(disk.clone()), &dir(), options(MIB as u64)).unwrap();
+        let options = oxetcd_consensus::WalOptions { keeps_entries_on_disk: true, ..options(MIB as u64) };
+        let (wal, replay) = Wal::open_newest(Arc::new(disk.clone()), &dir(), options).unwrap();
+        let entries = wal.entries();
         let log = RestoredLog { conf_state: members(), ..replay.into() };
         let config = ReplicaConfig {
             tick: Duration::from_millis(100),

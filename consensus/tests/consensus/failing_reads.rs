@@ -63,10 +63,10 @@ impl Disk for Failing {
 fn a_log_that_cannot_be_listed_is_not_replaced() {
     let disk = MemDisk::new();
     let dir = Path::new("/wal");
-    let options = WalOptions { segment_bytes: 4096, fsync: true };
-    assert!(!Wal::try_exists(&disk, dir).unwrap());
+    let options = WalOptions { segment_bytes: 4096, ..WalOptions::default() };
+    assert!(!Wal::exists(&disk, dir).unwrap());
     Wal::create(Arc::new(disk.clone()), dir, b"old", options).unwrap().close().unwrap();
-    assert!(Wal::try_exists(&disk, dir).unwrap());
+    assert!(Wal::exists(&disk, dir).unwrap());
     let created = Wal::create(Failing::after(0, &disk), dir, b"new", options);
     assert!(matches!(created, Err(WalError::Io { .. })));
     assert_eq!(Wal::read_newest(&disk, dir).unwrap().metadata, "old");

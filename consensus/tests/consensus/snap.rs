@@ -119,8 +119,8 @@ fn old_files_are_removed_and_others_left_alone() {
     for name in ["db", "0000000000000003.snap.db", "0000000000000009.snap.db", "x.snap"] {
         drop(disk.open(&path(name), oxetcd_consensus::disk::Open::Create).unwrap());
     }
-    assert_eq!(store.purge(5).unwrap(), 2);
-    assert_eq!(store.purge(5).unwrap(), 0);
+    assert_eq!(store.purge(u64::MAX, 5).unwrap(), 2);
+    assert_eq!(store.purge(u64::MAX, 5).unwrap(), 0);
     assert_eq!(store.release_databases(9).unwrap(), 1);
     let mut names = disk.list(Path::new(DIR)).unwrap();
     names.sort();
@@ -162,7 +162,7 @@ fn a_file_that_cannot_be_removed_does_not_keep_the_others() {
         store.save(&snapshot(1, index)).unwrap();
     }
     disk.fail_after(0, Fault::Error(ErrorKind::PermissionDenied));
-    assert!(store.purge(1).is_err());
+    assert!(store.purge(u64::MAX, 1).is_err());
     assert_eq!(store.positions().unwrap(), [(1, 1), (1, 4)]);
 }
 

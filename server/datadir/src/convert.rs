@@ -40,7 +40,7 @@ pub struct Converted {
     pub in_use_bytes: Option<(u64, u64)>,
 }
 
-/// Converts the data in `data_dir` to the engine `target`, and returns the name of the previous engine.
+/// Converts the data in `data_dir` to the engine `target`, and returns the previous engine and the sizes.
 /// `progress` receives the completed and total bytes of each copy.
 ///
 /// # Errors
@@ -48,19 +48,6 @@ pub struct Converted {
 /// old engine's directory is a symbolic link or a mount point, or a copy cannot be written. The data stays in
 /// the old engine.
 pub fn convert_engine(
-    data_dir: &Path,
-    target: &str,
-    wait: Duration,
-    progress: &mut dyn FnMut(u64, u64),
-) -> Result<&'static str, DatadirError> {
-    convert_and_measure(data_dir, target, wait, progress).map(|converted| converted.source)
-}
-
-/// As [`convert_engine`], with the sizes.
-///
-/// # Errors
-/// As [`convert_engine`].
-pub fn convert_and_measure(
     data_dir: &Path,
     target: &str,
     wait: Duration,

@@ -209,14 +209,12 @@ fn open_sled(path: &Path, _: EngineOptions, tuning: Tuning) -> Result<Arc<dyn En
 
 #[cfg(feature = "rocksdb")]
 fn open_rocksdb(path: &Path, _: EngineOptions, tuning: Tuning) -> Result<Arc<dyn Engine>> {
-    let (options, member) = rocksdb_options(tuning);
-    Ok(Arc::new(oxetcd_storage_rocksdb::RocksDb::open_for_member(path, options, member)?))
+    let options = rocksdb_options(tuning);
+    Ok(Arc::new(oxetcd_storage_rocksdb::RocksDb::open(path, options)?))
 }
 
 #[cfg(feature = "rocksdb")]
-fn rocksdb_options(
-    tuning: Tuning,
-) -> (oxetcd_storage_rocksdb::Options, oxetcd_storage_rocksdb::MemberOptions) {
+fn rocksdb_options(tuning: Tuning) -> oxetcd_storage_rocksdb::Options {
     /// An open file keeps its index and filter in memory: about half of this, if it holds 64 MiB of pods.
     const BYTES_PER_FILE: usize = 1 << 20;
     let mut options = oxetcd_storage_rocksdb::Options::default();
@@ -231,7 +229,7 @@ fn rocksdb_options(
     options.write_buffer_bytes = options.write_buffer_bytes.min(limit_bytes / 4);
     let spare_bytes = limit_bytes - options.cache_bytes - 3 * options.write_buffer_bytes;
     let extra_files = tuning.extra_files.min(u16::try_from(spare_bytes / BYTES_PER_FILE).unwrap_or(u16::MAX));
-    (options, oxetcd_storage_rocksdb::MemberOptions { keeps_token: tuning.is_resuming, extra_files })
+    oxetcd_storage_rocksdb::Options { keeps_token: tuning.is_resuming, extra_files, ..options }
 }
 
 /// Rejects an unknown engine name.

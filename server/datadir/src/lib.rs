@@ -55,7 +55,7 @@ pub use altered::{Altered, Progress};
 pub use backup::Backup;
 pub use checksum::verify_checksum;
 pub use conf_state::{decode_conf_state, encode_state};
-pub use convert::{Converted, convert_and_measure, convert_engine};
+pub use convert::{Converted, convert_engine};
 pub use dirs::{make_dir, sync_name};
 pub use engine::{EngineOptions, validate_engine};
 pub use engine::{record_footprint, reserve_bytes};

@@ -56,22 +56,16 @@ impl Marker {
         self.path(snap_dir).exists()
     }
 
-    /// Stores it durably.
-    ///
-    /// # Errors
-    /// File system errors.
-    pub fn store(self, snap_dir: &Path) -> io::Result<()> {
-        store_file(&self.path(snap_dir))
-    }
-
     /// Stores the marker durably, and then tries to write `note` into it. The empty file comes first, so that
     /// the marker is stored even on a full disk.
     ///
     /// # Errors
     /// File system errors, except those of the note.
-    pub fn store_noting(self, snap_dir: &Path, note: &str) -> io::Result<()> {
-        self.store(snap_dir)?;
-        if let Ok(mut file) = File::create(self.path(snap_dir)) {
+    pub fn store(self, snap_dir: &Path, note: &str) -> io::Result<()> {
+        store_file(&self.path(snap_dir))?;
+        if !note.is_empty()
+            && let Ok(mut file) = File::create(self.path(snap_dir))
+        {
             let _ = file.write_all(note.as_bytes()).and_then(|()| file.sync_all());
         }
         Ok(())

@@ -211,7 +211,7 @@ fn check_writable(dir: &Path, user: Ownership) -> io::Result<()> {
 
 /// Whether `path` is a directory without a WAL.
 pub(crate) fn can_take_wal(path: &Path) -> bool {
-    path.is_dir() && !Wal::exists(&OsDisk, path)
+    path.is_dir() && !Wal::exists(&OsDisk, path).unwrap_or(false)
 }
 
 /// Rejects a data directory whose creation has not finished.

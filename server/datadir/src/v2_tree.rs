@@ -7,7 +7,7 @@ use crate::{
     DatadirError,
     members::{Membership, RaftFiles},
 };
-use oxetcd_consensus::{OsDisk, Replay, Wal, wal::WalEntries};
+use oxetcd_consensus::{OsDisk, Replay, wal::WalEntries};
 use oxetcd_machine::{v2_is_for_tree, v2_request};
 use oxetcd_v2::Tree;
 use std::{
@@ -44,7 +44,7 @@ fn read_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(PathBuf, Replay,
     if let Err(source) = wal_dir.metadata() {
         return Err(DatadirError::Stat { path: wal_dir, source });
     }
-    let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), &wal_dir)?;
+    let (replay, entries) = WalEntries::open(Arc::new(OsDisk), &wal_dir)?;
     Ok((wal_dir, replay, entries))
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn until(
     wal_dir: &Path,
     last: u64,
 ) -> Result<Tree, DatadirError> {
-    let entries = Wal::entries_after(Arc::new(OsDisk), wal_dir, &replay.start)?;
+    let entries = WalEntries::after(Arc::new(OsDisk), wal_dir, &replay.start)?;
     let files =
         RaftFiles { log: &replay.clone().into(), entries: Some(&entries), snap_dir, wal_dir: Some(wal_dir) };
     Ok(files.replay(last, &Membership::default(), |_| true)?.unwrap_or_default().tree)
@@ -68,6 +68,7 @@ pub(crate) fn until(
 mod tests {
     use super::*;
     use oxetcd_api::etcdserverpb::Request;
+    use oxetcd_consensus::Wal;
     use oxetcd_consensus::{
         Disk, SnapStore, WalOptions,
         driver::snapshot_record,

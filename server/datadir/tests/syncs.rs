@@ -14,7 +14,7 @@ fn directories_markers_and_replaced_files_are_synced() {
         step("directories");
         make_dir(&snap)?;
         step("store marker");
-        Marker::Diverged.store(&snap)?;
+        Marker::Diverged.store(&snap, "")?;
         step("clear marker");
         Marker::Diverged.clear(&snap)?;
         step("store finding");

@@ -5,7 +5,7 @@
 //! use std::sync::Arc;
 //!
 //! let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
-//! let (machine, _) = oxetcd_machine::Machine::open(buffer, Default::default()).unwrap();
+//! let (machine, _) = oxetcd_machine::Machine::open(buffer, Default::default(), oxetcd_mvcc::Store::open).unwrap();
 //! assert_eq!(machine.store().revision(), 1);
 //! ```
 //!

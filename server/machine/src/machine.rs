@@ -29,18 +29,11 @@ pub struct Machine {
 
 impl Machine {
     /// Loads the state from `buffer`. An interrupted compaction is returned, and must be resumed.
+    /// `open_store` is [`Store::open`], or a function that gets the key index from elsewhere.
     ///
     /// # Errors
     /// When it cannot be read, or is damaged.
-    pub fn open(buffer: Arc<Buffer>, leases: LeaseConfig) -> Result<(Self, Option<Compaction>), Failure> {
-        Machine::open_with(buffer, leases, Store::open)
-    }
-
-    /// As [`Machine::open`], with another function in place of [`Store::open`].
-    ///
-    /// # Errors
-    /// As [`Machine::open`].
-    pub fn open_with(
+    pub fn open(
         buffer: Arc<Buffer>,
         leases: LeaseConfig,
         open_store: impl FnOnce(

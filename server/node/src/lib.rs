@@ -62,7 +62,7 @@ pub use handles::{
     Cluster, Encoded, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, RangePages, RangeRemainder,
     Reread, SnapshotStream, Users, V2, WatchStream, Watches,
 };
-pub use handles::{LaterEvents, WatchStreamOptions};
+pub use handles::{LaterEvents, OnCreate, WatchStreamOptions};
 pub use lifecycle::{
     Closer, OpenedNode, PreparedNode, RunningNode, check_archive, check_auth_tokens, check_datastore,
     check_initial_cluster, check_tls, probe_archive,

@@ -195,11 +195,7 @@ impl Dispatch {
         Ok(response)
     }
 
-    /// Serves a call that was made inside this process.
-    pub fn invoke(self: &Arc<Self>, request: Request<Body>, remote: Remote) -> ResponseFuture {
-        self.rpc(request, remote, None)
-    }
-
+    /// Serves a call. Its memory is charged to `account`, or to the account among its extensions.
     pub fn rpc<B>(
         self: &Arc<Self>,
         mut request: Request<B>,

@@ -15,7 +15,7 @@ pub(super) struct Route {
 impl Route {
     pub(super) fn new(member: &Node, services: &Arc<Services>) -> Option<Self> {
         let services = services.clone();
-        let grpc = move |request, remote| services.invoke(request, remote);
+        let grpc = move |request, remote| services.rpc(request, remote, None);
         let max_message_bytes = member.limits().max_message_bytes();
         Some(Route { gateway: Arc::new(Gateway::with_service(grpc, max_message_bytes)) })
     }

@@ -10,7 +10,7 @@ use super::{
 };
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
-use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalError};
+use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalError, wal::WalEntries};
 use oxetcd_datadir::{EngineHome, Offline, read_applied_index};
 use oxetcd_pace::SyncPace;
 use oxetcd_storage_bolt::checksum::{self, Verdict, Verifier};
@@ -148,7 +148,7 @@ impl MemberDirs {
     /// copied.
     fn is_fair(&self, copy: &MemberDirs, applied: u64) -> bool {
         let may_have_purged = self.snapshots().iter().any(|(_, index)| *index > applied);
-        match Wal::read_indexed(Arc::new(OsDisk), &copy.wal_dir) {
+        match WalEntries::open(Arc::new(OsDisk), &copy.wal_dir) {
             Ok((replay, entries)) => {
                 let start = replay.start.index();
                 let has_snapshot = start == 0 || copy.snapshots().contains(&(replay.start.term(), start));

@@ -36,7 +36,7 @@ impl LiveMember {
         options: &Options,
     ) -> Result<Option<Self>, Obstacle> {
         source.wal_dir.read_dir().map_err(Obstacle::reading(&source.wal_dir))?;
-        if !Wal::try_exists(&OsDisk, &source.wal_dir)? {
+        if !Wal::exists(&OsDisk, &source.wal_dir)? {
             return Err(WalError::NotFound(source.wal_dir.clone()).into());
         }
         if !source.is_in_use() {

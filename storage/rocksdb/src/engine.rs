@@ -5,7 +5,7 @@
 //! of the index cache.
 
 use crate::{
-    MemberOptions, Options,
+    Options,
     checkpoint::RocksCheckpoint,
     error::{NAME, engine},
     files::{self, Dir},
@@ -69,23 +69,14 @@ impl RocksDb {
     /// the directory; [`Corrupt`](oxetcd_storage::Error::Corrupt) for files that are not ours, of a newer
     /// format or damaged. It creates no database in a directory that holds another engine's.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
-        RocksDb::open_for_member(path.as_ref(), options, MemberOptions::default())
-    }
-
-    /// As [`RocksDb::open`], with the settings of a member.
-    ///
-    /// # Errors
-    /// As [`RocksDb::open`].
-    #[doc(hidden)]
-    pub fn open_for_member(path: &Path, options: Options, member: MemberOptions) -> Result<Self> {
-        let dir = Dir::lock(path)?;
+        let dir = Dir::lock(path.as_ref())?;
         let path = dir.database(|path| open::open(path, &options, 0, true).map(drop))?;
         // This must precede the real open, whose recovery would delete whatever follows damage in the WAL.
         open::check(&path, &options)?;
         files::raise_format(&path)?;
         // The token is valid only if the previous open wrote it, and opening creates a new session.
-        let previous = Session::latest(&path)?.filter(|_| member.keeps_token);
-        let db = open::open(&path, &options, member.extra_files, false)?;
+        let previous = Session::latest(&path)?.filter(|_| options.keeps_token);
+        let db = open::open(&path, &options, options.extra_files, false)?;
         let token = previous.map_or(Ok(None), |previous| previous.read_token(&db))?;
         let writer =
             Writer { synced: SyncedMark::open(&path)?, session: Session::latest(&path)?, token: None };

@@ -37,24 +37,24 @@ pub struct Options {
     /// Size of the files at which writes fail with [`Error::Full`](oxetcd_storage::Error::Full). Deletions
     /// may exceed it slightly. `None` for no limit.
     pub max_bytes: Option<u64>,
+    /// Whether the token of the index cache stays valid. The caller must then follow the cache's rules, and
+    /// call `Resumable::finish_open` soon: until then, removed records keep
+    /// their space.
+    #[doc(hidden)]
+    pub keeps_token: bool,
+    /// How many files may stay open beyond the usual 64.
+    pub extra_files: u16,
 }
 
 #[cfg(feature = "engine")]
 impl Default for Options {
     fn default() -> Self {
-        Options { cache_bytes: 32 << 20, write_buffer_bytes: 16 << 20, max_bytes: None }
+        Options {
+            cache_bytes: 32 << 20,
+            write_buffer_bytes: 16 << 20,
+            max_bytes: None,
+            keeps_token: false,
+            extra_files: 0,
+        }
     }
-}
-
-/// What only a member sets.
-#[cfg(feature = "engine")]
-#[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct MemberOptions {
-    /// Whether the token of the index cache stays valid. The caller must then follow the cache's rules, and
-    /// call [`finish_open`](oxetcd_storage::Resumable::finish_open) soon: until then, removed records keep
-    /// their space.
-    pub keeps_token: bool,
-    /// How many files may stay open beyond the usual 64.
-    pub extra_files: u16,
 }

@@ -236,8 +236,7 @@ fn open_after_reading(files: u8, extra_files: u16) -> usize {
     }
     assert_eq!(db.live_files().expect("listed").len(), usize::from(files));
     drop(db);
-    let member = oxetcd_storage_rocksdb::MemberOptions { extra_files, keeps_token: false };
-    let engine = RocksDb::open_for_member(dir.path(), Options::default(), member).expect("it opens");
+    let engine = RocksDb::open(dir.path(), Options { extra_files, ..Options::default() }).expect("it opens");
     for key in 0..files {
         assert!(engine.get(Table::Key, &[key]).expect("read").is_some());
     }

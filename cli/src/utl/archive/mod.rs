@@ -172,10 +172,7 @@ async fn with_archive<T: Send + 'static>(
     let cancelled = store.clone();
     let mut running = tokio::task::spawn_blocking(move || {
         let mut bar = progress::clock("listing");
-        let archive = match target {
-            Some(target) => Archive::open_at(store, identities, &history, target),
-            None => Archive::open(store, identities, &history),
-        };
+        let archive = Archive::open(store, identities, &history, target);
         let done = archive.and_then(|archive| {
             work(&archive, &mut |done, total| {
                 if done == total || bar.length() != Some(total) {

@@ -31,23 +31,13 @@ pub fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {
     T::decode(message).map_err(|error| Status::internal(error.to_string()))
 }
 
-/// Reads the single message of a request body, without its prefix.
+/// Reads the single message of a request body, without its prefix. Once the length is known, it waits for a
+/// reservation in `account`. Flow control stops the client meanwhile.
 ///
 /// # Errors
-/// When it is longer than `limit_bytes`, compressed, or not the only one.
-pub async fn read<B>(body: B, limit_bytes: usize) -> Result<Bytes, Status>
-where
-    B: http_body::Body<Data = Bytes, Error: std::fmt::Display> + Unpin,
-{
-    Ok(read_charged(body, limit_bytes, None).await?.0)
-}
-
-/// As [`read`], but once the length is known it waits for a reservation in `account`. Flow control stops the
-/// client meanwhile.
-///
-/// # Errors
-/// As [`read`], and when too many requests wait.
-pub async fn read_charged<B>(
+/// When the message is longer than `limit_bytes`, compressed, or not the only one, and when too many requests
+/// wait.
+pub async fn read<B>(
     body: B,
     limit_bytes: usize,
     account: Option<&Account>,
@@ -59,7 +49,7 @@ where
     Ok((unframe(framed)?, charge))
 }
 
-/// As [`read_charged`], but the message keeps its prefix, and may be compressed.
+/// As [`read`], but the message keeps its prefix, and may be compressed.
 pub(super) async fn read_framed<B>(
     mut body: B,
     limit_bytes: usize,

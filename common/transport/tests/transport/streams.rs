@@ -8,6 +8,7 @@ use oxetcd_transport::{
     messages::Messages,
     server::streaming::{Outgoing, respond},
 };
+use std::task::{Context, Poll};
 use tonic::{Code, Status, body::Body};
 
 /// A message of bytes that are copied, and then bytes that are shared.

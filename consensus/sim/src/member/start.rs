@@ -28,7 +28,7 @@ pub(crate) struct Factories {
 type Prepare = dyn Fn(&mut Replica<u64>);
 
 fn options(plan: &Plan) -> WalOptions {
-    WalOptions { segment_bytes: plan.segment_bytes, fsync: true }
+    WalOptions { segment_bytes: plan.segment_bytes, fsync: true, keeps_entries_on_disk: true }
 }
 
 /// The log of an initial member, or the empty one of a member that joins.
@@ -64,7 +64,8 @@ impl Member {
     /// Starts the member from its disk.
     pub(crate) fn start(&mut self, factories: &Factories, env: &mut Env<'_>) -> Check {
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
-        let (wal, replay, entries) = Wal::open_indexed(disk.clone(), Path::new(WAL_DIR), options(env.plan))?;
+        let (wal, replay) = Wal::open_newest(disk.clone(), Path::new(WAL_DIR), options(env.plan))?;
+        let entries = wal.entries();
         if replay.repaired {
             env.oracle.counts.see(Seen::TornLog);
         }

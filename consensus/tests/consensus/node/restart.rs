@@ -157,7 +157,7 @@ fn a_follower_with_a_short_log_takes_only_a_snapshot() {
 
 #[test]
 fn a_second_bootstrap_does_not_overwrite_the_wal() {
-    let options = WalOptions { segment_bytes: 4096, fsync: true };
+    let options = WalOptions { segment_bytes: 4096, ..WalOptions::default() };
     let mut wal = Wal::create(Arc::new(MemDisk::new()), Path::new("/wal"), b"", options).unwrap();
     wal.append(&log(0).entries, Some(&log(0).hard_state), true).unwrap();
     let node = Node::new(&NodeConfig::new(1), bootstrap(&[(1, bytes(""))])).unwrap();

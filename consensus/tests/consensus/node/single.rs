@@ -21,7 +21,7 @@ struct Member {
 }
 
 fn options() -> WalOptions {
-    WalOptions { segment_bytes: 16_384, fsync: true }
+    WalOptions { segment_bytes: 16_384, ..WalOptions::default() }
 }
 
 impl Member {

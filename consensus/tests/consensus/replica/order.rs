@@ -47,7 +47,7 @@ fn a_committed_membership_change_waits_for_the_append() {
 
 #[test]
 fn a_vote_survives_a_power_cut_once_it_is_sent() {
-    let options = || WalOptions { segment_bytes: 4096, fsync: true };
+    let options = || WalOptions { segment_bytes: 4096, ..WalOptions::default() };
     let dir = Path::new("/wal");
     for seed in 0..20 {
         let disk = Arc::new(MemDisk::new());
@@ -60,7 +60,7 @@ fn a_vote_survives_a_power_cut_once_it_is_sent() {
         }
         disk.crash(seed);
         drop(wal);
-        let state = Wal::open_indexed(disk, dir, options()).unwrap().1.hard_state;
+        let state = Wal::open_newest(disk, dir, options()).unwrap().1.hard_state;
         assert_eq!((state.term(), state.vote()), (2, 1));
     }
 }

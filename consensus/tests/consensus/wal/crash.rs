@@ -212,11 +212,11 @@ proptest! {
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let created = Wal::create(shared.clone(), &dir(), METADATA, options(SEGMENT_BYTES)).map(drop);
         disk.crash(seed);
-        if created.is_ok() || Wal::exists(&disk, &dir()) {
+        if created.is_ok() || Wal::exists(&disk, &dir()).unwrap() {
             let (_, replay) = open(&disk, SEGMENT_BYTES).unwrap();
             prop_assert_eq!(replay.metadata.as_ref(), METADATA);
         }
-        if !Wal::exists(&disk, &dir()) {
+        if !Wal::exists(&disk, &dir()).unwrap() {
             Wal::create(shared, &dir(), METADATA, options(SEGMENT_BYTES)).unwrap();
         }
     }

@@ -43,8 +43,13 @@ fn first_segment_header_matches_etcd() {
     let metadata = [0x08, 0x2a, 0x10, 0x2b];
     disk.create_dir("/data".as_ref()).unwrap();
     let path = "/data/wal".as_ref();
-    Wal::create(Arc::new(disk.clone()), path, &metadata, WalOptions { segment_bytes: 4096, fsync: true })
-        .unwrap();
+    Wal::create(
+        Arc::new(disk.clone()),
+        path,
+        &metadata,
+        WalOptions { segment_bytes: 4096, ..WalOptions::default() },
+    )
+    .unwrap();
 
     let mut expected = vec![0x04, 0, 0, 0, 0, 0, 0, 0x84, 0x08, 0x04, 0x10, 0x00, 0, 0, 0, 0];
     let crc = crc32c(0, &metadata);
@@ -113,11 +118,11 @@ fn entries_of_older_versions_with_their_explicit_zeros_are_read() {
 fn a_log_on_a_real_disk_survives_its_process_and_locks_out_others() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path().join("wal");
-    let options = WalOptions { segment_bytes: 64 << 10, fsync: true };
+    let options = WalOptions { segment_bytes: 64 << 10, ..WalOptions::default() };
     let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-    assert!(!Wal::exists(disk.as_ref(), &dir));
+    assert!(!Wal::exists(disk.as_ref(), &dir).unwrap());
     let mut wal = Wal::create(Arc::clone(&disk), &dir, METADATA, options).unwrap();
-    assert!(Wal::exists(disk.as_ref(), &dir));
+    assert!(Wal::exists(disk.as_ref(), &dir).unwrap());
     let exists = Wal::create(Arc::clone(&disk), &dir, METADATA, options).err().unwrap();
     assert!(matches!(exists, WalError::Exists(_)), "{exists}");
     let entries: Vec<_> = (1..=100).map(|index| entry(1, index, 1000)).collect();

@@ -42,7 +42,7 @@ proptest! {
     ) {
         let disk = MemDisk::new();
         create(&disk, segment_bytes).close().unwrap();
-        let open = || Wal::open_indexed(Arc::new(disk.clone()), &dir(), options(segment_bytes)).unwrap();
+        let open = || open_on_disk(&disk, segment_bytes);
         let (mut wal, _, mut entries) = open();
         let mut model: Vec<Entry> = Vec::new();
         let mut term = 1;
@@ -88,9 +88,19 @@ fn a_member_stops_before_it_logs_a_gap_a_lower_term_or_a_second_vote() {
     ] {
         let disk = MemDisk::new();
         create(&disk, 2048).append(&[entry(1, 1, 1)], Some(&voted(2, 7)), true).unwrap();
-        let (mut wal, ..) = Wal::open_indexed(Arc::new(disk.clone()), &dir(), options(2048)).unwrap();
+        let (mut wal, ..) = open_on_disk(&disk, 2048);
         let append = move || wal.append(&indexes.map(|index| entry(1, index, 1)), Some(&next), true).unwrap();
         assert_eq!(catch_unwind(AssertUnwindSafe(append)).is_ok(), is_valid, "{indexes:?}, {next:?}");
         assert_eq!(open(&disk, 2048).unwrap().1.entries.len(), if is_valid { 3 } else { 1 });
     }
+}
+
+fn open_on_disk(
+    disk: &MemDisk,
+    segment_bytes: u64,
+) -> (Wal, oxetcd_consensus::Replay, oxetcd_consensus::internal::WalEntries) {
+    let options = oxetcd_consensus::WalOptions { keeps_entries_on_disk: true, ..options(segment_bytes) };
+    let (wal, replay) = Wal::open_newest(Arc::new(disk.clone()), &dir(), options).unwrap();
+    let entries = wal.entries();
+    (wal, replay, entries)
 }

@@ -16,7 +16,7 @@ pub(crate) fn dir() -> PathBuf {
 }
 
 pub(crate) fn options(segment_bytes: u64) -> WalOptions {
-    WalOptions { segment_bytes, fsync: true }
+    WalOptions { segment_bytes, ..WalOptions::default() }
 }
 
 /// A payload without zeros, so that a sector of it never looks as if it had not been written.

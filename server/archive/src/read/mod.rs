@@ -87,33 +87,18 @@ pub struct Restored {
 }
 
 impl Archive {
-    /// Lists the store. `history` selects the histories whose names start with it.
+    /// Lists the store. `history` selects the histories whose names start with it. With a `target`, it lists
+    /// only what a restore to that target needs.
     ///
     /// # Errors
     /// When the store fails, or holds no such history.
-    pub fn open(store: Store, identities: Identities, history: &str) -> Result<Archive, Error> {
-        Archive::list(store, identities, history, None)
-    }
-
-    /// As [`Archive::open`], but lists only what a restore to `target` needs.
-    ///
-    /// # Errors
-    /// As [`Archive::open`].
-    pub fn open_at(
+    pub fn open(
         store: Store,
         identities: Identities,
         history: &str,
-        target: Target,
+        target: Option<Target>,
     ) -> Result<Archive, Error> {
-        Archive::list(store, identities, history, Some(Scope { target, margin: 0 }))
-    }
-
-    fn list(
-        store: Store,
-        identities: Identities,
-        history: &str,
-        scope: Option<Scope>,
-    ) -> Result<Archive, Error> {
+        let scope = target.map(|target| Scope { target, margin: 0 });
         let store = store.for_reader();
         let url = store.url().to_owned();
         let versions =

@@ -98,8 +98,11 @@ impl Replay {
         let buffer = Arc::new(Buffer::new(Arc::new(Bolt::open(database)?)));
         // No minimum TTL is applied, because the records hold the TTLs as they were granted.
         let commits = Commits { buffer: buffer.clone(), running: None };
-        let (machine, compaction) =
-            Machine::open(buffer, LeaseConfig { min_ttl_s: 0, ..LeaseConfig::default() })?;
+        let (machine, compaction) = Machine::open(
+            buffer,
+            LeaseConfig { min_ttl_s: 0, ..LeaseConfig::default() },
+            oxetcd_mvcc::Store::open,
+        )?;
         let Mark { index, revision, .. } = plan.base;
         if (machine.applied()?.index, machine.store().revision()) != (index, revision) {
             return Err(Damage::Diverged { name: plan.parts[0].object.name(), index }.into());

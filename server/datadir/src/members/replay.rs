@@ -85,7 +85,7 @@ impl RaftFiles<'_> {
     /// The entries after an older snapshot, if the WAL still has them all.
     fn entries_after(&self, (term, index): (u64, u64)) -> Option<WalEntries> {
         let start = walpb::Snapshot { index: Some(index), term: Some(term), conf_state: None };
-        let entries = Wal::entries_after(Arc::new(OsDisk), self.wal_dir?, &start).ok()?;
+        let entries = WalEntries::after(Arc::new(OsDisk), self.wal_dir?, &start).ok()?;
         // If the newest snapshot came from a leader, the entries before it may never have been committed.
         (entries.term(self.log.snapshot_index) == Some(self.log.snapshot_term)).then_some(entries)
     }

@@ -136,7 +136,8 @@ impl Dir {
             WalOptions::default(),
         );
         std::mem::replace(&mut self.wal, other.unwrap()).close().unwrap();
-        let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), &wal_dir).unwrap();
+        let (replay, entries) =
+            oxetcd_consensus::internal::WalEntries::open(Arc::new(OsDisk), &wal_dir).unwrap();
         let log = RestoredLog::from(replay);
         let files = RaftFiles {
             log: &log,

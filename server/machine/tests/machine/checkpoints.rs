@@ -25,13 +25,18 @@ fn log(machine: &Machine, term: u64, checkpoints: Vec<LeaseCheckpoint>) {
 }
 
 fn restart(machine: &Machine) -> Machine {
-    Machine::open(machine.buffer().clone(), LeaseConfig::default()).unwrap().0
+    Machine::open(machine.buffer().clone(), LeaseConfig::default(), oxetcd_mvcc::Store::open).unwrap().0
 }
 
 /// Leases 1 and 2 of 90 s; in term 2 the first had 30 s left.
 fn checkpointed() -> Machine {
-    let machine =
-        Machine::open(Arc::new(Buffer::new(Arc::new(Memory::new()))), LeaseConfig::default()).unwrap().0;
+    let machine = Machine::open(
+        Arc::new(Buffer::new(Arc::new(Memory::new()))),
+        LeaseConfig::default(),
+        oxetcd_mvcc::Store::open,
+    )
+    .unwrap()
+    .0;
     for id in [1, 2] {
         let lease_grant = Some(LeaseGrantRequest { id, ttl: 90 });
         apply(&machine, 2, &InternalRaftRequest { lease_grant, ..Default::default() });

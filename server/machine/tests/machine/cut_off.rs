@@ -86,7 +86,7 @@ fn entry_that_reads() -> Bytes {
 
 fn open(engine: &Arc<Failing>) -> Machine {
     let buffer = Arc::new(Buffer::new(engine.clone()));
-    Machine::open(buffer, LeaseConfig::default()).expect("memory can be read").0
+    Machine::open(buffer, LeaseConfig::default(), oxetcd_mvcc::Store::open).expect("memory can be read").0
 }
 
 fn at(index: u64) -> Applied {

@@ -83,7 +83,7 @@ proptest! {
     #[test]
     fn member_changes_match_model(changes in proptest::collection::vec(change(), 0..40)) {
         let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
-        let machine = Machine::open(buffer.clone(), Default::default()).expect("memory can be read").0;
+        let machine = Machine::open(buffer.clone(), Default::default(), oxetcd_mvcc::Store::open).expect("memory can be read").0;
         let mut roster = Roster::default();
 let mut model = Model::default();
         for (index, change) in (1..).zip(changes) {
@@ -97,7 +97,7 @@ let mut model = Model::default();
             prop_assert_eq!(machine.members().list(), model.members.clone());
             prop_assert_eq!(machine.members().roster(), roster.clone());
         }
-        let reopened = Machine::open(buffer, Default::default()).expect("memory can be read").0;
+        let reopened = Machine::open(buffer, Default::default(), oxetcd_mvcc::Store::open).expect("memory can be read").0;
         prop_assert_eq!(reopened.members().list(), model.members);
         prop_assert_eq!(reopened.members().roster(), roster);
         prop_assert_eq!(reopened.members().removed(), model.removed.into_iter().collect::<Vec<_>>());

@@ -18,7 +18,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, Val
 use std::sync::Arc;
 
 fn open(buffer: Arc<Buffer>) -> Machine {
-    Machine::open(buffer, LeaseConfig::default()).unwrap().0
+    Machine::open(buffer, LeaseConfig::default(), oxetcd_mvcc::Store::open).unwrap().0
 }
 
 fn empty() -> Machine {

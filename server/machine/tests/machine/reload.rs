@@ -73,7 +73,9 @@ fn entry() -> impl Strategy<Value = Entry> {
 }
 
 fn open(buffer: &Arc<Buffer>) -> Machine {
-    Machine::open(buffer.clone(), LeaseConfig::default()).expect("memory can be read").0
+    Machine::open(buffer.clone(), LeaseConfig::default(), oxetcd_mvcc::Store::open)
+        .expect("memory can be read")
+        .0
 }
 
 fn apply(machine: &Machine, index: u64, entry: &Entry) {

@@ -57,7 +57,7 @@ pub(crate) fn request() -> impl Strategy<Value = InternalRaftRequest> {
 
 fn open(engine: &Arc<dyn Engine>) -> Machine {
     let buffer = Arc::new(Buffer::new(engine.clone()));
-    Machine::open(buffer, LeaseConfig::default()).expect("memory can be read").0
+    Machine::open(buffer, LeaseConfig::default(), oxetcd_mvcc::Store::open).expect("memory can be read").0
 }
 
 fn apply(machine: &Machine, log: &[Bytes], from: u64) {

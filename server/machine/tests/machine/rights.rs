@@ -39,9 +39,12 @@ fn put(key: &str, lease: i64) -> PutRequest {
 
 impl World {
     fn new() -> World {
-        let (machine, _) =
-            Machine::open(Arc::new(Buffer::new(Arc::new(Memory::new()))), LeaseConfig::default())
-                .expect("memory can be read");
+        let (machine, _) = Machine::open(
+            Arc::new(Buffer::new(Arc::new(Memory::new()))),
+            LeaseConfig::default(),
+            oxetcd_mvcc::Store::open,
+        )
+        .expect("memory can be read");
         let mut world = World { machine, index: 0 };
         for (user, role) in [("root", "root"), ("admin", "root"), ("alice", "alice")] {
             let name = user.to_owned();

@@ -51,7 +51,7 @@ impl MemberFiles {
 
     /// Whether the member has a WAL. A failed listing is an error, or a healthy member would be replaced.
     pub(super) fn has_log(&self) -> Result<bool, FatalError> {
-        match Wal::try_exists(&OsDisk, &self.wal_dir) {
+        match Wal::exists(&OsDisk, &self.wal_dir) {
             // A file is in place of the directory. A later check of the directories reports that.
             Err(WalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotADirectory => Ok(false),
             found => found.map_err(|source| DataError::OpenWal { dir: self.wal_dir.clone(), source }.into()),

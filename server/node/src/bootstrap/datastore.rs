@@ -75,7 +75,9 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
     let [log, store] =
         [log, store].map(|log| Arc::new(RecordingFlag { log, engine: engine.clone() }) as Arc<dyn LogStore>);
     let buffer = Arc::new(Buffer::new(engine.clone()));
-    let (machine, compaction) = tokio::task::spawn_blocking(move || Machine::open(buffer, leases)).await??;
+    let (machine, compaction) =
+        tokio::task::spawn_blocking(move || Machine::open(buffer, leases, oxetcd_mvcc::Store::open))
+            .await??;
     let membership = newest_members(&*log, &machine).await?;
     scopeguard::ScopeGuard::into_inner(guard);
     let member_id = membership.id_for(&urls, cluster_id);

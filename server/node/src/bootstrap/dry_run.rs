@@ -12,7 +12,7 @@ use super::{
 use crate::{DataError, FatalError};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
-use oxetcd_consensus::{OsDisk, RestoredLog, Wal};
+use oxetcd_consensus::{OsDisk, RestoredLog, Wal, wal::WalEntries};
 use oxetcd_datadir::{Database, EngineHome, Offline};
 use oxetcd_machine::{Member, meta};
 use oxetcd_storage::{Buffer, Memory, Table};
@@ -88,7 +88,7 @@ impl DryRun {
         if !has_wal {
             return Ok(DryRunOutcome::Empty);
         }
-        let (replay, entries) = Wal::read_indexed(Arc::new(OsDisk), wal_dir)
+        let (replay, entries) = WalEntries::open(Arc::new(OsDisk), wal_dir)
             .map_err(|error| open_error(error, wal_dir, &self.data_dir))?;
         let metadata = Metadata::decode(replay.metadata.clone())
             .map_err(|source| DataError::WalMetadata { dir: wal_dir.clone(), source })?;

@@ -66,10 +66,11 @@ pub(super) fn create(
     };
     let metadata = Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
     make_dir(dir)?;
-    let (mut wal, entries) = Wal::create_indexed(disk.clone(), dir, &metadata.encode_to_vec(), wal)
+    let mut wal = Wal::create(disk.clone(), dir, &metadata.encode_to_vec(), wal)
         .map_err(|source| DataError::CreateWal { dir: dir.to_owned(), source })?;
     let restored =
         if members.is_empty() { RestoredLog::default() } else { write_first_entries(&mut wal, &members)? };
+    let entries = wal.entries();
     Ok(Log { member_id, cluster_id, wal, restored, entries })
 }
 
@@ -100,8 +101,9 @@ pub(super) fn reopen(
     wal: WalOptions,
     options: &BootOptions,
 ) -> Result<Log, FatalError> {
-    let (mut wal, replay, entries) = Wal::open_indexed(disk.clone(), dir, wal)
+    let (mut wal, replay) = Wal::open_newest(disk.clone(), dir, wal)
         .map_err(|error| open_error(error, dir, &options.data_dir))?;
+    let entries = wal.entries();
     if replay.repaired {
         tracing::warn!(dir = %dir.display(), "repaired a torn tail of the write-ahead log");
     }
@@ -122,7 +124,7 @@ pub(super) fn reopen(
 /// Whether `dir` holds a WAL. A directory that cannot be listed is an error: taking it for empty would create
 /// a new WAL, and forget this member's votes and entries.
 pub(super) fn exists(disk: &dyn Disk, dir: &Path, data_dir: &Path) -> Result<bool, DataError> {
-    match Wal::try_exists(disk, dir) {
+    match Wal::exists(disk, dir) {
         // A file in place of the directory holds no WAL. The check of the directories reports that mistake.
         Err(WalError::Io { source, .. }) if source.kind() == ErrorKind::NotADirectory => Ok(false),
         found => found.map_err(|error| open_error(error, dir, data_dir)),

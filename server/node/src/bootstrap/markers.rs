@@ -64,7 +64,7 @@ pub(crate) fn update(snap_dir: &Path, change: impl FnOnce(&mut Stored)) -> Resul
         match note {
             None => marker.clear(snap_dir).map_err(cannot_clear)?,
             Some(note) if marker.note(snap_dir).as_ref() == Some(&note) => {}
-            Some(note) => marker.store_noting(snap_dir, &note).unwrap_or_else(|error| {
+            Some(note) => marker.store(snap_dir, &note).unwrap_or_else(|error| {
                 let advice = "if it has --force-new-cluster, remove that before the next one";
                 tracing::warn!(path = %marker.path(snap_dir).display(), %error, "cannot store a note of this start; {advice}");
             }),

@@ -157,7 +157,8 @@ pub(crate) fn boot(
 ) -> Result<Booted, FatalError> {
     let (snap_dir, wal_dir) = prepare_dirs(options)?;
     let (disk, snap_disk) = disks(&options.metrics);
-    let wal_options = WalOptions { fsync: options.fsync, ..WalOptions::default() };
+    let wal_options =
+        WalOptions { fsync: options.fsync, keeps_entries_on_disk: true, ..WalOptions::default() };
     let has_wal = exists(&*disk, &wal_dir, &options.data_dir)?;
     let mut index_cache = IndexCache::of(&options.data_dir);
     let home = engine_home(options, &snap_dir, cache_limit_bytes)?.with_index_cache(&index_cache);
@@ -296,7 +297,7 @@ fn load(
     // The WAL's snapshot has an older one if the members have changed since.
     log.restored.conf_state = established.membership.raft.to_conf_state();
     let (machine, compaction) =
-        Machine::open_with(buffer, options.leases, |buffer, leased| index_cache.open_store(buffer, leased))
+        Machine::open(buffer, options.leases, |buffer, leased| index_cache.open_store(buffer, leased))
             .map_err(|failure| with_cache_advice(failure, &snap_dir, log.member_id))?;
     Ok((established, machine, compaction))
 }

@@ -92,7 +92,7 @@ impl StopExport {
         let view = PacedView { view: buffer.checkpoint()?, began, pace: RefCell::new(pace) };
         let export = Export::new(Box::new(view))?;
         // Hold the WAL's lock: the official etcd may be waiting for this process to exit.
-        let (log, ..) = Wal::open_indexed(self.disk.clone(), &self.wal_dir, self.wal_options)?;
+        let (log, ..) = Wal::open_newest(self.disk.clone(), &self.wal_dir, self.wal_options)?;
         let written = self.write_file(path, &export, spare_bytes, began + self.timeout);
         log.seal()?;
         written.map(|()| Some(index))

@@ -55,7 +55,7 @@ pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Opti
 pub fn has_log(config: &Config) -> bool {
     let wal_dir = &config.member.wal_dir;
     let wal_dir = wal_dir.clone().unwrap_or_else(|| config.member.data_dir.join("member").join("wal"));
-    Wal::try_exists(&OsDisk, &wal_dir).unwrap_or_else(|_| wal_dir.is_dir())
+    Wal::exists(&OsDisk, &wal_dir).unwrap_or_else(|_| wal_dir.is_dir())
 }
 
 async fn join(config: &Config, client: &PeerClient) -> Result<Joining, FatalError> {
@@ -151,7 +151,7 @@ async fn found(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
     if boot::may_found(&markers::read(&snap_dir), memory) {
         return Ok(());
     }
-    if let Err(error) = make_dir(&member_dir).and_then(|()| Marker::Wiped.store(&snap_dir)) {
+    if let Err(error) = make_dir(&member_dir).and_then(|()| Marker::Wiped.store(&snap_dir, "")) {
         tracing::error!(%error, "cannot store this refusal; do not start this member again");
     }
     let is_new = memory == Memory::HasServed;

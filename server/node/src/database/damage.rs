@@ -95,7 +95,7 @@ impl Database {
         let path = marker.path(dir.path());
         let note = subject.map(|subject| subject.to_string()).unwrap_or_default();
         // A directory that has replaced this member's must not inherit the marker.
-        match dir.check().and_then(|()| marker.store_noting(dir.path(), &note)) {
+        match dir.check().and_then(|()| marker.store(dir.path(), &note)) {
             Ok(()) => tracing::warn!(path = %path.display(), "stored this refusal for later starts"),
             Err(error) => {
                 tracing::error!(path = %path.display(), %error, "cannot store this refusal; do not start this member again")

@@ -43,6 +43,6 @@ pub use snapshot::SnapshotStream;
 pub use txn::{Encoded, EncodedTxn};
 pub use users::Users;
 pub use v2::V2;
-pub use watches::{LaterEvents, WatchStreamOptions};
+pub use watches::{LaterEvents, OnCreate, WatchStreamOptions};
 pub use watches::{WatchStream, Watches};
 pub(crate) use write::WritePath;

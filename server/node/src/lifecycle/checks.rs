@@ -145,7 +145,9 @@ pub fn check_data(
     match tried {
         _ if !is_takeover => Ok(DataCheck::NoTakeover),
         DryRunOutcome::Passed { buffer, .. } => {
-            is_thorough.then(|| Machine::open(buffer, lease_config(config))).transpose()?;
+            is_thorough
+                .then(|| Machine::open(buffer, lease_config(config), oxetcd_mvcc::Store::open))
+                .transpose()?;
             Ok(DataCheck::Takeover)
         }
         DryRunOutcome::Empty => Ok(DataCheck::NoTakeover),

@@ -227,7 +227,7 @@ fn parts(
     Ok(Parts {
         member_id: ID,
         cluster_id: 1,
-        machine: Machine::open(buffer, super::lease_config(config))?.0,
+        machine: Machine::open(buffer, super::lease_config(config), oxetcd_mvcc::Store::open)?.0,
         compaction: None,
         log,
         index_cache: None,
@@ -287,7 +287,10 @@ async fn use_keys_watch_and_lease(node: &Node) -> Outcome {
     let create = WatchCreateRequest { key: "key".into(), start_revision: 1, ..WatchCreateRequest::default() };
     let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     let requests = stream::iter([Ok::<_, ()>(request)]);
-    let responses = node.watches().open(Context::trusted(), requests, CancellationToken::new())?.decoded();
+    let responses = node
+        .watches()
+        .open(Context::trusted(), requests, CancellationToken::new(), Default::default())?
+        .decoded();
     let events = responses
         .flat_map(|response| stream::iter(response.map(|response| response.events).unwrap_or_default()));
 

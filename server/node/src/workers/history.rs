@@ -118,7 +118,9 @@ mod tests {
     fn lost_previous_value_is_an_error() {
         let engine = Arc::new(Memory::new());
         let buffer = Arc::new(Buffer::new(engine.clone()));
-        let machine = Arc::new(Machine::open(buffer.clone(), LeaseConfig::default()).unwrap().0);
+        let machine = Arc::new(
+            Machine::open(buffer.clone(), LeaseConfig::default(), oxetcd_mvcc::Store::open).unwrap().0,
+        );
         for value in ["old", "new"] {
             machine
                 .store()

@@ -73,7 +73,7 @@ impl SnapshotInstall {
         // as stale, so a startup after a crash corrects them again.
         members::establish_received(&buffer, self.home.snap_dir(), metadata)?;
         let (machine, compaction) =
-            Machine::open_with(buffer, self.leases, |buffer, leased| keys.open(buffer, leased))?;
+            Machine::open(buffer, self.leases, |buffer, leased| keys.open(buffer, leased))?;
         machine.store().set_part_bytes(self.part_bytes);
         let old = database.replace_machine(machine);
         // The role is cached from the member list, which has just been replaced.

@@ -26,7 +26,7 @@ const LEASES: LeaseConfig =
 const HASH_EVERY: u64 = 32;
 
 pub(crate) fn open_machine(engine: &Arc<Lossy>) -> Check<(Machine, Option<oxetcd_mvcc::Compaction>)> {
-    Ok(Machine::open(Arc::new(Buffer::new(engine.clone())), LEASES)?)
+    Ok(Machine::open(Arc::new(Buffer::new(engine.clone())), LEASES, oxetcd_mvcc::Store::open)?)
 }
 
 pub(crate) struct Member {

@@ -16,7 +16,11 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_client::{Error, leasing::Leasing};
 use oxetcd_transport::server::streaming::{self, Outgoing};
 use prost::Message;
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::Arc,
+    task::{Context, Poll},
+    time::Instant,
+};
 use tonic::{Status, body::Body, metadata::MetadataMap};
 
 pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";

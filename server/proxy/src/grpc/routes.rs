@@ -58,10 +58,6 @@ impl Handler for Port {
     }
 
     /// Every call gets a task of its own, because a write may search many cache entries.
-    fn inline_paths(&self) -> &'static [&'static str] {
-        &[]
-    }
-
     fn policy(self: &Arc<Self>) -> Policy {
         Policy::unbudgeted("client")
     }

@@ -69,7 +69,7 @@ impl CallMemory {
     {
         self.failure.take().map_or(Ok(()), Err)?;
         let account = self.account.as_ref().filter(|_| self.charge.is_none());
-        let (message, charge) = unary::read_charged(body, limit_bytes, account).await?;
+        let (message, charge) = unary::read(body, limit_bytes, account).await?;
         (self.charge, self.request_bytes) = (self.charge.take().or(charge), message.len());
         Ok(message)
     }

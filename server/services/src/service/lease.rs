@@ -10,6 +10,7 @@ use oxetcd_node::{Context, Node};
 use oxetcd_transport::server::streaming::{self, Outgoing};
 use prost::Message;
 use std::sync::Arc;
+use std::task::Poll;
 use tonic::body::Body;
 
 /// Serves one call of `LeaseKeepAlive`.
@@ -57,7 +58,7 @@ impl Outgoing for Renewed {
         self.0.is_none()
     }
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+    fn poll_ready(&mut self, _: &mut std::task::Context<'_>) -> Poll<Result<(), Status>> {
         Poll::Ready(Ok(()))
     }
 }

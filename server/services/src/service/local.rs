@@ -130,7 +130,8 @@ impl Kv for LocalKv {
         let context = self.context().clone();
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) };
         let requests = stream::iter([Ok::<_, Infallible>(create)]);
-        let opened = async move { Ok(node.watches().open(context, requests, closing)?.decoded()) };
+        let opened =
+            async move { Ok(node.watches().open(context, requests, closing, Default::default())?.decoded()) };
         let responses = opened.try_flatten_stream().err_into();
         responses.try_filter_map(|response| future::ready(change(response))).boxed()
     }

@@ -12,6 +12,7 @@ use prost::{
     Message,
     encoding::{WireType, encode_key, encode_varint},
 };
+use std::task::{Context, Poll};
 use tonic::{Status, body::Body};
 
 /// The number of the field `blob`.

@@ -9,6 +9,7 @@ use oxetcd_transport::server::{
     streaming::{self, Outgoing},
 };
 use prost::Message;
+use std::task::Poll;
 use tonic::{Status, body::Body};
 
 /// The context that the dispatcher attached to `request`, its connection's account, and its message.
@@ -64,7 +65,7 @@ impl Outgoing for Whole {
         self.charge.as_ref()
     }
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+    fn poll_ready(&mut self, _: &mut std::task::Context<'_>) -> Poll<Result<(), Status>> {
         Poll::Ready(Ok(()))
     }
 }

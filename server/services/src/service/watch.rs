@@ -5,7 +5,7 @@ use crate::{call::WatcherAudit, status};
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Request, Response, header::USER_AGENT};
-use oxetcd_node::{LaterEvents, Node, WatchStreamOptions};
+use oxetcd_node::{LaterEvents, Node, OnCreate, WatchStreamOptions};
 use oxetcd_transport::server::{
     Account, Charge,
     streaming::{self, Outgoing},
@@ -57,14 +57,14 @@ impl WatchService {
             }
         });
         let context = head.extensions.remove().unwrap_or_default();
-        let mut options = WatchStreamOptions::default();
-        options.requires_leader = preconditions::requires_leader(&head.headers);
-        if let Some(audit) = head.extensions.remove::<WatcherAudit>() {
-            options.on_create = Some(Box::new(move |create, result| {
-                audit.record(create, result.map_or_else(status::code_of, |()| Code::Ok));
-            }));
-        }
-        let frames = self.node.watches().open_with(context, requests, self.closing, options);
+        let on_create = head.extensions.remove::<WatcherAudit>().map(|audit| -> OnCreate {
+            Box::new(move |create, result| {
+                audit.record(create, result.map_or_else(status::code_of, |()| Code::Ok))
+            })
+        });
+        let options =
+            WatchStreamOptions { requires_leader: preconditions::requires_leader(&head.headers), on_create };
+        let frames = self.node.watches().open(context, requests, self.closing, options);
         let frames = frames.map_err(status::of)?;
         let account = head.extensions.remove::<Account>().map(Account::detached);
         if let Some(account) = &account {

@@ -30,9 +30,8 @@ async fn members_after_restart(cluster: &mut Cluster) -> usize {
 /// index.
 fn log_put_without_commit(data_dir: &Path, key: &'static str, value: &'static str) -> u64 {
     let wal_dir = data_dir.join("member/wal");
-    let (mut wal, replay, entries) =
-        Wal::open_indexed(Arc::new(OsDisk), &wal_dir, WalOptions::default()).unwrap();
-    let index = entries.last_index().unwrap_or(replay.start.index()) + 1;
+    let (mut wal, replay) = Wal::open_newest(Arc::new(OsDisk), &wal_dir, WalOptions::default()).unwrap();
+    let index = replay.entries.last().map_or(replay.start.index(), |entry| entry.index()) + 1;
     let put = PutRequest { key: key.into(), value: value.into(), ..Default::default() };
     let request = InternalRaftRequest { id: 1, put: Some(put), ..Default::default() };
     let data = Some(request.encode_to_vec().into());

@@ -113,7 +113,7 @@ pub(super) fn recover(root: &Path, flags: &[&str]) -> Result<Recovered, String> 
 /// Reads the WAL, if there is one. Fails if the `.snap` file of its newest snapshot is unreadable: we could
 /// start, but etcd not.
 pub(super) fn read_log(root: &Path) -> Result<Replay, String> {
-    if !Wal::exists(&OsDisk, &root.join(WAL)) {
+    if !Wal::exists(&OsDisk, &root.join(WAL)).unwrap() {
         return Ok(Replay::default());
     }
     let log = Wal::read_newest(&OsDisk, &root.join(WAL)).map_err(|error| format!("the WAL: {error}"))?;

@@ -30,7 +30,8 @@ pub(crate) struct Replica {
 impl Replica {
     pub(crate) fn open(engine: Arc<dyn Engine>) -> Self {
         let (machine, compaction) =
-            Machine::open(Arc::new(Buffer::new(engine)), LeaseConfig::default()).expect("opened");
+            Machine::open(Arc::new(Buffer::new(engine)), LeaseConfig::default(), oxetcd_mvcc::Store::open)
+                .expect("opened");
         let index = machine.applied().expect("read").index;
         Replica { machine, compactions: compaction.into_iter().collect(), index }
     }

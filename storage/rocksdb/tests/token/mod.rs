@@ -1,7 +1,7 @@
 //! The token of the index cache is found only if nobody else can have changed the records.
 
 use oxetcd_storage::{Batch, Durability, Engine, Resumable, Table};
-use oxetcd_storage_rocksdb::{MemberOptions, Options, RocksDb};
+use oxetcd_storage_rocksdb::{Options, RocksDb};
 use oxetcd_testkit::syncs::{Trace, step};
 use rocksdb::{DB, SstFileWriter};
 use std::{
@@ -15,8 +15,7 @@ const TOKEN: u128 = u128::MAX - 7;
 const KEY: u8 = Table::Key as u8;
 
 fn resume(dir: &Path) -> RocksDb {
-    let member = MemberOptions { keeps_token: true, ..MemberOptions::default() };
-    RocksDb::open_for_member(dir, Options::default(), member).unwrap()
+    RocksDb::open(dir, Options { keeps_token: true, ..Options::default() }).unwrap()
 }
 
 fn put(engine: &RocksDb, key: u8) {

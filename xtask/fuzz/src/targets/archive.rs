@@ -25,7 +25,7 @@ pub fn run(input: &[u8]) -> bool {
 
 fn read(dir: &Path) -> Result<(), Error> {
     let store = Store::open(&dir.to_string_lossy())?;
-    let archive = Archive::open(store.clone(), Identities::default(), "")?;
+    let archive = Archive::open(store.clone(), Identities::default(), "", None)?;
     archive.verify(&mut |_, _| {})?;
     let output = dir.join("restored");
     if let Some(span) = archive.histories().iter().find_map(|history| history.spans.first()) {
@@ -33,7 +33,7 @@ fn read(dir: &Path) -> Result<(), Error> {
             Target::Revision(span.first.revision.midpoint(span.last.revision)),
             Target::Time(span.first.time_us.midpoint(span.last.time_us)),
         ] {
-            let restored = Archive::open_at(store.clone(), Identities::default(), "", target)?.restore(
+            let restored = Archive::open(store.clone(), Identities::default(), "", Some(target))?.restore(
                 target,
                 &output,
                 &mut |_, _| {},

@@ -23,7 +23,7 @@ pub fn run(input: &[u8]) -> bool {
 }
 
 fn unframe(input: &[u8]) -> Option<Bytes> {
-    let read = |body| finish(unary::read(body, LIMIT_BYTES)).ok();
+    let read = |body| finish(unary::read(body, LIMIT_BYTES, None)).ok().map(|(message, _)| message);
     let plain = read(in_pieces(input, usize::MAX));
     assert_eq!(plain, read(in_pieces(input, 3)));
     let request = http::Request::new(in_pieces(input, 7));

@@ -16,7 +16,7 @@ pub const MEMORY: MemoryBound = MemoryBound { factor: 64, constant_kib: 4096 };
 const ENTRY: i64 = 2;
 const CRC: i64 = 4;
 /// Small, so that an append to a longer input starts a new segment.
-const OPTIONS: WalOptions = WalOptions { segment_bytes: 256, fsync: true };
+const OPTIONS: WalOptions = WalOptions { segment_bytes: 256, fsync: true, keeps_entries_on_disk: false };
 
 /// The first index and the content of a segment.
 type Segment = (u64, Vec<u8>);

@@ -60,7 +60,6 @@ pub struct Watches<'a> {
 
 /// The options of a stream that depend on its protocol.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct WatchStreamOptions {
     /// Whether a member without a leader would refuse the stream.
     pub requires_leader: bool,
@@ -68,7 +67,8 @@ pub struct WatchStreamOptions {
     pub on_create: Option<OnCreate>,
 }
 
-type OnCreate = Box<dyn Fn(&WatchCreateRequest, Result<(), ErrorKind>) + Send + Sync>;
+/// See [`WatchStreamOptions::on_create`].
+pub type OnCreate = Box<dyn Fn(&WatchCreateRequest, Result<(), ErrorKind>) + Send + Sync>;
 
 /// The state shared by both halves of a stream.
 struct Session {
@@ -93,16 +93,6 @@ impl Watches<'_> {
     /// Opens a stream that serves `requests`. When `requests` ends, the watchers keep running; when it yields
     /// an error, the stream ends. When `closing` is cancelled, the stream ends with [`Error::Stopped`].
     pub fn open<E: 'static>(
-        self,
-        context: Context,
-        requests: impl Stream<Item = Result<WatchRequest, E>> + Send + 'static,
-        closing: CancellationToken,
-    ) -> Result<WatchStream, Error> {
-        self.open_with(context, requests, closing, WatchStreamOptions::default())
-    }
-
-    /// As [`Watches::open`], with `options`.
-    pub fn open_with<E: 'static>(
         self,
         context: Context,
         requests: impl Stream<Item = Result<WatchRequest, E>> + Send + 'static,

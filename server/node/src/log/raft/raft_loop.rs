@@ -172,7 +172,7 @@ impl RaftLoop {
                 // the synced engine, or in the leader's database file, which startup installs if need be. The
                 // file of that snapshot and all newer files are kept, whatever `max_snapshots` is.
                 if self.max_snapshots > 0 {
-                    self.snapshot_purge.record(self.snapshots.purge_before(index, self.max_snapshots));
+                    self.snapshot_purge.record(self.snapshots.purge(index, self.max_snapshots));
                 }
                 self.wal.release_to(index);
                 self.space.purge(&mut self.wal);

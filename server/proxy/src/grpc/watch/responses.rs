@@ -8,7 +8,10 @@ use prost::{
     Message,
     encoding::{WireType, encode_key, encode_varint},
 };
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    task::{Context, Poll},
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
