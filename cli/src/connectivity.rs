@@ -4,16 +4,18 @@
 //! cause is added to the command's last message, and shown on a terminal while the command waits.
 
 use crate::print::Window;
-use oxetcd_client::{Client, Config, Error};
+use oxetcd_client::{
+    Client, Config, Error,
+    internal::{DialCause, DialFailure},
+};
 use oxetcd_gotext::hint;
+use oxetcd_tls::Rejection;
 use std::{
     collections::BTreeMap,
     io,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
-
-const TIMED_OUT: &str = "context deadline exceeded";
 const INTERVAL: Duration = Duration::from_millis(400);
 
 /// The latest client of this process for each list of endpoints.
@@ -65,49 +67,30 @@ async fn report_to_terminal() {
     }
 }
 
-/// Adds addresses and causes to a message that ends with a timeout.
-pub(crate) fn with_cause(message: String) -> String {
-    match failures().filter(|_| message.ends_with(TIMED_OUT)) {
-        Some(failures) => format!("{message}: {failures}"),
-        None => message,
-    }
+/// The members that cannot be reached.
+pub(crate) fn dial_failures() -> Vec<DialFailure> {
+    clients().values().flat_map(Client::dial_failures).collect()
 }
 
 /// The members that cannot be reached, each with the cause.
 pub(crate) fn failures() -> Option<String> {
-    let all: Vec<String> = clients().values().filter_map(Client::unreachable).collect();
-    let causes: Vec<String> = all.iter().flat_map(|failures| failures.split("; ")).map(cause).collect();
+    let causes: Vec<String> = dial_failures().iter().map(describe).collect();
     (!causes.is_empty()).then(|| causes.join("; "))
 }
 
-/// Whether `message` reports a timeout while some endpoints cannot be reached, and others have no connection
-/// error.
-pub(crate) fn timed_out_with_some_unreachable(message: &str) -> bool {
-    let has_other_endpoints = |client: &Client| {
-        client.unreachable().is_some_and(|failures| failures.split("; ").count() < client.endpoints().len())
-    };
-    message.contains(TIMED_OUT) && clients().values().any(has_other_endpoints)
+/// Whether some endpoints cannot be reached, and others have no connection error.
+pub(crate) fn are_only_some_unreachable() -> bool {
+    clients().values().any(|client| (1..client.endpoints().len()).contains(&client.dial_failures().len()))
 }
 
 /// Formats one member's connection error, with the usual remedy.
-pub(crate) fn cause(reason: &str) -> String {
-    const REMEDIES: [(&str, &str); 6] = [
-        ("certificate required", "give --cert and --key"),
-        ("signed by unknown authority", "give its authority with --cacert"),
-        ("does not look like a TLS handshake", "the server may speak http://"),
-        ("not SETTINGS", "the server may speak https://"),
-        ("preface: EOF", "the server may speak https://"),
-        ("handshake eof", "the server may speak http://"),
-    ];
-    let reason = reason.strip_prefix("dial tcp ").unwrap_or(reason);
-    if let Some((address, error)) =
-        reason.split_once(" (os error").and_then(|(text, _)| text.rsplit_once(": "))
-    {
-        let proxy = reason.find(" (via proxy ").map_or("", |start| &reason[start..]);
-        return format!("{address}: {}{proxy}", error.to_lowercase());
-    }
-    match REMEDIES.iter().find(|(sign, _)| reason.contains(sign)) {
-        Some((_, remedy)) => format!("{reason} ({remedy})"),
-        None => reason.to_owned(),
-    }
+pub(crate) fn describe(failure: &DialFailure) -> String {
+    let remedy = match failure.cause {
+        Some(DialCause::Tls(Rejection::CertificateRequired)) => "give --cert and --key",
+        Some(DialCause::Tls(Rejection::UnknownAuthority)) => "give its authority with --cacert",
+        Some(DialCause::Tls(Rejection::NotTls)) => "the server may speak http://",
+        Some(DialCause::NotHttp2) => "the server may speak https://",
+        _ => return failure.message.clone(),
+    };
+    format!("{} ({remedy})", failure.message)
 }

@@ -279,7 +279,7 @@ impl Client {
 
     /// Whether a response has exceeded the limit of this call's options, so that its caller asks for less.
     pub(crate) fn wants_less(&self, error: &Error) -> bool {
-        self.options.max_receive_bytes.is_some() && error.message().starts_with(error::RESPONSE_TOO_LARGE)
+        self.options.max_receive_bytes.is_some() && error.exceeds_receive_limit()
     }
 
     /// Refuses a request beyond the limit for sending.
@@ -288,7 +288,7 @@ impl Client {
         if size <= limit {
             return Ok(());
         }
-        let message = format!("trying to send message larger than max ({size} vs. {limit})");
+        let message = format!("{} ({size} vs. {limit})", error::REQUEST_TOO_LARGE);
         let error = Error::Rpc { code: Code::ResourceExhausted, message };
         tracing::warn!(method, attempt = 0, %error, "retrying of unary invoker failed");
         Err(error)

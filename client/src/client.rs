@@ -126,6 +126,12 @@ impl Client {
         self.inner.balancer.connection_errors()
     }
 
+    /// As [`Client::unreachable`], with the cause of each error.
+    #[doc(hidden)]
+    pub fn dial_failures(&self) -> Vec<crate::transport::DialFailure> {
+        self.inner.balancer.failures()
+    }
+
     /// The current endpoints: the configured ones, unless [`sync`](Client::sync) or
     /// [`set_endpoints`](Client::set_endpoints) has replaced them.
     pub fn endpoints(&self) -> Vec<String> {

@@ -8,7 +8,9 @@ pub use tonic::Code;
 use tonic::Status;
 
 /// How the message of a response above the size limit begins.
-pub(crate) const RESPONSE_TOO_LARGE: &str = "grpc: received message larger than max";
+const RESPONSE_TOO_LARGE: &str = "grpc: received message larger than max";
+/// How the message of a request above the sender's size limit begins.
+pub(crate) const REQUEST_TOO_LARGE: &str = "trying to send message larger than max";
 
 /// Why a call failed.
 ///
@@ -98,6 +100,18 @@ impl Error {
             || self.kind() == Some(ErrorKind::TooManyRequests)
             // etcd says this, with the code `Unknown`, while it transfers leadership.
             || self.message() == "raft proposal dropped"
+    }
+
+    /// Whether a message was above the size limit of its receiver, which is the client or the member.
+    #[doc(hidden)]
+    pub fn exceeds_receive_limit(&self) -> bool {
+        matches!(self, Error::Rpc { message, .. } if message.starts_with(RESPONSE_TOO_LARGE))
+    }
+
+    /// Whether a message was above the size limit of its sender, which is the client or the member.
+    #[doc(hidden)]
+    pub fn exceeds_send_limit(&self) -> bool {
+        matches!(self, Error::Rpc { message, .. } if message.trim_start_matches("grpc: ").starts_with(REQUEST_TOO_LARGE))
     }
 
     /// Whether this is [`Error::Etcd`] of that kind.

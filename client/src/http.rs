@@ -4,7 +4,8 @@
 //! selects HTTP/2, which carries both. A learner that autopilot is about to promote speaks only HTTP/1.1.
 
 use crate::{
-    Client, Endpoint, TlsConnector,
+    Client, TlsConnector,
+    transport::Endpoint,
     transport::{Address, ResetOnClose, connect},
 };
 use bytes::Bytes;
@@ -166,8 +167,10 @@ async fn read_body(body: hyper::body::Incoming) -> io::Result<Bytes> {
 fn with_proxy(endpoint: &Endpoint, traffic: Traffic) -> impl Fn(io::Error) -> io::Error + Clone + use<> {
     let proxied = endpoint.is_proxied(traffic).then(|| endpoint.clone());
     move |error| match &proxied {
-        Some(endpoint) => io::Error::new(error.kind(), endpoint.mention_proxy(traffic, &error)),
-        None => error,
+        Some(endpoint) if !oxetcd_dns::is_proxy_error(&error) => {
+            io::Error::new(error.kind(), endpoint.mention_proxy(traffic, &error))
+        }
+        _ => error,
     }
 }
 

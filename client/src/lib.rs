@@ -35,9 +35,6 @@ mod token;
 mod transport;
 mod watch;
 
-#[doc(hidden)]
-pub use self::http::HttpConnection;
-pub use self::http::http_exchange;
 pub use client::Client;
 pub use config::{Config, Credentials};
 pub use error::{Code, Error, ErrorKind};
@@ -56,7 +53,15 @@ pub use oxetcd_concurrency as concurrency;
 pub use oxetcd_dns as dns;
 pub use shared::WatchUpdate;
 pub use tls_connector::{Connecting, Stream, TlsConnector};
-pub use transport::Endpoint;
 #[cfg(feature = "tls")]
 pub use transport::{FileTls, TlsError, TlsOptions};
 pub use watch::{Watch, Watcher};
+
+/// What our other crates need of this one. It has no stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::{
+        http::{HttpConnection, http_exchange},
+        transport::{DialCause, DialFailure, Endpoint},
+    };
+}

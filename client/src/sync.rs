@@ -3,7 +3,7 @@
 //! [`Client::sync`] replaces the endpoints with the current members' client URLs, and
 //! [`Config::auto_sync_interval`](crate::Config::auto_sync_interval) does so periodically.
 
-use crate::{Client, Endpoint, Error, client::Inner, options::CallOptions};
+use crate::{Client, Error, client::Inner, options::CallOptions, transport::Endpoint};
 use oxetcd_api::etcdserverpb::MemberListRequest;
 use std::{
     sync::{Arc, Weak, atomic::Ordering},

@@ -11,6 +11,7 @@ use std::{path::Path, time::Duration};
 pub(crate) fn announce(config: &Config) {
     let line = Notice::new(Level::Info, "starting an etcd server")
         .with("etcd-version", oxetcd_config::VERSION)
+        .with("terminal.fields", ["etcd-version", "name", "data-dir", "backend"])
         .with("git-sha", env!("OXETCD_GIT_SHA"));
     let line = requests(cluster(addresses(member(line, config), config), config), config);
     oxetcd_logging::log_notices(&[line]);

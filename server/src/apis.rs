@@ -58,14 +58,16 @@ impl Apis {
         }
     }
 
-    /// Logs where a browser finds the console on a listener that serves HTTP.
-    pub(crate) fn announce_console(&self, listener: &Listener) {
-        let Some(mut address) = listener.tcp_address().filter(|_| self.console) else { return };
+    /// Logs where a browser finds the console on a listener that serves HTTP, and returns that URL.
+    pub(crate) fn announce_console(&self, listener: &Listener) -> Option<String> {
+        let mut address = listener.tcp_address().filter(|_| self.console)?;
         if address.ip().is_unspecified() {
             address.set_ip(Ipv4Addr::LOCALHOST.into());
         }
         let scheme = if listener.tls.is_some() { "https" } else { "http" };
-        tracing::info!(url = format!("{scheme}://{address}/console/"), "serving the console");
+        let url = format!("{scheme}://{address}/console/");
+        tracing::info!(url, terminal.routine = true, "serving the console");
+        Some(url)
     }
 
     /// Serves a gRPC call.

@@ -4,7 +4,7 @@
 mod entry_point;
 
 use oxetcd_config::{self as config, Config, Program, Run};
-use oxetcd_gotext::hint;
+use oxetcd_gotext::{hint, os::causes};
 use oxetcd_logging as logging;
 use oxetcd_server::{
     Member,
@@ -36,6 +36,13 @@ enum ProgramError {
     #[cfg(feature = "failpoints")]
     #[error("failure points: {0}")]
     Failpoints(#[source] std::io::Error),
+}
+
+impl ProgramError {
+    fn is_address_in_use(&self) -> bool {
+        let mut errors = causes(self).filter_map(|cause| cause.downcast_ref::<std::io::Error>());
+        errors.any(|error| error.kind() == std::io::ErrorKind::AddrInUse)
+    }
 }
 
 fn main() -> ExitCode {
@@ -120,9 +127,7 @@ fn log_and_run(
         tracing::error!(target: logging::EXIT, error = %error, "etcd stopped");
     }
     drop(logging);
-    if hint::is_enabled()
-        && outcome.as_ref().is_err_and(|error| error.to_string().ends_with("address already in use"))
-    {
+    if hint::is_enabled() && outcome.as_ref().is_err_and(ProgramError::is_address_in_use) {
         eprintln!(
             "Hint: another etcd may be running; stop it, or choose other ports with the --listen-* flags"
         );

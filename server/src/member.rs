@@ -205,22 +205,34 @@ impl Member {
         let limits = net_limits(config);
         let speaks = if http_listeners.is_empty() { Speaks::Everything } else { Speaks::Grpc };
         let listeners = listeners.into_iter().map(|listener| (listener, speaks));
+        let mut urls = Vec::new();
+        let mut console = None;
         for (listener, speaks) in listeners.chain(http_listeners.into_iter().map(|http| (http, Speaks::Http)))
         {
             let address = listener.address();
             let traffic = speaks.traffic();
+            let scheme = if listener.tcp_address().is_some() { "http" } else { "unix" };
+            let is_local = listener.tcp_address().is_some_and(|address| address.ip().is_loopback());
             if listener.tls.is_some() {
-                tracing::info!(address, traffic, "serving client traffic securely");
-            }
-            if listener.plain {
+                urls.push(format!("{scheme}s://{address}"));
                 tracing::info!(
                     address,
                     traffic,
+                    terminal.routine = is_local,
+                    "serving client traffic securely"
+                );
+            }
+            if listener.plain {
+                urls.push(format!("{scheme}://{address}"));
+                tracing::info!(
+                    address,
+                    traffic,
+                    terminal.routine = is_local,
                     "serving client traffic insecurely; this is strongly discouraged!"
                 );
             }
             if speaks != Speaks::Grpc {
-                apis.announce_console(&listener);
+                console = console.or(apis.announce_console(&listener));
             }
             let memory = self.node.memory().clone();
             let renewals = self.runtime.renewals.clone();
@@ -229,13 +241,31 @@ impl Member {
             self.servers.spawn(self.running.essential("client-listener", serving));
         }
         // Scripts wait for both lines: see docs/logs.md.
-        tracing::info!(service = "", status = "SERVING", "grpc service status changed");
-        tracing::info!("ready to serve client requests");
+        tracing::info!(
+            service = "",
+            status = "SERVING",
+            terminal.routine = true,
+            "grpc service status changed"
+        );
+        let endpoint = config.datastore.endpoint.as_ref();
+        let data_dir = std::path::absolute(&config.member.data_dir).ok().filter(|_| endpoint.is_none());
+        tracing::info!(
+            terminal.ready_at = urls.join(", "),
+            terminal.console = console,
+            "terminal.data-dir" = data_dir.map(|dir| dir.display().to_string()),
+            "terminal.datastore-endpoint" = endpoint.map(ToString::to_string),
+            "ready to serve client requests"
+        );
     }
 
     fn serve_peers(&mut self, config: &Config, listeners: Vec<Listener>, audit: Option<&Arc<Audit>>) {
         for listener in listeners {
-            tracing::info!(address = listener.address(), traffic = "peer", "serving peers");
+            tracing::info!(
+                address = listener.address(),
+                traffic = "peer",
+                terminal.routine = true,
+                "serving peers"
+            );
             let http = Http::new(config, &self.node, Role::Peer, audit.cloned());
             let handler = Arc::new(PeerHttp { http: Arc::new(http), workers: self.runtime.handle.clone() });
             let serving = serve(listener, handler, net_limits(config), self.leaving.clone());

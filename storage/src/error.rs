@@ -20,6 +20,22 @@ pub enum Error {
     /// Another process holds the files.
     #[error("storage is in use by another process: {0}")]
     Locked(String),
+    /// A [`Remote`](crate::Remote) engine cannot reach its records. Nothing is damaged, and the read may be
+    /// repeated.
+    #[error("storage I/O failed: {0}")]
+    Unavailable(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// A scan of a [`Remote`](crate::Remote) engine has found that records are missing from its database.
+    /// Repeating the read does not help, on any member.
+    ///
+    /// Unlike [`Error::Corrupt`], it does not stop the member. The member could not start again, and its
+    /// cache may hold the last copy of other lost records.
+    #[error("storage engine {engine}: the database's records are not those that were written {detail}")]
+    LostRecords {
+        /// Name of the engine.
+        engine: &'static str,
+        /// What the scan has found.
+        detail: String,
+    },
     /// Any other failure of the operating system.
     #[error("storage I/O failed: {0}")]
     Io(#[from] io::Error),
@@ -31,4 +47,16 @@ pub enum Error {
         /// The engine's error message.
         message: String,
     },
+}
+
+impl Error {
+    /// An [`Error::Unavailable`] with this cause.
+    pub fn unavailable(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        Error::Unavailable(cause.into())
+    }
+
+    /// Whether it is an [`Error::Unavailable`].
+    pub fn is_unavailable(&self) -> bool {
+        matches!(self, Error::Unavailable(_))
+    }
 }

@@ -1,7 +1,7 @@
 //! Engines whose records are on another machine. Reading one costs a round trip, and can fail for a while.
 
-use crate::{Error, Result};
-use std::{cell::Cell, io, ops::ControlFlow};
+use crate::Result;
+use std::{cell::Cell, ops::ControlFlow};
 
 /// Visitor of [`Remote::scan_metadata`]: gets a key, its record without the value, and the whole record's
 /// length.
@@ -10,7 +10,7 @@ pub type VisitMetadata<'a> = dyn FnMut(&[u8], &[u8], usize) -> ControlFlow<()> +
 /// The additional interface of an [`Engine`](crate::Engine) that does not keep
 /// [`Table::Key`](crate::Table::Key) locally.
 ///
-/// Its reads of that table may fail with [`Error::is_unavailable`], except within [`retrying`]. Other members
+/// Its reads of that table may fail with [`Error::Unavailable`](crate::Error::Unavailable), except within [`retrying`]. Other members
 /// share its records, so it has three rules for writes, which `oxetcd-mvcc` follows: records are added in
 /// order of revision, each is committed before it is deleted, and a commit that finishes a compaction holds
 /// no deletion of a later one.
@@ -67,40 +67,5 @@ impl Retrying {
 impl Drop for Retrying {
     fn drop(&mut self) {
         RETRYING.set(RETRYING.get() - 1);
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-struct Unavailable(Box<dyn std::error::Error + Send + Sync>);
-
-/// The start of the message of [`Error::lost_records`], by which such an error is recognized. `Error` is
-/// exhaustive and so cannot get a variant for it.
-const LOST_RECORDS: &str = "the database's records are not those that were written";
-
-impl Error {
-    /// The error of a [`Remote`] engine whose scan has found that records are missing from its database.
-    ///
-    /// It is not [`Error::Corrupt`], which would stop the member. The member could not start again, and its
-    /// cache may hold the last copy of other lost records.
-    #[doc(hidden)]
-    pub fn lost_records(engine: &'static str, detail: impl std::fmt::Display) -> Self {
-        Error::Engine { engine, message: format!("{LOST_RECORDS} {detail}") }
-    }
-
-    /// Whether it was made by [`Error::lost_records`]. Repeating the read does not help, on any member.
-    #[doc(hidden)]
-    pub fn is_lost_records(&self) -> bool {
-        matches!(self, Error::Engine { message, .. } if message.starts_with(LOST_RECORDS))
-    }
-
-    /// The error of a [`Remote`] engine that cannot reach its records.
-    pub fn unavailable(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
-        Error::Io(io::Error::new(io::ErrorKind::NotConnected, Unavailable(cause.into())))
-    }
-
-    /// Whether it was made by [`Error::unavailable`]. Nothing is damaged, and the read may be repeated.
-    pub fn is_unavailable(&self) -> bool {
-        matches!(self, Error::Io(error) if error.get_ref().is_some_and(|cause| cause.is::<Unavailable>()))
     }
 }

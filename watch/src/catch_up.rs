@@ -246,7 +246,7 @@ impl Hub {
             participant.advance(from);
         }
         if let Err(error) = &outcome
-            && error.is_lost()
+            && matches!(error, HistoryError::Lost(_))
         {
             // A participant that starts later may be past the loss. It gets a read of its own in a later
             // pass.

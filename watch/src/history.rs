@@ -22,22 +22,9 @@ pub enum HistoryError {
     /// The store cannot be read now. The watchers keep waiting and lose nothing.
     #[error("history cannot be read: {0}")]
     Unavailable(String),
-}
-
-impl HistoryError {
-    /// Marks an error as permanent. The enum is exhaustive, so it cannot get a variant for that.
-    const LOST_PREFIX: &str = "events were lost: ";
-
-    /// The error for a part of the history that is lost for good. The hub cancels the watchers that need it.
-    #[doc(hidden)]
-    pub fn lost(cause: impl std::fmt::Display) -> Self {
-        HistoryError::Unavailable(format!("{}{cause}", Self::LOST_PREFIX))
-    }
-
-    /// Whether the error was made by [`HistoryError::lost`].
-    pub(crate) fn is_lost(&self) -> bool {
-        matches!(self, HistoryError::Unavailable(message) if message.starts_with(Self::LOST_PREFIX))
-    }
+    /// That part of the history is lost for good. The hub cancels the watchers that need it.
+    #[error("history cannot be read: events were lost: {0}")]
+    Lost(String),
 }
 
 /// The store's committed history: [`MemoryHistory`](crate::MemoryHistory), or your own.

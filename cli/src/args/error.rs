@@ -67,7 +67,7 @@ pub enum UsageError {
 #[non_exhaustive]
 pub enum ValueError {
     /// It is not a number or a boolean.
-    #[error(transparent)]
+    #[error("{0}")]
     Number(#[from] NumberError),
     /// It is not a duration.
     #[error(transparent)]

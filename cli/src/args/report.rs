@@ -46,23 +46,22 @@ pub(super) fn unknown_subcommand(path: &[&'static Command], word: &str) {
 pub(super) fn failure(path: &[&'static Command], failure: Failure) {
     let last_call = log::last_failed_call();
     log::show_failed_calls();
-    let message = failure.message.map(connectivity::with_cause);
-    if let Some(message) = &message {
-        errln!("Error: {}", remedy::readable(message));
+    let unreachable = connectivity::failures();
+    if let Some(message) = &failure.message {
+        match unreachable.as_ref().filter(|_| failure.is_timeout) {
+            Some(causes) => errln!("Error: {message}: {causes}"),
+            None => errln!("Error: {}", remedy::readable(message)),
+        }
     }
-    let message = message.unwrap_or_default();
-    if !hint::is_enabled() || message.contains("\nHint: ") {
-        return;
+    if let Some(outcome) = &failure.outcome {
+        errln!("{outcome}");
     }
+    let advice = if failure.is_timeout { remedy::of_timeout() } else { failure.hint };
     // Commands that ask each member report only a timeout, whose cause was in the log lines that a person
     // does not get.
-    let unreachable =
-        connectivity::failures().filter(|causes| !last_call.is_empty() && !message.contains(causes));
-    if let Some(causes) = unreachable {
+    if let Some(causes) = unreachable.filter(|_| !last_call.is_empty() && !failure.is_timeout) {
         remedy::show(&format!("cannot reach {causes}"));
-    } else if connectivity::timed_out_with_some_unreachable(&message) {
-        remedy::show(remedy::QUORUM);
-    } else if let Some(advice) = remedy::wrong_port(&last_call).or_else(|| remedy::of(&message)) {
+    } else if let Some(advice) = remedy::wrong_port(&last_call).or(advice) {
         remedy::show(advice);
     } else if failure.code == exit::BAD_ARGS {
         remedy::show(&synopsis(path));

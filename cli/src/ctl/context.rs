@@ -202,6 +202,6 @@ fn read(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
     })
 }
 
-fn bad_args(message: impl ToString) -> Failure {
+fn bad_args(message: impl crate::failure::Cause) -> Failure {
     Failure::new(exit::BAD_ARGS, message)
 }

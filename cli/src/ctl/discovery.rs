@@ -9,8 +9,9 @@ use crate::{
     go::quote::quote,
 };
 use oxetcd_client::{
-    Endpoint, TlsOptions,
+    TlsOptions,
     dns::{self, Resolver},
+    internal::Endpoint,
 };
 
 /// The endpoints that a command addresses.

@@ -25,7 +25,7 @@ const BATCH_RESPONSE_BYTES: usize = 16 << 20;
 #[non_exhaustive]
 pub enum FetchError {
     /// The client could not be created, or its login failed.
-    #[error(transparent)]
+    #[error("{0}")]
     Connect(#[from] oxetcd_client::Error),
     /// The member is unreachable, or its response is not HTTP.
     #[error("{}", dial_error(.0))]
@@ -268,8 +268,9 @@ impl Session {
 }
 
 fn style(matches: &Matches) -> Result<Style, Failure> {
-    let format = Format::named(&matches.text(&global::WRITE_OUT))
-        .ok_or_else(|| Failure::new(exit::BAD_FEATURE, "unsupported output format"))?;
+    let format = Format::named(&matches.text(&global::WRITE_OUT)).ok_or_else(|| {
+        Failure::new(exit::BAD_FEATURE, "unsupported output format").with_hint(crate::remedy::FORMATS)
+    })?;
     Ok(Style { format, hex: matches.bool(&global::HEX), value_only: false })
 }
 

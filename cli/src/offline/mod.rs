@@ -36,7 +36,7 @@ pub(crate) static WRITE_OUT: Flag =
 pub(crate) enum ReadError {
     #[error("stat {}: {}", .path.display(), os_error(.source))]
     Stat { path: PathBuf, source: io::Error },
-    #[error(transparent)]
+    #[error("{0}")]
     Datadir(#[from] DatadirError),
     #[error(transparent)]
     Store(#[from] oxetcd_mvcc::Error),
@@ -108,7 +108,7 @@ pub(crate) fn open_store(path: &Path, wait: Duration) -> Result<Store, ReadError
 }
 
 /// A failure with the general exit code.
-pub(crate) fn failed(message: impl ToString) -> Failure {
+pub(crate) fn failed(message: impl crate::failure::Cause) -> Failure {
     Failure::new(exit::ERROR, message)
 }
 
@@ -123,8 +123,9 @@ pub(crate) fn modify<T>(
 
 /// The output style from `--write-out`.
 pub(crate) fn style(invocation: &Invocation) -> Result<Style, Failure> {
-    let format = Format::named(&invocation.matches.text(&WRITE_OUT))
-        .ok_or_else(|| Failure::new(exit::BAD_FEATURE, "unsupported output format"))?;
+    let format = Format::named(&invocation.matches.text(&WRITE_OUT)).ok_or_else(|| {
+        Failure::new(exit::BAD_FEATURE, "unsupported output format").with_hint(crate::remedy::FORMATS)
+    })?;
     Ok(Style { format, hex: false, value_only: false })
 }
 

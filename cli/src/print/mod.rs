@@ -145,6 +145,7 @@ pub fn show(out: &Output, style: Style, answer: &impl Answer) -> Result<(), Fail
     };
     shown.map_err(|Unsupported| {
         Failure::new(exit::BAD_FEATURE, format!("{} not supported as output format", style.format.name()))
+            .with_hint("try --write-out=json")
     })
 }
 

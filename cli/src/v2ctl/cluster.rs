@@ -22,7 +22,10 @@ use http::{
     HeaderMap, Method, Request, Response,
     header::{AUTHORIZATION, CONTENT_TYPE},
 };
-use oxetcd_client::{Endpoint, HttpConnection, TlsConnector, TlsOptions};
+use oxetcd_client::{
+    TlsConnector, TlsOptions,
+    internal::{Endpoint, HttpConnection},
+};
 use oxetcd_gotext::url::{Parts, Url};
 use std::{
     cell::{Cell, RefCell},

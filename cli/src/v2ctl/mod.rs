@@ -47,13 +47,9 @@ pub async fn run(args: Vec<Vec<u8>>, out: Output) -> u8 {
             out.flush();
             if let Some(message) = failure.message {
                 errln!("{message}");
-                if message.starts_with("No help topic")
-                    || message.starts_with("flag provided but not defined")
-                {
-                    crate::remedy::show(
-                        "ETCDCTL_API=2 selects the commands and flags of the v2 API; unset it for v3",
-                    );
-                }
+            }
+            if let Some(hint) = failure.hint {
+                crate::remedy::show(hint);
             }
             failure.code
         }
@@ -61,16 +57,17 @@ pub async fn run(args: Vec<Vec<u8>>, out: Output) -> u8 {
     out.finish(code)
 }
 
+const V2_SELECTED: &str = "ETCDCTL_API=2 selects the commands and flags of the v2 API; unset it for v3";
 const NO_CONTEXTS: &str = "Error: ETCDCTL_API=2 does not support contexts";
 
 async fn begin(args: Vec<Vec<u8>>, out: &Output) -> Result<(), Failure> {
     let flags = with_help(global::ALL.iter().chain([&&global::VERSION]));
     let globals = flags::parse(&flags, &args).map_err(|error| {
-        if error.to_string().ends_with("not defined: -context") {
+        if matches!(&error, flags::FlagError::Unknown(name) if name == "context") {
             return Failure::new(exit::BAD_ARGS, format!("{NO_CONTEXTS}; remove --context"));
         }
         out.write(format!("Incorrect Usage. {error}\n\n{}", help::text(&[&ETCDCTL2])).as_bytes());
-        Failure::new(exit::ERROR, error)
+        flag_failure(&error)
     })?;
     if globals.bool(&global::VERSION) {
         out.line(format_args!("etcdctl version: {VERSION_NUMBER}"));
@@ -142,12 +139,17 @@ fn with_help<'a>(flags: impl Iterator<Item = &'a &'static Flag>) -> Vec<&'static
 fn child(command: &Command, word: &[u8]) -> Result<&'static Command, Failure> {
     let found = command.commands.iter().find(|child| child.name.as_bytes() == word);
     let message = || format!("No help topic for '{}'", String::from_utf8_lossy(word));
-    found.copied().ok_or_else(|| Failure::new(NO_SUCH_COMMAND, message()))
+    found.copied().ok_or_else(|| Failure::new(NO_SUCH_COMMAND, message()).with_hint(V2_SELECTED))
 }
 
 fn wrong_usage(path: &[&'static Command], error: flags::FlagError, out: &Output) -> Failure {
     out.write(format!("Incorrect Usage: {error}\n\n{}", help::text(path)).as_bytes());
-    Failure::new(exit::ERROR, error)
+    flag_failure(&error)
+}
+
+fn flag_failure(error: &flags::FlagError) -> Failure {
+    let hint = matches!(error, flags::FlagError::Unknown(_)).then_some(V2_SELECTED);
+    Failure { hint, ..Failure::new(exit::ERROR, error.to_string()) }
 }
 
 /// The failure of a key command.

@@ -5,7 +5,7 @@
 //! caller allows.
 
 use super::{
-    Endpoint,
+    DialFailure, Endpoint,
     slot::{Offer, Slot},
 };
 use crate::{Config, Error};
@@ -163,7 +163,7 @@ impl Balancer {
         let describe = |slot: &Arc<Slot>| {
             // Not the endpoint as it was given, which may have a password in it.
             let name = &slot.endpoint().server_name;
-            let reason = slot.reason().unwrap_or_else(|| "no response".to_owned());
+            let reason = slot.failure().map_or_else(|| "no response".to_owned(), |failure| failure.for_log());
             if reason.contains(name) { reason } else { format!("{name}: {reason}") }
         };
         Error::Unreachable(self.slots().iter().map(describe).collect::<Vec<_>>().join("; "))
@@ -214,9 +214,14 @@ impl Balancer {
         found
     }
 
+    /// The last connection error of each member that has one.
+    pub(crate) fn failures(&self) -> Vec<DialFailure> {
+        self.slots().iter().filter_map(|slot| slot.failure()).collect()
+    }
+
     /// The last connection error of each member, joined for messages.
     pub(crate) fn connection_errors(&self) -> Option<String> {
-        let reasons: Vec<_> = self.slots().iter().filter_map(|slot| slot.reason()).collect();
+        let reasons: Vec<_> = self.failures().iter().map(DialFailure::for_log).collect();
         (!reasons.is_empty()).then(|| reasons.join("; "))
     }
 }

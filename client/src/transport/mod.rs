@@ -21,6 +21,7 @@ pub(crate) use balancer::{Balancer, Excluded, Picked};
 pub(crate) use connector::connect;
 pub(crate) use endpoint::Address;
 pub use endpoint::Endpoint;
+pub use error::{DialCause, DialFailure};
 pub(crate) use socket::ResetOnClose;
 #[cfg(feature = "tls")]
 pub use tls::{FileTls, TlsError, TlsOptions};

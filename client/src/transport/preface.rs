@@ -62,15 +62,15 @@ impl AsyncRead for Observed {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        let polled = Pin::new(&mut self.inner).poll_read(context, buffer);
+        let mut polled = Pin::new(&mut self.inner).poll_read(context, buffer);
         if self.outcome.is_some() {
-            match &polled {
+            match &mut polled {
                 Poll::Pending => {}
                 Poll::Ready(Ok(())) => self.inspect(&buffer.filled()[before..]),
                 Poll::Ready(Err(error)) => {
-                    // The original is returned to the reader.
+                    // The dial fails with the original, whose type tells the cause. The reader gets a copy.
                     let copy = io::Error::new(error.kind(), error.to_string());
-                    self.report(Err(PrefaceError::Read(copy)));
+                    self.report(Err(PrefaceError::Read(std::mem::replace(error, copy))));
                 }
             }
         }

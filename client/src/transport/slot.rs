@@ -7,7 +7,7 @@
 
 use super::{
     Endpoint, ResetOnClose, connector,
-    error::{DialError, PrefaceError},
+    error::{DialError, DialFailure, PrefaceError},
     liveness::Pings,
     preface,
     watchdog::Watchdog,
@@ -103,11 +103,14 @@ impl Slot {
 
     /// Why the last attempt to connect failed, if it did; also while another one is in progress. A first
     /// attempt through a proxy counts while it lasts, because most calls time out before a dial does.
-    pub(crate) fn reason(&self) -> Option<String> {
+    pub(crate) fn failure(&self) -> Option<DialFailure> {
         // Without the userinfo, which may contain a password.
         let address = Parts::split(self.endpoint.as_str().rsplit('@').next().unwrap_or_default()).rest;
         let state = self.lock();
         let reason = match &state.error {
+            Some(DialError::Socket { network: "tcp", address, source }) => {
+                format!("{address}: {}", oxetcd_gotext::os::error_text(source))
+            }
             Some(error @ DialError::Socket { .. }) => error.to_string(),
             Some(error) => format!("{address}: {error}"),
             None if matches!(state.phase, Phase::Dialing) && self.endpoint.is_proxied(Traffic::Grpc) => {
@@ -115,7 +118,13 @@ impl Slot {
             }
             None => return None,
         };
-        Some(self.endpoint.mention_proxy(Traffic::Grpc, reason))
+        let error = state.error.as_ref();
+        let names_proxy = error.is_some_and(|error| oxetcd_dns::is_proxy_error(error));
+        Some(DialFailure {
+            message: if names_proxy { reason } else { self.endpoint.mention_proxy(Traffic::Grpc, reason) },
+            is_tcp: matches!(error, Some(DialError::Socket { network: "tcp", .. })),
+            cause: error.and_then(DialError::cause),
+        })
     }
 
     /// Dials in the background, unless a dial is in progress; wakes `changed` when it completes.

@@ -1,6 +1,6 @@
 //! [`TlsConnector`] over certificates in files, which are read again when they change.
 
-use crate::{Connecting, Endpoint, Stream, TlsConnector};
+use crate::{Connecting, Stream, TlsConnector, transport::Endpoint};
 use oxetcd_tls::{ClientTls, Protocol};
 pub use oxetcd_tls::{TlsError, TlsOptions};
 use std::{
@@ -50,13 +50,14 @@ impl FileTls {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("transport: authentication handshake failed: {0}")]
+struct HandshakeFailed(#[source] io::Error);
+
 impl TlsConnector for FileTls {
     fn connect<'a>(&'a self, stream: Box<dyn Stream>, server_name: &'a str) -> Connecting<'a> {
         Box::pin(async move {
-            let failed = |error: io::Error| {
-                let text = format!("transport: authentication handshake failed: {error}");
-                io::Error::new(error.kind(), text)
-            };
+            let failed = |error: io::Error| io::Error::new(error.kind(), HandshakeFailed(error));
             let stream = self.0.connect(stream, server_name).await.map_err(failed)?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         })

@@ -2,7 +2,10 @@
 
 use crate::fake::Fake;
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
-use oxetcd_client::{Client, Config, Endpoint, Error, Etcd, http_exchange};
+use oxetcd_client::{
+    Client, Config, Error, Etcd,
+    internal::{Endpoint, http_exchange},
+};
 use std::{io, time::Duration};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},

@@ -42,7 +42,7 @@ pub use connect::{connect, connect_from};
 pub use hosts::resolve;
 #[cfg(feature = "resolver")]
 pub use members::{MembersError, members};
-pub use proxy::{Proxies, Traffic};
+pub use proxy::{Proxies, Traffic, is_proxy_error};
 #[cfg(all(feature = "resolver", unix))]
 pub use resolver::system::{NAME_SERVER_VARIABLE, names_of};
 #[cfg(feature = "resolver")]

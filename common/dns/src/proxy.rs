@@ -19,8 +19,9 @@ mod url;
 use crate::connect::connect_from;
 use bypass::Bypass;
 use http::{HeaderValue, Request, header::PROXY_AUTHORIZATION};
+use oxetcd_gotext::os::{causes, error_text};
 use oxetcd_gotext::url::split_host_port;
-use std::{fmt, io, net::IpAddr, sync::LazyLock};
+use std::{error::Error, fmt, io, net::IpAddr, sync::LazyLock};
 use tokio::net::TcpStream;
 use url::ProxyUrl;
 
@@ -36,13 +37,14 @@ pub enum Traffic {
     Http,
 }
 
-/// Why connecting through a proxy failed.
+/// Why connecting through a proxy failed. It has no source: given the cause's kind, callers would blame the
+/// destination instead of the proxy.
 #[derive(Debug, thiserror::Error)]
 enum ProxyError {
-    #[error("proxyconnect tcp {proxy}: {source}")]
-    Connect { proxy: String, source: io::Error },
-    #[error("proxy {proxy}: {source}")]
-    Handshake { proxy: String, source: handshake::HandshakeError },
+    #[error("proxyconnect tcp {proxy}: {}", error_text(cause))]
+    Connect { proxy: String, cause: io::Error },
+    #[error("proxy {proxy}: {cause}")]
+    Handshake { proxy: String, cause: handshake::HandshakeError },
     #[error("proxy {0}: TLS to a proxy is not supported; use an http:// or socks5:// proxy, or NO_PROXY")]
     Tls(String),
     #[error("HTTP_PROXY is not used in a CGI program, where a request can set it")]
@@ -51,10 +53,13 @@ enum ProxyError {
 
 impl From<ProxyError> for io::Error {
     fn from(error: ProxyError) -> Self {
-        // Keep only the text: given the cause's kind or source chain, callers would blame the destination,
-        // not the proxy.
-        io::Error::other(error.to_string())
+        io::Error::other(error)
     }
+}
+
+/// Whether `error` comes from connecting to a proxy. Its message then names that proxy.
+pub fn is_proxy_error(error: &(dyn Error + 'static)) -> bool {
+    causes(error).any(|cause| cause.is::<ProxyError>())
 }
 
 /// Which destinations are reached through which proxy. The default is none.
@@ -118,14 +123,14 @@ impl Proxies {
         }
         let mut stream = match connect_from(&proxy, local).await {
             Ok(stream) => stream,
-            Err(source) => return Err(ProxyError::Connect { proxy, source }.into()),
+            Err(cause) => return Err(ProxyError::Connect { proxy, cause }.into()),
         };
         let tunnelled = match traffic {
             _ if url.is_socks() => handshake::socks5(&mut stream, &address, url).await,
             Traffic::Http => Ok(()),
             _ => handshake::http_connect(&mut stream, &address, url).await,
         };
-        tunnelled.map(|()| stream).map_err(|source| ProxyError::Handshake { proxy, source }.into())
+        tunnelled.map(|()| stream).map_err(|cause| ProxyError::Handshake { proxy, cause }.into())
     }
 
     /// Waits until [`Proxies::connect`] needs no resolver: looks up the host of `address`, or that of its
@@ -144,16 +149,13 @@ impl Proxies {
         self.select(&with_port(address, traffic), traffic).map(|url| url.address(traffic))
     }
 
-    /// Formats a message about a connection to `address`, and appends the proxy that the connection uses,
-    /// unless the message names it already. A timeout or a reset would otherwise blame the destination.
+    /// Formats a message about a connection to `address`, and appends the proxy that the connection uses. A
+    /// timeout or a reset would otherwise blame the destination. A [proxy's own error](is_proxy_error) needs
+    /// no such addition.
     pub fn mention(&self, address: &str, traffic: Traffic, message: impl fmt::Display) -> String {
-        let message = message.to_string();
-        let is_named = |proxy: &str| {
-            ["proxy", "proxyconnect tcp"].iter().any(|prefix| message.contains(&format!("{prefix} {proxy}")))
-        };
         match self.proxy_for(address, traffic) {
-            Some(proxy) if !is_named(&proxy) => format!("{message} (via proxy {proxy})"),
-            _ => message,
+            Some(proxy) => format!("{message} (via proxy {proxy})"),
+            None => message.to_string(),
         }
     }
 

@@ -35,7 +35,7 @@ impl<S> ClientStream<S> {
 
 /// Replaces a TLS error's message by Go's.
 pub(crate) fn with_go_message(error: io::Error) -> io::Error {
-    io::Error::new(error.kind(), messages::of(&error))
+    io::Error::new(error.kind(), messages::WithGoMessage(error))
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for ClientStream<S> {

@@ -48,6 +48,7 @@ pub use crypto::X25519MlKem768;
 pub use error::TlsError;
 pub use expiry::Expiry;
 pub use load::certificate_name;
+pub use messages::Rejection;
 pub use options::{TlsOptions, TlsVersion};
 pub use reload::{Reloads, reloads};
 #[cfg(unix)]

@@ -1,6 +1,7 @@
 //! Translates TLS errors to Go's messages, which operators and scripts search for.
 
 use crate::x509::{Purpose, VerifyError};
+use oxetcd_gotext::os::causes;
 use rustls::{
     AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible, pki_types::ServerName,
 };
@@ -39,6 +40,45 @@ fn own_rule(reason: &CertificateError) -> Option<&str> {
         _ => None,
     }
 }
+
+/// The failures of a client's handshake that have a remedy of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rejection {
+    /// The server's certificate has expired, or is not yet valid.
+    Expired,
+    /// No trusted CA has signed the server's certificate.
+    UnknownAuthority,
+    /// The server demands a client certificate.
+    CertificateRequired,
+    /// The server does not speak TLS.
+    NotTls,
+}
+
+impl Rejection {
+    /// The rejection behind an error of a client's connection, which may be wrapped in other errors.
+    pub fn of(error: &(dyn std::error::Error + 'static)) -> Option<Rejection> {
+        let is = |error: &Error, cause| *error == untrusted(&cause, Purpose::Server);
+        match causes(error)
+            .find_map(|cause| cause.downcast_ref::<WithGoMessage>())?
+            .0
+            .get_ref()?
+            .downcast_ref()?
+        {
+            Error::AlertReceived(AlertDescription::CertificateRequired) => {
+                Some(Rejection::CertificateRequired)
+            }
+            Error::InvalidMessage(InvalidMessage::InvalidContentType) => Some(Rejection::NotTls),
+            error if is(error, VerifyError::Expired) => Some(Rejection::Expired),
+            error if is(error, VerifyError::UnknownAuthority) => Some(Rejection::UnknownAuthority),
+            _ => None,
+        }
+    }
+}
+
+/// A TLS error that prints as it does in Go.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", of(.0))]
+pub(crate) struct WithGoMessage(pub(crate) io::Error);
 
 /// The message of a failed handshake.
 pub(crate) fn of(error: &io::Error) -> String {

@@ -51,6 +51,9 @@ fn enabled(level: Level) -> bool {
     }
 }
 
+/// How the raft crate's messages about an ordinary election begin. It reports these events only as text.
+const ROUTINE: [&str; 3] = ["switched to configuration", "starting a new election", "became "];
+
 impl Drain for Bridge {
     type Ok = ();
     type Err = Never;
@@ -68,6 +71,9 @@ impl Drain for Bridge {
         match level {
             Level::Critical | Level::Error => tracing::error!(target: "raft", "{text}"),
             Level::Warning => tracing::warn!(target: "raft", "{text}"),
+            Level::Info if ROUTINE.iter().any(|start| text.starts_with(start)) => {
+                tracing::info!(target: "raft", { terminal.routine = true }, "{text}")
+            }
             Level::Info => tracing::info!(target: "raft", "{text}"),
             Level::Debug => tracing::debug!(target: "raft", "{text}"),
             Level::Trace => tracing::trace!(target: "raft", "{text}"),

@@ -49,7 +49,7 @@ pub(super) fn check(
                 Level::Warn,
                 "it isn't recommended to use default name, please set a value for --name. Note that etcd might \
                  run into issue when multiple members have the same default name",
-            )
+            ).routine()
             .with("name", "default"),
         );
     }
@@ -83,10 +83,13 @@ fn check_urls(settings: &Settings, notices: &mut Vec<Notice>) -> Result<(), Conf
         settings.urls(name).iter().try_for_each(check_bind)?;
     }
     if settings.urls("listen-client-http-urls").is_empty() {
-        notices.push(Notice::new(
-            Level::Warn,
-            "Running http and grpc server on single port. This is not recommended for production.",
-        ));
+        notices.push(
+            Notice::new(
+                Level::Warn,
+                "Running http and grpc server on single port. This is not recommended for production.",
+            )
+            .routine(),
+        );
     }
     settings.urls("listen-metrics-urls").iter().try_for_each(check_bind)?;
     let peer = settings.urls("initial-advertise-peer-urls");

@@ -4,7 +4,7 @@ use crate::{
     error::{ConfigError, SHADOWED},
     help, hints,
 };
-use oxetcd_logging::{Level, Notice, for_stderr};
+use oxetcd_logging::{Level, Notice};
 use std::{
     io::{self, Write},
     process::ExitCode,
@@ -53,7 +53,7 @@ impl Exit {
     /// Prints both texts and returns the exit code.
     pub fn report(self) -> ExitCode {
         // Write errors are ignored: there is nowhere left to report them.
-        let _ = io::stderr().lock().write_all(for_stderr(self.stderr).as_bytes());
+        let _ = io::stderr().lock().write_all(self.stderr.as_bytes());
         let _ = io::stdout().lock().write_all(self.stdout.as_bytes());
         ExitCode::from(self.code)
     }
@@ -76,14 +76,14 @@ impl Exit {
         let last = match error {
             ConfigError::ShadowedVariable(variable) => vec![shadowed(variable)],
             _ => vec![
-                Notice::new(Level::Info, "Running: ").with("args", crate::shown_arguments(args)),
+                Notice::new(Level::Info, "Running: ").routine().with("args", crate::shown_arguments(args)),
                 Notice::new(Level::Warn, "failed to verify flags").with("error", error.to_string()),
             ],
         };
         Exit {
             code: 1,
             stdout: String::new(),
-            stderr: notices.iter().chain(&last).map(Notice::to_line).chain(hints::line(error)).collect(),
+            stderr: notices.iter().chain(&last).map(Notice::for_stderr).chain(hints::line(error)).collect(),
         }
     }
 

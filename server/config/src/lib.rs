@@ -211,7 +211,7 @@ impl Config {
         if let Some(path) = &file {
             notices.push(loaded(path));
         }
-        notices.push(Notice::new(Level::Info, "Running: ").with("args", shown_arguments(args)));
+        notices.push(Notice::new(Level::Info, "Running: ").routine().with("args", shown_arguments(args)));
         config.notices.clone_from(notices);
         Ok(config)
     }
@@ -256,7 +256,7 @@ impl Config {
             notices.push(notice.with("host", host));
         }
         if settings.path("data-dir").is_none() && settings.text("datastore-endpoint").is_empty() {
-            let notice = Notice::new(Level::Warn, "'data-dir' was empty; using default");
+            let notice = Notice::new(Level::Warn, "'data-dir' was empty; using default").routine();
             notices.push(notice.with("data-dir", config.member.data_dir.display().to_string()));
         }
         Ok(config)

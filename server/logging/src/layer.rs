@@ -1,7 +1,7 @@
 //! The `tracing` layer: formats each event and queues it for every output.
 
 use crate::{
-    Format, Level,
+    Format, Level, Notice,
     json::{Fields, Json},
     line::{self, Line},
     sampler::Sampler,
@@ -73,12 +73,17 @@ impl Core {
         if level < Level::Error && !self.sampler.admits(&metadata.callsite()) {
             return;
         }
-        let mut parts = Parts { line: Line::new(self.format), message: String::new() };
+        let has_terminal = self.sinks.iter().any(|sink| sink.text.is_some());
+        let mut parts = Parts { line: Line::new(self.format), notice: Notice::new(level, ""), has_terminal };
         event.record(&mut parts);
         let caller = line::caller(metadata.file(), metadata.line());
-        let line: Arc<[u8]> = parts.line.finish(level, &caller, &parts.message).into();
+        let line: Arc<[u8]> = parts.line.finish(level, &caller, &parts.notice.message).into();
         for sink in &self.sinks {
-            sink.send(line.clone());
+            sink.send(
+                sink.text
+                    .as_ref()
+                    .map_or_else(|| line.clone(), |text| text.line(&parts.notice).into_bytes().into()),
+            );
         }
     }
 }
@@ -134,58 +139,69 @@ impl<S: Subscriber> Layer<S> for ZapLayer {
 /// Collects an event's fields and message.
 struct Parts {
     line: Line,
-    message: String,
+    /// The message, and also the fields if a terminal needs them.
+    notice: Notice,
+    has_terminal: bool,
+}
+
+impl Parts {
+    fn field(&mut self, name: &'static str, value: &(impl serde::Serialize + ?Sized)) {
+        self.line.field(name, value);
+        if self.has_terminal {
+            self.notice.fields.push((name, serde_json::to_value(value).unwrap_or_default()));
+        }
+    }
 }
 
 impl Visit for Parts {
     fn record_f64(&mut self, field: &Field, value: f64) {
         // JSON has no NaN and no infinity; zap writes them as text.
         if value.is_finite() {
-            self.line.field(field.name(), &value);
+            self.field(field.name(), &value);
         } else {
-            self.line.field(field.name(), &value.to_string());
+            self.field(field.name(), &value.to_string());
         }
     }
 
     fn record_i64(&mut self, field: &Field, value: i64) {
-        self.line.field(field.name(), &value);
+        self.field(field.name(), &value);
     }
 
     fn record_u64(&mut self, field: &Field, value: u64) {
-        self.line.field(field.name(), &value);
+        self.field(field.name(), &value);
     }
 
     fn record_bool(&mut self, field: &Field, value: bool) {
-        self.line.field(field.name(), &value);
+        self.field(field.name(), &value);
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() == "message" {
-            self.message.push_str(value);
+            self.notice.message.push_str(value);
         } else {
-            self.line.field(field.name(), value);
+            self.field(field.name(), value);
         }
     }
 
     fn record_error(&mut self, field: &Field, value: &(dyn Error + 'static)) {
         if let Some(Json(value)) = value.downcast_ref() {
-            return self.line.field(field.name(), value);
+            return self.field(field.name(), value);
         }
         if let Some(Fields(fields)) = value.downcast_ref() {
             for (name, value) in fields {
-                self.line.field(name, value);
+                self.field(name, value);
             }
             return;
         }
-        self.line.field(field.name(), &value.to_string());
+        self.field(field.name(), &value.to_string());
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         if field.name() == "message" {
             // Writing to a string does not fail.
-            let _ = write!(self.message, "{value:?}");
+            let _ = write!(self.notice.message, "{value:?}");
         } else {
-            self.line.field(field.name(), &format!("{value:?}"));
+            self.field(field.name(), &format!("{value:?}"));
         }
     }
 }

@@ -36,7 +36,6 @@ pub use layer::{EXIT, FATAL};
 pub use level::Level;
 pub use notice::{Notice, log_notices};
 pub use options::{Format, LogOptions, LogStyle, Output, Rotation};
-pub use terminal::for_stderr;
 pub use time::time_stamp;
 
 use layer::{Core, ZapLayer};
@@ -44,6 +43,7 @@ use std::{
     fmt,
     sync::{Arc, OnceLock, Weak},
 };
+use terminal::TextFormatter;
 use tracing_subscriber::layer::SubscriberExt;
 
 /// An I/O error's message as Go prints it: starting in lower case, and without the error number.
@@ -89,13 +89,24 @@ impl Logging {
     fn open(options: &LogOptions, style: LogStyle) -> Result<Logging, LogError> {
         let open = |output| output::open(output, options.rotation.as_ref(), style);
         let targets = options.outputs.iter().map(open).collect::<Result<Vec<_>, _>>()?;
-        Logging::over(options, targets)
+        let text =
+            (style.text_on_terminal && options.outputs.contains(&Output::Stderr) && terminal::wants_text())
+                .then(|| Arc::new(TextFormatter::new(style.brief_start)));
+        Logging::over(options, targets, text)
     }
 
-    fn over(options: &LogOptions, targets: Vec<Box<dyn target::Target>>) -> Result<Logging, LogError> {
+    /// `text` formats the lines of standard error, if that is a terminal.
+    fn over(
+        options: &LogOptions,
+        targets: Vec<Box<dyn target::Target>>,
+        text: Option<Arc<TextFormatter>>,
+    ) -> Result<Logging, LogError> {
         let has_stderr = options.outputs.contains(&Output::Stderr);
-        let spawn = |target| sink::Sink::start(target, options.format, has_stderr);
-        let sinks = targets.into_iter().map(spawn).collect::<Result<Vec<_>, _>>();
+        let spawn = |(at, target)| {
+            let text = text.clone().filter(|_| options.outputs.get(at) == Some(&Output::Stderr));
+            sink::Sink::start(target, options.format, text, has_stderr)
+        };
+        let sinks = targets.into_iter().enumerate().map(spawn).collect::<Result<Vec<_>, _>>();
         let sinks = sinks.map_err(LogError::Thread)?;
         Ok(Logging { core: Arc::new(Core::new(options.level, options.format, sinks)) })
     }

@@ -20,8 +20,11 @@ impl Line {
         Line { format, fields: Vec::new() }
     }
 
-    /// Adds a field.
+    /// Adds a field, unless it is only for the terminal's format.
     pub(super) fn field(&mut self, name: &str, value: &(impl Serialize + ?Sized)) {
+        if name.starts_with(crate::terminal::PREFIX) {
+            return;
+        }
         let Format::Json = self.format else {
             if !self.fields.is_empty() {
                 self.fields.extend_from_slice(b", ");

@@ -4,7 +4,9 @@ use crate::{
     Format, Level,
     json::Fields,
     line::{self, Line},
+    terminal::TextFormatter,
 };
+use oxetcd_gotext::hint;
 use serde::Serialize;
 use serde_json::Value;
 use std::error::Error;
@@ -33,9 +35,20 @@ impl Notice {
         self
     }
 
-    /// Formats it as a JSON line, for a process that exits before logging is set up.
-    pub fn to_line(&self) -> String {
-        let mut line = Line::new(Format::Json);
+    /// Marks it as a line of every startup, which a person at a terminal does not need.
+    #[must_use]
+    pub fn routine(self) -> Self {
+        self.with("terminal.routine", true)
+    }
+
+    /// Formats it for standard error, in a process that exits before logging is set up: as text for a person,
+    /// and otherwise as JSON.
+    pub fn for_stderr(&self) -> String {
+        if hint::is_enabled() { TextFormatter::new(true).line(self) } else { self.to_line(Format::Json) }
+    }
+
+    pub(super) fn to_line(&self, format: Format) -> String {
+        let mut line = Line::new(format);
         for (name, value) in &self.fields {
             line.field(name, value);
         }

@@ -1,12 +1,8 @@
 //! Log outputs.
 
 use crate::{
-    LogError, LogStyle, Output, Rotation,
-    file::LogFile,
-    line_writer::LineWriter,
-    rotate::RotatingFile,
+    LogError, LogStyle, Output, Rotation, file::LogFile, line_writer::LineWriter, rotate::RotatingFile,
     target::Target,
-    terminal::{TextFormatter, wants_text},
 };
 use std::{
     io::{self, Write},
@@ -22,9 +18,6 @@ pub(super) fn open(
 ) -> Result<Box<dyn Target>, LogError> {
     let failed = |source| LogError::Open { output: output.clone(), source };
     Ok(match (output, rotation) {
-        (Output::Stderr, _) if style.text_on_terminal && wants_text() => {
-            Box::new(TextFormatter::new(style.brief_start))
-        }
         (Output::Stderr, _) => Box::new(LineWriter::new(io::stderr())),
         (Output::Stdout, _) => Box::new(LineWriter::new(io::stdout())),
         (Output::Journal, _) => Box::new(Journal::open(JOURNAL.into()).map_err(failed)?),
@@ -38,12 +31,6 @@ pub(super) fn open(
 impl<F: AsFd + Send> Target for LineWriter<F> {
     fn write(&mut self, mut lines: &[u8]) -> io::Result<()> {
         LineWriter::write(self, &mut lines)
-    }
-}
-
-impl Target for TextFormatter {
-    fn write(&mut self, lines: &[u8]) -> io::Result<()> {
-        io::stderr().write_all(self.text(&String::from_utf8_lossy(lines)).as_bytes())
     }
 }
 

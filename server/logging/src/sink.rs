@@ -1,10 +1,6 @@
 //! A queue and a thread for one output.
 
-use crate::{
-    Format, Level,
-    line::{self, Line},
-    target::Target,
-};
+use crate::{Format, Level, Notice, target::Target, terminal::TextFormatter};
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use std::{
     fmt,
@@ -19,6 +15,8 @@ use std::{
 /// The sending end of an output.
 pub(super) struct Sink {
     queue: Sender<Work>,
+    /// The formatter of its lines, if this output is a terminal.
+    pub(super) text: Option<Arc<TextFormatter>>,
     state: Arc<State>,
 }
 
@@ -45,13 +43,26 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 impl Sink {
     /// Spawns the writer thread of `target`. It exits when the sink is dropped and the queue is drained.
     /// `has_stderr` says whether stderr is among the log's outputs.
-    pub(super) fn start(target: Box<dyn Target>, format: Format, has_stderr: bool) -> io::Result<Sink> {
+    pub(super) fn start(
+        target: Box<dyn Target>,
+        format: Format,
+        text: Option<Arc<TextFormatter>>,
+        has_stderr: bool,
+    ) -> io::Result<Sink> {
         let (queue, work) = bounded(MAX_QUEUED_LINES);
         let state = Arc::new(State::default());
-        let writer =
-            Writer { target, format, work, state: state.clone(), reported: 0, has_stderr, is_failing: false };
+        let writer = Writer {
+            target,
+            format,
+            text: text.clone(),
+            work,
+            state: state.clone(),
+            reported: 0,
+            has_stderr,
+            is_failing: false,
+        };
         std::thread::Builder::new().name("log".into()).spawn(move || writer.run())?;
-        Ok(Sink { queue, state })
+        Ok(Sink { queue, text, state })
     }
 
     /// Queues a line, or drops it when the queue is full.
@@ -88,6 +99,7 @@ impl fmt::Debug for Sink {
 struct Writer {
     target: Box<dyn Target>,
     format: Format,
+    text: Option<Arc<TextFormatter>>,
     work: Receiver<Work>,
     state: Arc<State>,
     /// Dropped lines that have been reported in the log.
@@ -142,15 +154,12 @@ impl Writer {
         batch.clear();
         let dropped = self.state.dropped.load(Ordering::Relaxed);
         if dropped > self.reported {
-            let mut notice = Line::new(self.format);
-            notice.field("lines", &(dropped - self.reported));
-            let caller = line::caller(Some(file!()), Some(line!()));
-            let notice = notice.finish(
-                Level::Warn,
-                &caller,
-                "dropped log lines because the output was too slow or failed",
-            );
-            if self.target.write(&notice).is_ok() {
+            let notice =
+                Notice::new(Level::Warn, "dropped log lines because the output was too slow or failed")
+                    .with("lines", dropped - self.reported);
+            let line =
+                self.text.as_ref().map_or_else(|| notice.to_line(self.format), |text| text.line(&notice));
+            if self.target.write(line.as_bytes()).is_ok() {
                 self.reported = dropped;
                 self.is_failing = false;
             }
@@ -163,10 +172,8 @@ impl Writer {
         if self.has_stderr {
             return tracing::warn!(%error, "{MESSAGE}");
         }
-        let mut notice = Line::new(self.format);
-        notice.field("error", &error.to_string());
-        let caller = line::caller(Some(file!()), Some(line!()));
+        let notice = Notice::new(Level::Warn, MESSAGE).with("error", error.to_string());
         // There is nowhere else to say it.
-        let _ = io::stderr().write_all(&notice.finish(Level::Warn, &caller, MESSAGE));
+        let _ = io::stderr().write_all(notice.to_line(self.format).as_bytes());
     }
 }

@@ -282,7 +282,7 @@ impl Error {
 /// Whether a snapshot has failed because the shared database has lost records, so that a retry cannot
 /// succeed.
 fn has_lost_records(failure: &oxetcd_datadir::ExportFailure) -> bool {
-    matches!(failure, oxetcd_datadir::ExportFailure::Scan(cause) if cause.is_lost_records())
+    matches!(failure, oxetcd_datadir::ExportFailure::Scan(oxetcd_storage::Error::LostRecords { .. }))
 }
 
 fn auth_kind(error: AuthError) -> ErrorKind {
@@ -376,9 +376,9 @@ impl From<StoreError> for Error {
             StoreError::KeyNotFound => Error::KeyNotFound,
             StoreError::LeaseNotFound => Error::LeaseNotFound,
             // The engine logs an outage once.
-            StoreError::Storage(ref cause) if cause.is_unavailable() => Error::Storage(error),
+            StoreError::Storage(oxetcd_storage::Error::Unavailable(_)) => Error::Storage(error),
             // The engine has logged the loss.
-            StoreError::Storage(ref cause) if cause.is_lost_records() => Error::RecordLost(error),
+            StoreError::Storage(oxetcd_storage::Error::LostRecords { .. }) => Error::RecordLost(error),
             StoreError::Storage(_) | StoreError::Corrupt(_) => {
                 tracing::error!(%error, "storage failed");
                 Error::Storage(error)

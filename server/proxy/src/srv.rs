@@ -78,6 +78,7 @@ impl Srv {
                     endpoint = place.address(),
                     error = match error {
                         Untrusted::Plaintext => error.to_string(),
+                        Untrusted::Connect(error) if oxetcd_dns::is_proxy_error(&error) => error.to_string(),
                         _ => Proxies::of_environment().mention(&place.address(), Traffic::Https, &error),
                     },
                     "ignored a discovered endpoint that failed TLS verification; --insecure-discovery skips the check"

@@ -8,14 +8,13 @@ use super::{
     report::{Kind, Report},
 };
 use oxetcd_config::{Config, Url};
-use oxetcd_tls::{ClientTls, NameCheck, Protocol, ServerTls, TlsOptions};
+use oxetcd_tls::{ClientTls, NameCheck, Protocol, Rejection, ServerTls, TlsOptions};
 use std::path::PathBuf;
 
 const PIPE_BYTES: usize = 1 << 20;
 /// The verifier's messages for certificate errors that do not depend on which CAs the other side trusts.
 /// They are matched as text, because a handshake reports nothing else.
 const CERTAIN_FAULTS: [&str; 2] = ["has expired", "insecure or unsupported"];
-const UNKNOWN_ISSUER: &str = "signed by unknown authority";
 const STEP: &str =
     "Renew the certificate or its CA before any restart, unless the other side is known to accept it.";
 
@@ -52,7 +51,7 @@ pub(super) async fn examine(config: &Config, options: &Options, report: &mut Rep
     // The trusted CA is that of the clients' certificates, and need not have issued the listener's.
     if listen.client.iter().chain(&listen.client_http).any(Url::is_tls)
         && let Some(fault) = fault(&config.security.client.options, Role::Server).await
-        && !fault.ends_with(UNKNOWN_ISSUER)
+        && !fault.has_unknown_issuer
     {
         report.add(Kind::Risk, "certificates", format!("clients may reject {fault}")).step(STEP);
     }
@@ -67,7 +66,7 @@ pub(super) async fn examine(config: &Config, options: &Options, report: &mut Rep
 }
 
 /// Why a `listener` with these settings rejects a client with this certificate and key.
-pub(super) async fn client_fault(listener: &TlsOptions, (cert, key): &(PathBuf, PathBuf)) -> Option<String> {
+pub(super) async fn client_fault(listener: &TlsOptions, (cert, key): &(PathBuf, PathBuf)) -> Option<Fault> {
     let client = TlsOptions {
         cert_file: Some(cert.clone()),
         key_file: Some(key.clone()),
@@ -80,12 +79,12 @@ pub(super) async fn client_fault(listener: &TlsOptions, (cert, key): &(PathBuf, 
 /// Whether `ca`, or else the system's CAs, vouch for the certificate of this `listener`.
 pub(super) async fn is_trusted(listener: &TlsOptions, ca: Option<PathBuf>) -> bool {
     let options = TlsOptions { trusted_ca_file: ca, ..listener.clone() };
-    fault(&options, Role::Server).await.is_none_or(|fault| !fault.ends_with(UNKNOWN_ISSUER))
+    fault(&options, Role::Server).await.is_none_or(|fault| !fault.has_unknown_issuer)
 }
 
 /// The file that `options` present in `role`, and why their own CA rejects it. `None` also with auto TLS,
 /// which nobody verifies, and for unusable files, which the check of the settings reports.
-async fn fault(options: &TlsOptions, role: Role) -> Option<String> {
+async fn fault(options: &TlsOptions, role: Role) -> Option<Fault> {
     let (cert_file, key_file) = match role {
         Role::Client if options.client_cert_file.is_some() => {
             (&options.client_cert_file, &options.client_key_file)
@@ -106,7 +105,7 @@ async fn fault(options: &TlsOptions, role: Role) -> Option<String> {
 }
 
 /// The certificate of the side in `role`, and why the other side rejects it.
-async fn handshake(server: TlsOptions, client: TlsOptions, role: Role) -> Option<String> {
+async fn handshake(server: TlsOptions, client: TlsOptions, role: Role) -> Option<Fault> {
     let presenter = match role {
         Role::Server => &server,
         Role::Client => &client,
@@ -117,7 +116,23 @@ async fn handshake(server: TlsOptions, client: TlsOptions, role: Role) -> Option
     let (near, far) = tokio::io::duplex(PIPE_BYTES);
     let (accepted, connected) = tokio::join!(server.accept(near, None), client.connect(far, "member"));
     Some(match role {
-        Role::Server => format!("the server certificate {file}: {}", connected.err()?),
-        Role::Client => format!("the client certificate {file}: {}", accepted.err()?.error),
+        Role::Server => {
+            let error = connected.err()?;
+            let has_unknown_issuer = Rejection::of(&error) == Some(Rejection::UnknownAuthority);
+            Fault { message: format!("the server certificate {file}: {error}"), has_unknown_issuer }
+        }
+        Role::Client => Fault {
+            message: format!("the client certificate {file}: {}", accepted.err()?.error),
+            has_unknown_issuer: false,
+        },
     })
+}
+
+/// A certificate, and why it is rejected.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+struct Fault {
+    message: String,
+    /// Whether it is a server's certificate that no trusted CA has signed.
+    has_unknown_issuer: bool,
 }

@@ -46,7 +46,7 @@ impl Census {
 /// `DataLoss`, as a read of a single lost record does, and the member keeps running.
 pub(crate) fn report_loss(detail: Arguments<'_>) -> Error {
     let detail = format_args!("({detail}): rows were changed by hand, or a shard has lost commits");
-    let error = Error::lost_records(NAME, detail);
+    let error = Error::LostRecords { engine: NAME, detail: detail.to_string() };
     tracing::error!("{error}");
     error
 }

@@ -54,7 +54,11 @@ async fn health(invocation: &mut Invocation) -> Result<(), Failure> {
     let list = HealthList(futures::future::join_all(checks).await);
     let unhealthy = list.0.iter().any(|health| !health.error.is_empty());
     session.show(&list)?;
-    if unhealthy { Err(Failure::new(exit::ERROR, "unhealthy cluster")) } else { Ok(()) }
+    if unhealthy {
+        Err(Failure::new(exit::ERROR, "unhealthy cluster").with_hint(crate::remedy::DOCTOR))
+    } else {
+        Ok(())
+    }
 }
 
 /// A member is healthy if it serves a linearizable read and has no alarm.

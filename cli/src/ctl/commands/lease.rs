@@ -61,14 +61,15 @@ static KEEP_ALIVE: Command = Command {
 
 async fn grant(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "lease grant command needs TTL argument")?;
-    let ttl =
-        parse_int(&invocation.matches.args[0], 10).map_err(|error| bad_args(format!("bad TTL ({error})")))?;
+    let ttl = parse_int(&invocation.matches.args[0], 10).map_err(|error| {
+        bad_args(format!("bad TTL ({error})")).with_hint("a TTL is a whole number of seconds, such as 60")
+    })?;
     let session = Session::begin(invocation)?;
     let client = session.connect_briefly().await?;
     let granted = client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await;
-    session.show(
-        &granted.map_err(|error| Failure::new(exit::ERROR, format!("failed to grant lease ({error})")))?,
-    )
+    session.show(&granted.map_err(|error| {
+        Failure::new(exit::ERROR, error).reworded(|error| format!("failed to grant lease ({error})"))
+    })?)
 }
 
 async fn revoke(invocation: &mut Invocation) -> Result<(), Failure> {
@@ -76,10 +77,9 @@ async fn revoke(invocation: &mut Invocation) -> Result<(), Failure> {
     let id = lease_id(invocation)?;
     let session = Session::begin(invocation)?;
     let client = session.connect_briefly().await?;
-    let response = client
-        .lease_revoke(LeaseRevokeRequest { id })
-        .await
-        .map_err(|error| Failure::new(exit::ERROR, format!("failed to revoke lease ({error})")))?;
+    let response = client.lease_revoke(LeaseRevokeRequest { id }).await.map_err(|error| {
+        Failure::new(exit::ERROR, error).reworded(|error| format!("failed to revoke lease ({error})"))
+    })?;
     session.show(&LeaseRevoked { id, response })
 }
 
@@ -130,8 +130,10 @@ async fn keep_alive(invocation: &mut Invocation) -> Result<(), Failure> {
 }
 
 fn lease_id(invocation: &Invocation) -> Result<LeaseId, Failure> {
-    parse_lease_id(&invocation.matches.args[0])
-        .map_err(|error| bad_args(format!("bad lease ID arg ({error}), expecting ID in Hex")))
+    parse_lease_id(&invocation.matches.args[0]).map_err(|error| {
+        bad_args(format!("bad lease ID arg ({error}), expecting ID in Hex"))
+            .with_hint(crate::remedy::LEASE_ID)
+    })
 }
 
 fn lost(error: oxetcd_client::Error) -> Failure {

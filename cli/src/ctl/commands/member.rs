@@ -146,8 +146,10 @@ async fn promote(invocation: &mut Invocation) -> Result<(), Failure> {
 
 fn member_id(invocation: &Invocation) -> Result<u64, Failure> {
     expect_args(invocation, 1, "member ID is not provided")?;
-    parse_member_id(&invocation.matches.args[0])
-        .map_err(|error| bad_args(format!("bad member ID arg ({error}), expecting ID in Hex")))
+    parse_member_id(&invocation.matches.args[0]).map_err(|error| {
+        bad_args(format!("bad member ID arg ({error}), expecting ID in Hex"))
+            .with_hint(crate::remedy::MEMBER_ID)
+    })
 }
 
 fn check_urls(urls: &[String]) -> Result<(), Failure> {

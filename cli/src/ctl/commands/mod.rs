@@ -90,12 +90,12 @@ fn deprecated(command: &str) {
 }
 
 /// A failure for invalid arguments.
-fn bad_args(message: impl ToString) -> Failure {
+fn bad_args(message: impl crate::failure::Cause) -> Failure {
     Failure::new(exit::BAD_ARGS, message)
 }
 
 /// A failure with the general exit code.
-fn failed(error: impl ToString) -> Failure {
+fn failed(error: impl crate::failure::Cause) -> Failure {
     Failure::new(exit::ERROR, error)
 }
 

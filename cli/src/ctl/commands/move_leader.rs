@@ -23,7 +23,7 @@ pub(super) static MOVE_LEADER: Command = Command {
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "move-leader command needs 1 argument")?;
     let to = parse_member_id(&invocation.matches.args[0])
-        .map_err(|error| bad_args(remedy::attach(error, remedy::MEMBER_ID)))?;
+        .map_err(|error| bad_args(error).with_hint(remedy::MEMBER_ID))?;
     let session = Session::begin_for(invocation, Targets::Each)?;
     let endpoints = session.connect().await?.endpoints();
     let (client, from) = find_leader(&session, &endpoints).await?;
@@ -53,7 +53,9 @@ async fn find_leader(session: &Session, endpoints: &[String]) -> Result<(Client,
     }
     Err(match failures.pop() {
         Some((_, failure)) => failure,
-        None => bad_args(format!("no leader endpoint given at [{}]", endpoints.join(" "))),
+        None => bad_args(format!("no leader endpoint given at [{}]", endpoints.join(" "))).with_hint(
+            "add the leader to --endpoints; `etcdctl endpoint status --cluster -w table` shows it",
+        ),
     })
 }
 

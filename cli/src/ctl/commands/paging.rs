@@ -4,7 +4,7 @@ use super::{bad_args, failed};
 use crate::args::{Failure, Flag, Matches};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse};
-use oxetcd_client::{Client, Code, Error, ErrorKind};
+use oxetcd_client::{Client, Error, ErrorKind};
 use prost::Message as _;
 
 /// The limit of the first page. A request can limit only the number of keys, so pages start small and grow.
@@ -23,7 +23,8 @@ pub(super) fn revision(matches: &Matches, flag: &Flag) -> Result<i64, Failure> {
 /// Whether a request or its response was above a limit of the client or the server.
 pub(super) fn is_too_large(error: &Error) -> bool {
     matches!(error.kind(), Some(ErrorKind::RequestTooLarge | ErrorKind::TooManyOperations))
-        || error.code() == Code::ResourceExhausted && error.message().contains("larger than max")
+        || error.exceeds_receive_limit()
+        || error.exceeds_send_limit()
 }
 
 /// A cursor in a range.
@@ -85,7 +86,7 @@ impl<'a> Pages<'a> {
                 "{error}; revision {revision} is left only in snapshots, which `etcdutl export` reads"
             )),
             _ if is_too_large(error) => failed(format!("{error}; raise --max-recv-bytes")),
-            _ => failed(error),
+            _ => failed(error.clone()),
         }
     }
 }

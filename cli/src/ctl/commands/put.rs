@@ -60,8 +60,9 @@ pub(super) fn put_request(
         None => read().ok_or_else(|| bad_args(USAGE))?,
     };
     input::warn_of_extra_arguments("put", &matches.args, 2);
-    let lease = parse_lease_id(&matches.bytes(&LEASE))
-        .map_err(|error| bad_args(format!("bad lease ID ({error}), expecting ID in Hex")))?;
+    let lease = parse_lease_id(&matches.bytes(&LEASE)).map_err(|error| {
+        bad_args(format!("bad lease ID ({error}), expecting ID in Hex")).with_hint(crate::remedy::LEASE_ID)
+    })?;
     Ok(PutRequest {
         key: key.clone().into(),
         value: value.into(),

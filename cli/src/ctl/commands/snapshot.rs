@@ -77,7 +77,7 @@ static STATUS: Command = Command {
 enum SaveError {
     #[error("snapshot must be requested to one selected node, not multiple [{}]", .0.join(" "))]
     MultipleEndpoints(Vec<String>),
-    #[error(transparent)]
+    #[error("{0}")]
     Client(#[from] ClientError),
     #[error("could not open {path} (open {path}: {})", os_error(.source))]
     Open { path: PathBuf, source: io::Error },

@@ -128,7 +128,7 @@ fn read_line(input: &mut impl BufRead, part: &str) -> Result<Option<Vec<u8>>, Fa
     Ok((!line.is_empty()).then(|| line.to_vec()))
 }
 
-fn invalid(message: impl ToString) -> Failure {
+fn invalid(message: impl crate::failure::Cause) -> Failure {
     Failure::new(exit::INVALID_INPUT, message)
 }
 

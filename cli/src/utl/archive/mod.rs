@@ -148,8 +148,10 @@ fn target(invocation: &Invocation) -> Result<Target, Failure> {
 /// Checks `--write-out` before the work, which may be long.
 fn supported_style(invocation: &Invocation, formats: &[Format]) -> Result<Style, Failure> {
     let style = style(invocation)?;
-    let unsupported =
-        || Failure::new(exit::BAD_FEATURE, format!("{} not supported as output format", style.format.name()));
+    let unsupported = || {
+        Failure::new(exit::BAD_FEATURE, format!("{} not supported as output format", style.format.name()))
+            .with_hint("try --write-out=json")
+    };
     formats.contains(&style.format).then_some(style).ok_or_else(unsupported)
 }
 

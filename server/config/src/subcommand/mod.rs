@@ -81,7 +81,7 @@ impl Run {
                 Program::GrpcProxy(Box::new(grpc_proxy::options(settings)?))
             }
         };
-        let mut notices = vec![Notice::new(Level::Info, "Running: ").with("args", args)];
+        let mut notices = vec![Notice::new(Level::Info, "Running: ").routine().with("args", args)];
         for flag in command.flags.iter().filter(|flag| settings.is_given(flag.name)) {
             if let Effect::Never(why) = flag.effect {
                 let notice = Notice::new(Level::Warn, "a flag is accepted but has no effect");

@@ -4,7 +4,7 @@
 use super::{Membership, Roles, decode_change};
 use crate::{DatadirError, v2_membership};
 use oxetcd_consensus::{
-    OsDisk, RestoredLog, SnapStore, Wal,
+    OsDisk, RestoredLog, SnapStore,
     raftpb::{Entry, EntryType},
     wal::WalEntries,
     walpb,

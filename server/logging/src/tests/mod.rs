@@ -34,7 +34,8 @@ impl Kept {
 fn logged(level: Level, format: Format, act: impl FnOnce(&Logging)) -> String {
     let kept = Kept::default();
     let options = LogOptions { level, format, ..LogOptions::default() };
-    let logging = Logging::over(&options, vec![Box::new(kept.clone())]).expect("a thread can be started");
+    let logging =
+        Logging::over(&options, vec![Box::new(kept.clone())], None).expect("a thread can be started");
     let subscriber = tracing_subscriber::registry().with(ZapLayer(logging.core.clone()));
     tracing::subscriber::with_default(subscriber, || act(&logging));
     logging.flush();
@@ -140,7 +141,11 @@ fn notices_keep_the_order_of_their_fields() {
     let notice = Notice::new(Level::Warn, "m").with("z", 1).with("a", ["x"]);
     let text = logged(Level::Info, Format::Json, |_| log_notices(std::slice::from_ref(&notice)));
     assert!(text.ends_with(",\"msg\":\"m\",\"z\":1,\"a\":[\"x\"]}\n"), "{text}");
-    assert!(notice.to_line().ends_with(",\"msg\":\"m\",\"z\":1,\"a\":[\"x\"]}\n"), "{}", notice.to_line());
+    assert!(
+        notice.to_line(Format::Json).ends_with(",\"msg\":\"m\",\"z\":1,\"a\":[\"x\"]}\n"),
+        "{}",
+        notice.to_line(Format::Json)
+    );
 }
 
 #[test]
@@ -181,7 +186,7 @@ fn a_blocked_output_blocks_no_caller_and_reports_dropped_lines() {
     let blocking = BlockingTarget { inner: kept.clone(), reached, open };
     let other = Kept::default();
     let targets: Vec<Box<dyn Target>> = vec![Box::new(blocking), Box::new(other.clone())];
-    let logging = Logging::over(&LogOptions::default(), targets).expect("threads can be started");
+    let logging = Logging::over(&LogOptions::default(), targets, None).expect("threads can be started");
     let subscriber = tracing_subscriber::registry().with(ZapLayer(logging.core.clone()));
     tracing::subscriber::with_default(subscriber, || {
         tracing::error!("first");

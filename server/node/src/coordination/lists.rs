@@ -47,7 +47,10 @@ async fn ask(client: &PeerClient, url: &str, question: &PeerRequest) -> Option<P
         Err(error) => Err(ListError::Request(error)),
     };
     let warn = |error: &ListError| {
-        let error = mention_proxy(url, error);
+        let error = match error {
+            ListError::Request(error) => error.to_string(),
+            error => mention_proxy(url, error),
+        };
         tracing::warn!(url, error, "failed to fetch a peer's member list");
     };
     list.inspect_err(warn).ok()

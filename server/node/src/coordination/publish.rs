@@ -59,6 +59,7 @@ pub(crate) async fn publish(
     tracing::info!(
         "local-member-id" = format!("{:x}", log.member_id()),
         "cluster-id" = format!("{:x}", cluster.cluster_id()),
+        terminal.routine = true,
         "published local member to cluster through raft"
     );
     Ok(())

@@ -40,7 +40,7 @@ pub(crate) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id
                     .get("x-etcd-cluster-id")
                     .is_some_and(|id| *id == format!("{cluster_id:x}"));
             }
-            Err(error) if !error.is_timeout() => return false,
+            Err(error) if !matches!(error, crate::peer::AskError::TimedOut(_)) => return false,
             Ok(_) | Err(_) => sleep(PAUSE).await,
         }
     }

@@ -153,7 +153,8 @@ pub(super) async fn versions(cluster: &ClusterView) -> Option<Vec<Version>> {
 /// version that its successor has set.
 async fn set(log: &LogClient, (major, minor): Version, term: Option<u64>) -> Result<(), Error> {
     let ver = format!("{major}.{minor}.0");
-    tracing::info!("cluster-version" = ver, "setting the cluster version");
+    // A new cluster sets its version just before or just after it begins to serve.
+    tracing::info!("cluster-version" = ver, terminal.hidden = true, "setting the cluster version");
     let set = ClusterVersionSetRequest { ver };
     let request = InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() };
     let proposal = match term {

@@ -138,12 +138,11 @@ pub(crate) fn is_store_damage(error: &StoreError) -> bool {
 /// does not: that is transient, and clients can cause it.
 pub(super) fn is_engine_damage(error: &EngineError) -> bool {
     match error {
-        error if error.is_unavailable() => false,
         EngineError::Corrupt(_) => true,
         EngineError::Io(error) => !matches!(
             Errno::from_io_error(error),
             Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::AGAIN)
         ),
-        EngineError::Full(_) | EngineError::Locked(_) | EngineError::Engine { .. } => false,
+        _ => false,
     }
 }

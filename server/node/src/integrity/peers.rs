@@ -207,7 +207,7 @@ async fn ask_with_permit(
     wait: Wait,
     limit: Duration,
 ) -> Result<Sample, NoSample> {
-    let timed_out = || unreachable(AskError::TimedOut(limit));
+    let timed_out = || unreachable(AskError::TimedOut(format!("no response within {limit:?}")));
     // An urgent request goes ahead without the permit after half of its time.
     let permit = match wait {
         Wait::Urgent(patience) => {

@@ -170,11 +170,11 @@ impl LogClient {
 
 /// Logs the change, also in etcd's words, which scripts count. 0 stands for no leader.
 fn log_leader_change(member: u64, previous: u64, leader: u64, term: u64) {
-    tracing::info!(leader = format!("{leader:x}"), term, "leader changed");
+    tracing::info!(leader = format!("{leader:x}"), term, terminal.routine = true, "leader changed");
     let change = match (previous, leader) {
         (0, _) => format!("elected leader {leader:x}"),
         (_, 0) => format!("lost leader {previous:x}"),
         _ => format!("changed leader from {previous:x} to {leader:x}"),
     };
-    tracing::info!("raft.node: {member:x} {change} at term {term}");
+    tracing::info!(terminal.routine = true, "raft.node: {member:x} {change} at term {term}");
 }

@@ -22,9 +22,6 @@ const REPLY_LIMIT_BYTES: usize = 1 << 20;
 /// Default request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The start of the message of a timeout.
-const TIMED_OUT: &str = "no response within";
-
 /// Sends HTTP requests to other members.
 #[derive(Clone)]
 pub struct PeerClient(Client<Dialer, Full<Bytes>>);
@@ -70,29 +67,27 @@ pub enum AskError {
     #[error("{0}")]
     Failed(String),
     /// The request timed out.
-    #[error("{TIMED_OUT} {0:?}")]
-    TimedOut(Duration),
+    #[error("{0}")]
+    TimedOut(String),
     /// The response exceeds the request's size limit.
     #[error("the response exceeds {0} bytes")]
     TooLong(usize),
 }
 
 impl AskError {
-    /// Adds the proxy through which `base` is reached, if there is one. [`AskError::TimedOut`] has no room
-    /// for it, and so becomes [`AskError::Failed`].
-    fn with_proxy(self, base: &str) -> AskError {
-        let message = mention_proxy(base, &self);
-        match self {
-            AskError::Failed(_) | AskError::TimedOut(_) if message != self.to_string() => {
-                AskError::Failed(message)
-            }
-            _ => self,
-        }
+    /// The error of a request to `base` that got no response within `limit`.
+    fn timed_out(base: &str, limit: Duration) -> Self {
+        AskError::TimedOut(mention_proxy(base, format_args!("no response within {limit:?}")))
     }
 
-    /// Whether the request timed out, with or without a proxy.
-    pub(crate) fn is_timeout(&self) -> bool {
-        self.to_string().starts_with(TIMED_OUT)
+    /// The error of a connection to `base`.
+    fn failed(base: &str, error: &(dyn std::error::Error + 'static)) -> Self {
+        let message = with_causes(error);
+        AskError::Failed(if oxetcd_dns::is_proxy_error(error) {
+            message
+        } else {
+            mention_proxy(base, message)
+        })
     }
 }
 
@@ -195,7 +190,7 @@ impl PeerClient {
             && let Some(address) = url.address()
         {
             let resolved = Proxies::of_environment().resolve(address, url.traffic()).await;
-            resolved.map_err(|error| AskError::Failed(mention_proxy(base, error)))?;
+            resolved.map_err(|error| AskError::failed(base, &error))?;
         }
         self.ask(base, request).await
     }
@@ -206,9 +201,9 @@ impl PeerClient {
     /// If there is no response. An error status is not an error here.
     pub(crate) async fn ask(&self, base: &str, request: &PeerRequest) -> Result<PeerResponse, AskError> {
         let http_request = request.to_http(base)?;
-        let asked = tokio::time::timeout(request.timeout, self.exchange(http_request, request.limit_bytes));
-        let outcome = asked.await.unwrap_or(Err(AskError::TimedOut(request.timeout)));
-        outcome.map_err(|error| error.with_proxy(base))
+        let asked =
+            tokio::time::timeout(request.timeout, self.exchange(base, http_request, request.limit_bytes));
+        asked.await.unwrap_or_else(|_| Err(AskError::timed_out(base, request.timeout)))
     }
 
     /// Tries each of a member's URLs in order, until one responds.
@@ -232,10 +227,11 @@ impl PeerClient {
 
     async fn exchange(
         &self,
+        base: &str,
         request: http::Request<Full<Bytes>>,
         limit_bytes: usize,
     ) -> Result<PeerResponse, AskError> {
-        let failed = |error: &dyn std::error::Error| AskError::Failed(with_causes(error));
+        let failed = |error: &(dyn std::error::Error + 'static)| AskError::failed(base, error);
         let response = self.0.request(request).await.map_err(|error| failed(&error))?;
         let (head, body) = response.into_parts();
         let body = match Limited::new(body, limit_bytes).collect().await {
@@ -335,7 +331,7 @@ mod tests {
         let limit = Duration::from_millis(20);
         let request = PeerRequest::post("/leases", "application/protobuf", "end").within(limit);
         let refused = PeerClient::new(Dialer::default()).ask(&url, &request).await.map(|reply| reply.text());
-        assert_eq!(refused, Err(AskError::TimedOut(limit)));
+        assert_eq!(refused, Err(AskError::TimedOut(format!("no response within {limit:?}"))));
     }
 
     #[tokio::test]

@@ -50,7 +50,7 @@ impl StoreHistory {
         // A member keeps running after a shared database has lost rows, so its watchers must not wait for
         // them.
         if machine.buffer().engine().remote().is_some() && !is_unavailable(&error) {
-            return HistoryError::lost(error);
+            return HistoryError::Lost(error.to_string());
         }
         let unavailable = HistoryError::Unavailable(error.to_string());
         if is_store_damage(&error) {

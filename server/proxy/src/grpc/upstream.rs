@@ -2,7 +2,7 @@
 
 use super::Options;
 use crate::StartError;
-use oxetcd_client::{Client, Config, Endpoint, Error, FileTls, Namespace};
+use oxetcd_client::{Client, Config, Error, FileTls, Namespace, internal::Endpoint};
 use std::{sync::Arc, time::Duration};
 use tonic::{Status, metadata::MetadataMap};
 

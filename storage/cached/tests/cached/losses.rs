@@ -33,7 +33,7 @@ fn a_backup_fails_if_rows_were_lost() {
         let scanned = member.checkpoint().scan(Table::Key, &[], &mut |_, _| ControlFlow::Continue(()));
         let error = scanned.expect_err("a record is lost");
         assert!(error.to_string().contains("not those that were written"), "{error}");
-        assert!(error.is_lost_records() && !error.is_unavailable(), "{error}");
+        assert!(matches!(error, oxetcd_storage::Error::LostRecords { .. }), "{error}");
         database.with_tables(|tables| tables.records = before);
     }
     assert_eq!(digest(&*member.checkpoint()), whole);
@@ -60,7 +60,10 @@ fn a_scan_of_the_history_fails_at_any_lost_row() {
     for lost in rows.keys() {
         database.with_tables(|tables| tables.records.remove(lost));
         let error = count_events(&member, 2).expect_err("a record is lost");
-        assert!(matches!(&error, oxetcd_mvcc::Error::Storage(cause) if cause.is_lost_records()), "{error}");
+        assert!(
+            matches!(&error, oxetcd_mvcc::Error::Storage(oxetcd_storage::Error::LostRecords { .. })),
+            "{error}"
+        );
         let error = error.to_string();
         assert!(error.contains(&format!("revision {}.{} is missing", lost.main, lost.sub)), "{error}");
         count_events(&member, lost.main + 1).expect("the later history is whole");

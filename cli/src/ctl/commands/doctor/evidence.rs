@@ -1,11 +1,14 @@
 //! The samples read from each URL, grouped by member.
 
 use super::{metrics::Metrics, release::Release, survey::Survey, views::View};
-use crate::print::one_line;
+use crate::{connectivity, print::one_line};
 use oxetcd_api::etcdserverpb::{Member, StatusResponse};
-use oxetcd_client::Code;
+use oxetcd_client::{
+    Code,
+    internal::{DialCause, DialFailure},
+};
 use oxetcd_gotext::url::Parts;
-use oxetcd_tls::Expiry;
+use oxetcd_tls::{Expiry, Rejection};
 use std::{collections::BTreeSet, io};
 use tokio::time::{Instant, timeout_at};
 
@@ -18,7 +21,9 @@ pub(super) enum ReadError {
     Silent,
     #[error("{0}")]
     Connection(String),
-    #[error(transparent)]
+    #[error("{}", connectivity::describe(.0))]
+    Unreachable(DialFailure),
+    #[error("{0}")]
     Call(#[from] oxetcd_client::Error),
     #[error("the response has no metrics of etcd")]
     NoMetrics,
@@ -33,7 +38,16 @@ pub(super) enum ReadError {
 impl ReadError {
     /// Whether a handshake has failed on a certificate of the server that has expired, or is not yet valid.
     pub(super) fn is_expiry(&self) -> bool {
-        self.to_string().contains("certificate has expired")
+        self.has_cause(DialCause::Tls(Rejection::Expired))
+    }
+
+    /// Whether nothing listens on the port.
+    pub(super) fn is_refused(&self) -> bool {
+        self.has_cause(DialCause::Refused)
+    }
+
+    fn has_cause(&self, cause: DialCause) -> bool {
+        matches!(self, ReadError::Unreachable(failure) if failure.cause == Some(cause))
     }
 }
 

@@ -14,7 +14,7 @@ use crate::{args::Failure, connectivity, ctl::Session, go::duration::GoDuration,
 use futures::future::{join_all, select_ok};
 use oxetcd_api::etcdserverpb::{MemberListRequest, StatusRequest};
 use oxetcd_client::{
-    Client, Config, Connecting, Credentials, Endpoint, Error, Stream, TlsConnector, TlsOptions,
+    Client, Config, Connecting, Credentials, Error, Stream, TlsConnector, TlsOptions, internal::Endpoint,
 };
 use oxetcd_gotext::url::Parts;
 use oxetcd_tls::{ClientTls, Expiry, Protocol};
@@ -203,8 +203,7 @@ impl Sampler<'_> {
                 client.ready().await?;
                 client.status(StatusRequest {}).await
             });
-            let unreachable =
-                || client.unreachable().map(|why| ReadError::Connection(connectivity::cause(&why)));
+            let unreachable = || client.dial_failures().pop().map(ReadError::Unreachable);
             let status = status.await.map_err(|why| unreachable().unwrap_or(why));
             let list = |linearizable| client.member_list(MemberListRequest { linearizable });
             let members = match &status {

@@ -92,7 +92,8 @@ async fn is_auth_enabled(
     }
     match until(Instant::now() + limit, client.auth_status(AuthStatusRequest {})).await {
         Err(ReadError::Call(error))
-            if error.code() == Code::PermissionDenied || error.to_string().contains("user name is empty") =>
+            if error.code() == Code::PermissionDenied
+                || error.kind() == Some(oxetcd_client::ErrorKind::UserEmpty) =>
         {
             Ok(true)
         }

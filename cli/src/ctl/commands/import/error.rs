@@ -2,7 +2,7 @@
 
 use crate::{
     args::Failure,
-    connectivity, exit,
+    exit,
     go::quote::quote,
     print::{counted, one_line, padded_hex},
     transfer::{InputError, Record},
@@ -14,7 +14,7 @@ use oxetcd_client::{Error, ErrorKind};
 pub(super) enum ImportError {
     #[error(transparent)]
     Input(#[from] InputError),
-    #[error(transparent)]
+    #[error("{0}")]
     Cluster(#[from] Error),
     #[error("line {line}: key {}: {source}{hint}", quote(.key))]
     Refused { line: u64, key: Bytes, source: Error, hint: &'static str },
@@ -65,7 +65,7 @@ impl ImportError {
             ImportError::UnknownTtl(_) | ImportError::RoundedLease(_) => exit::INVALID_INPUT,
             _ => exit::ERROR,
         };
-        Failure::new(code, format!("{}\n{state}", connectivity::with_cause(self.to_string())))
+        Failure { outcome: Some(state), ..Failure::new(code, self) }
     }
 }
 

@@ -178,7 +178,7 @@ impl Worker {
                 datastore::Entry::Change(data) => {
                     let decided = self.parts.membership.decide(index, data)?;
                     if let Ok(change) = &decided.verdict {
-                        tracing::info!(member = format!("{:x}", change.id()), %change, "members changed");
+                        tracing::info!(member = format!("{:x}", change.id()), %change, terminal.routine = true, "members changed");
                     }
                     self.update_members();
                     Payload::Change(Box::new(decided))

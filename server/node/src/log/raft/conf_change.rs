@@ -61,7 +61,7 @@ pub(crate) fn decide<R>(
     let verdict = verdict.map(|()| change);
     match &verdict {
         Ok(change) => {
-            tracing::info!(member = format!("{:x}", change.id()), change = %change, "members changed")
+            tracing::info!(member = format!("{:x}", change.id()), change = %change, terminal.routine = true, "members changed")
         }
         Err(refusal) => {
             tracing::error!(error = %refusal, index = entry.index(), "refused a configuration change");

@@ -60,7 +60,8 @@ fn endpoint(cluster: &Cluster, probe: &Probe, report: &mut Report) {
             .note("Do not delete any data directory, and do not use --force-new-cluster yet.");
         return;
     }
-    let is_dead = problem.contains("connection refused") || matches!(probe.error(), Some(ReadError::Timeout));
+    let is_dead =
+        probe.error().is_some_and(|error| error.is_refused() || matches!(error, ReadError::Timeout));
     // Otherwise the endpoint may be another address of a listed member that is down.
     if is_dead && cluster.evidence.lists().is_some() && cluster.nodes.iter().all(MemberState::answers) {
         return unlisted_endpoint(cluster, problem, report);
@@ -77,7 +78,7 @@ fn endpoint(cluster: &Cluster, probe: &Probe, report: &mut Report) {
             "A host that does not answer is down or behind a firewall, or --endpoints is wrong."
         }
         Some(why) if why.is_expiry() => "Renew the certificate, or correct this machine's clock.",
-        Some(_) if problem.contains("connection refused") => {
+        Some(why) if why.is_refused() => {
             "Nothing listens on that port. Start the member with its data, or correct --endpoints. If it runs \
              with --autopilot, /readyz on its --listen-metrics-urls says what it waits for."
         }
