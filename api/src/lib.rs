@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod event;
-pub mod limits;
+mod limits;
 mod pb;
 mod range;
 mod requests;
@@ -20,3 +20,15 @@ pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/descriptors.bin");
 
 /// Identifies a lease; any value but 0, which means "no lease".
 pub type LeaseId = i64;
+
+/// What our other crates need of this one. It has no stable API.
+#[doc(hidden)]
+pub mod internal {
+    #[cfg(feature = "proptest")]
+    pub use crate::testing::panics::check_rule;
+
+    /// The limits on the size of requests.
+    pub mod limits {
+        pub use crate::limits::*;
+    }
+}

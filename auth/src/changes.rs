@@ -9,7 +9,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use oxetcd_api::{
     authpb::{Permission, Role, User, UserAddOptions, permission::Type},
     etcdserverpb::AuthUserAddRequest,
-    limits,
+    internal::limits,
 };
 use std::sync::atomic::Ordering;
 

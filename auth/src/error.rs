@@ -2,6 +2,7 @@
 
 /// Why an auth request or permission check failed. The messages are etcd's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum AuthError {
     /// Auth cannot be enabled without the user root.
     #[error("auth: root user does not exist")]

@@ -3,10 +3,11 @@
 mod buffered;
 mod changes;
 mod error;
+#[doc(hidden)]
+pub mod internal;
 mod intervals;
 mod jwt;
-#[doc(hidden)]
-pub mod name;
+mod name;
 pub mod password;
 mod rights;
 mod simple;

@@ -12,6 +12,7 @@ pub(crate) const DEFAULT_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A client's credentials.
 #[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Credentials {
     /// A user and its password, which are exchanged for a token; the token is renewed when it expires. If
     /// either is empty there is no login, as with Go's client.

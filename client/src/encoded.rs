@@ -22,6 +22,7 @@ impl Client {
     ///
     /// # Errors
     /// Any error of the call: see [`Error`].
+    #[doc(hidden)]
     pub async fn call_encoded<Q: Message + Clone + 'static>(
         &self,
         path: &'static str,

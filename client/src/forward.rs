@@ -16,6 +16,7 @@ impl Client {
     ///
     /// # Errors
     /// When no member can be reached, or the connection broke during the call.
+    #[doc(hidden)]
     pub async fn forward(&self, make: impl Fn() -> Request<Body>) -> Result<Response<Body>, Error> {
         let mut attempt = 0;
         loop {
@@ -31,6 +32,7 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::forward`].
+    #[doc(hidden)]
     pub async fn forward_stream(&self, request: Request<Body>) -> Result<Response<Body>, Error> {
         self.attempt(request).await.map_err(|(error, _)| error)
     }

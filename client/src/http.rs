@@ -30,6 +30,7 @@ impl Client {
     ///
     /// # Errors
     /// When the member cannot be reached, or does not speak HTTP there.
+    #[doc(hidden)]
     pub async fn http_get(&self, endpoint: &str, path: &str) -> io::Result<Bytes> {
         let request = || Request::get(path).body(Bytes::new()).map_err(failed);
         let endpoint = Endpoint::parse(endpoint);

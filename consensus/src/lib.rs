@@ -19,3 +19,14 @@ pub use pb::{raftpb, snappb, walpb};
 pub use replica::Replica;
 pub use snap::{SnapError, SnapStore};
 pub use wal::{Replay, Wal, WalError, WalOptions};
+
+/// What our other crates need of this one. It has no stable API.
+#[doc(hidden)]
+pub mod internal {
+    #[cfg(feature = "sabotage")]
+    pub use crate::replica::sabotage::{Sabotage, Shortcut};
+    pub use crate::{
+        node::{shedding::shed, sole_voter::Witness},
+        wal::entries::WalEntries,
+    };
+}

@@ -74,7 +74,7 @@ impl From<oxetcd_mvcc::Error> for Error {
             Store::FutureRevision => Error::FutureRevision,
             Store::KeyNotFound => Error::KeyNotFound,
             Store::LeaseNotFound => Error::LeaseNotFound,
-            Store::Storage(_) | Store::Corrupt(_) => Error::Storage(Arc::new(error)),
+            _ => Error::Storage(Arc::new(error)),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{Result, committed::Committed};
 use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
-use oxetcd_mvcc::UnpinnedRange;
+use oxetcd_mvcc::internal::UnpinnedRange;
 use std::{fmt, iter::FusedIterator, sync::Arc, vec};
 
 /// The keys of a range at one revision; see [`Db::iter`](crate::Db::iter).

@@ -15,7 +15,7 @@
 use bytes::Bytes;
 use oxetcd_storage::{
     Batch, Checkpoint, Durability, Engine, Error, Remote, Result, Size, Table, Visit, VisitFound,
-    pieces::{commit_in_pieces, is_compacted},
+    internal::{commit_in_pieces, is_compacted},
 };
 use std::sync::{
     Arc,

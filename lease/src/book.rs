@@ -146,6 +146,7 @@ impl LeaseBook {
     /// Detaches up to `limit` keys of a lease, and returns whether the lease has more. A caller that shares
     /// the book between threads calls this repeatedly before it revokes a large lease. It releases its lock
     /// between the calls, so that renewals are not held up.
+    #[doc(hidden)]
     pub fn detach_some(&mut self, id: LeaseId, limit: usize) -> bool {
         let Some(lease) = self.leases.get_mut(id) else { return false };
         self.attached.remove_some(&mut lease.keys, limit);
@@ -164,6 +165,7 @@ impl LeaseBook {
     }
 
     /// Clears the checkpoints of all leases. Deadlines are unchanged.
+    #[doc(hidden)]
     pub fn clear_checkpoints_in(&mut self, store: &mut impl LeaseStore) {
         for id in self.checkpointed() {
             self.apply_checkpoint_in(store, id, 0);

@@ -3,6 +3,7 @@
 /// Why a [`LeaseBook`](crate::LeaseBook) rejected a request. All but [`LeaseError::NotPrimary`] and
 /// [`LeaseError::Expired`] depend only on replicated state, so every member gets the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum LeaseError {
     /// There is no such lease. 0 is never a valid id.
     #[error("lease not found")]

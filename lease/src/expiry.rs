@@ -116,6 +116,7 @@ impl LeaseBook {
 
     /// Reports that the checkpoint of 0 requested by the renewal at `renewed_ms` has been applied. Later
     /// renewals need not clear older checkpoints, which either preceded it in the log or will never commit.
+    #[doc(hidden)]
     pub fn checkpoint_cleared(&mut self, renewed_ms: u64, id: LeaseId) {
         // A checkpoint that was requested after that renewal is not covered by the clearing, and stays noted.
         if let Some(lease) = self.leases.get_mut(id)

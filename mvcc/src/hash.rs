@@ -6,12 +6,13 @@
 //! which old versions of etcd remove and newer ones keep.
 
 use crate::{
-    Error, HashPair, KeyValueHash, Result, Store,
+    Error, KeyValueHash, Result, Store,
     index::history::History,
     record::{
         self,
         scan::{Scan, Scanned},
     },
+    store::recent_hashes::HashPair,
     store::{bump, shared::Shared},
 };
 use oxetcd_api::Revision;
@@ -205,6 +206,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::hash_kv`].
+    #[doc(hidden)]
     pub fn hash_pair(&self, revision: i64, pause: &dyn Fn()) -> Result<(HashPair, i64)> {
         if revision != 0
             && let Some(known) = self.shared.hashes.find(revision)

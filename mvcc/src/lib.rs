@@ -23,8 +23,7 @@ mod error;
 mod events;
 mod hash;
 mod index;
-#[doc(hidden)]
-pub mod index_cache;
+mod index_cache;
 mod lease;
 mod open;
 mod range;
@@ -36,25 +35,33 @@ mod work;
 pub use compaction::{Compaction, Progress};
 pub use error::{Error, Result};
 pub use events::HistoryLimit;
-#[doc(hidden)]
-pub use events::previous::PreviousReader;
 pub use lease::{LeaseBinding, NoLeases};
-#[doc(hidden)]
-pub use open::unordered::IndexBuilder;
 pub use range::RangeResult;
 pub use range::reader::RangeReader;
-#[doc(hidden)]
-pub use range::sort::size::SortSize;
 pub use range::stream::{PageEnd, RangePage, RangeStream};
-#[doc(hidden)]
-pub use range::unpinned::UnpinnedRange;
 pub use record::encoded::EncodedKvs;
 pub use store::Store;
 pub use store::pins::Pin;
-pub use store::recent_hashes::{HashPair, KeyValueHash};
+pub use store::recent_hashes::KeyValueHash;
 pub use txn::Ranges;
 pub use txn::deferred::DeferredRanges;
-pub use txn::prefetch::Prefetch;
 pub use txn::read_only::TxnReader;
 pub use txn::write::WriteTxn;
 pub use work::Budget;
+
+/// What our other crates need of this one. It has no stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::{
+        events::previous::PreviousReader,
+        open::unordered::IndexBuilder,
+        range::{options::needs_sort, sort::size::SortSize, unpinned::UnpinnedRange},
+        store::recent_hashes::HashPair,
+        txn::prefetch::Prefetch,
+    };
+
+    /// The file from which a store can load its key index.
+    pub mod index_cache {
+        pub use crate::index_cache::*;
+    }
+}

@@ -81,7 +81,7 @@ impl<'a> Work<'a> {
         let result = if budget.may_block {
             Some(read(&work))
         } else {
-            oxetcd_storage::without_blocking(|| read(&work))
+            oxetcd_storage::internal::without_blocking(|| read(&work))
         };
         if work.is_spent() { Ok(None) } else { result.transpose() }
     }

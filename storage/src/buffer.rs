@@ -169,6 +169,7 @@ impl Buffer {
 
     /// Reports the duration of every commit to `observer`, including those that a checkpoint or a
     /// defragmentation makes. A buffer keeps its first observer.
+    #[doc(hidden)]
     pub fn observe_commits(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
         self.observer.get_or_init(|| Box::new(observer));
     }

@@ -38,6 +38,7 @@ pub struct DefragBacklog {
 impl DefragBacklog {
     /// A backlog that keeps all but a few megabytes in an unnamed file in `dir`, so that commits need not
     /// wait for it.
+    #[doc(hidden)]
     pub fn spooled_in(dir: impl Into<PathBuf>) -> Self {
         DefragBacklog { spool_dir: Some(dir.into()), ..DefragBacklog::default() }
     }

@@ -10,6 +10,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Failure of an engine.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The disk is full (`ENOSPC`), or the engine's size limit is reached. Nothing of the batch was written.
     #[error("storage is full: {0}")]

@@ -3,7 +3,7 @@
 //! The last two need Linux, and do nothing elsewhere. A full disk is then noticed by the write itself, and
 //! data that a failed sync has lost may stay readable from the page cache.
 
-use crate::{Error, Result, inherit_owner};
+use crate::{Error, Result, os::PRIVATE_DIR_MODE, ownership::inherit_owner};
 use rustix::fs::{FlockOperation, flock};
 use std::{
     fs::{self, File},
@@ -11,8 +11,6 @@ use std::{
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
-
-const PRIVATE_DIR_MODE: u32 = 0o700;
 
 /// Converts an I/O error at `path`. A full disk, an exhausted quota and the file size limit become
 /// [`Error::Full`].
@@ -23,29 +21,6 @@ pub fn from_io(error: &io::Error, path: &Path) -> Error {
 
 fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
-}
-
-/// The result of a call on a path; `None` if nothing is there. Unlike [`Path::exists`], it keeps other
-/// errors.
-///
-/// # Errors
-/// Those of the call.
-#[doc(hidden)]
-pub fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
-        result => result.map(Some),
-    }
-}
-
-/// Creates a directory that only its owner can enter. It protects the files that an engine's library creates
-/// with default modes.
-///
-/// # Errors
-/// As [`fs::create_dir`].
-#[doc(hidden)]
-pub fn create_private_dir(path: &Path) -> io::Result<()> {
-    fs::DirBuilder::new().mode(PRIVATE_DIR_MODE).create(path)
 }
 
 /// Creates the directory at the absolute `path` and its missing parents for their owner alone, and syncs
@@ -130,16 +105,4 @@ pub fn drop_page_cache(file: &File, offset: u64, length: u64) -> io::Result<()> 
     #[cfg(target_os = "linux")]
     rustix::fs::fadvise(file, offset, std::num::NonZeroU64::new(length), rustix::fs::Advice::DontNeed)?;
     Ok(())
-}
-
-/// Starts to read a range of `file` into the page cache, if the system supports that. It does not wait for
-/// the data.
-#[doc(hidden)]
-#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
-pub fn read_ahead(file: &File, offset: u64, length: u64) {
-    // No length would mean the rest of the file.
-    #[cfg(target_os = "linux")]
-    if let length @ Some(_) = std::num::NonZeroU64::new(length) {
-        let _ = rustix::fs::fadvise(file, offset, length, rustix::fs::Advice::WillNeed);
-    }
 }

@@ -9,30 +9,28 @@ mod defrag_backlog;
 #[cfg(unix)]
 mod defrag_spool;
 mod engine;
+#[cfg(unix)]
+mod engine_dir;
 mod error;
 mod factory;
 #[cfg(unix)]
 mod file_lease;
 #[cfg(unix)]
-#[doc(hidden)]
-pub mod folder;
-#[cfg(unix)]
 pub mod fs;
 #[cfg(unix)]
-#[doc(hidden)]
-pub mod generations;
+mod generations;
 mod memory;
 #[cfg(unix)]
 mod nonblocking;
 #[cfg(unix)]
+mod os;
+#[cfg(unix)]
 mod ownership;
-#[doc(hidden)]
-pub mod pieces;
+mod pieces;
 mod remote;
 mod sorted_map;
 #[cfg(unix)]
-#[doc(hidden)]
-pub mod spool;
+mod spool;
 #[cfg(unix)]
 mod synced_mark;
 mod table;
@@ -44,28 +42,54 @@ pub use buffer::{Buffer, Pending, Step};
 #[cfg(unix)]
 pub use defrag_backlog::{DefragBacklog, catch_up};
 pub use engine::{Checkpoint, Durability, Engine, Size, Visit, VisitFound};
-#[doc(hidden)]
-pub use engine::{FileCopy, Resumable};
 pub use error::{Error, Result};
 pub use factory::EngineFactory;
-#[cfg(unix)]
-pub use file_lease::is_open_for_writing;
 pub use memory::Memory;
 #[cfg(unix)]
-#[doc(hidden)]
-pub use nonblocking::{FileReads, without_blocking};
-#[cfg(unix)]
-pub use ownership::{Ownership, copy_ownership, copy_tree_ownership, inherit_owner, without_digits};
+pub use ownership::copy_ownership;
 pub use remote::{Remote, VisitMetadata, is_retrying, retrying};
-#[cfg(unix)]
-pub use synced_mark::SyncedMark;
 pub use table::Table;
 #[cfg(unix)]
 pub use unlinked_file::UnlinkedFile;
 
-/// Runs `read`. Only `FileReads`, which this platform lacks, could make it give up.
-#[cfg(not(unix))]
+/// The check that a new engine's directory holds no other engine's files.
+#[cfg(unix)]
+pub mod folder {
+    pub use crate::engine_dir::refuse_other_engines;
+}
+
+/// What our other crates need of this one. It has no stable API.
 #[doc(hidden)]
-pub fn without_blocking<T>(read: impl FnOnce() -> T) -> Option<T> {
-    Some(read())
+pub mod internal {
+    pub use crate::{
+        engine::{FileCopy, Resumable},
+        pieces::{commit_in_pieces, is_compacted},
+    };
+    #[cfg(unix)]
+    pub use crate::{
+        file_lease::is_open_for_writing,
+        nonblocking::{FileReads, without_blocking},
+        os::{create_private_dir, if_exists, read_ahead},
+        ownership::{Ownership, copy_tree_ownership, inherit_owner, without_digits},
+        spool::{Spool, read_record, write_record},
+        synced_mark::SyncedMark,
+    };
+
+    /// The checks on an engine's directory.
+    #[cfg(unix)]
+    pub mod engine_dir {
+        pub use crate::engine_dir::*;
+    }
+
+    /// The numbered files or directories of an engine that replaces its database as a whole.
+    #[cfg(unix)]
+    pub mod generations {
+        pub use crate::generations::*;
+    }
+
+    /// Runs `read`. Only `FileReads`, which this platform lacks, could make it give up.
+    #[cfg(not(unix))]
+    pub fn without_blocking<T>(read: impl FnOnce() -> T) -> Option<T> {
+        Some(read())
+    }
 }

@@ -4,10 +4,7 @@
 //! damaged. The two look alike. But a power cut cannot lose what was synced, so a log that ends before the
 //! recorded position is damaged, and opening it would lose commits without notice.
 
-use crate::{
-    Error, Result,
-    fs::{from_io, if_exists},
-};
+use crate::{Error, Result, fs::from_io, os::if_exists};
 use std::{
     fs::{self, File},
     os::unix::fs::FileExt,
@@ -19,7 +16,6 @@ use std::{
 /// Raising the mark is not synced. After a power cut the file may hold an older position, which is still a
 /// valid lower bound.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct SyncedMark {
     file: File,
     path: PathBuf,

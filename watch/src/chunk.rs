@@ -189,7 +189,6 @@ impl EventSet {
 }
 
 /// An event whose previous value is wanted, and was not looked up yet.
-#[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct MissingPrevious<'a> {
     chunk: &'a Chunk,

@@ -15,6 +15,7 @@ pub struct ReadLimit {
 
 /// Why a part of the history cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum HistoryError {
     /// The first revision asked for is older than this compacted revision, or became so during the read.
     #[error("history is compacted up to revision {0}")]

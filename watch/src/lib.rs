@@ -26,8 +26,6 @@ mod tree;
 mod watcher;
 
 pub use chunk::EventSet;
-#[doc(hidden)]
-pub use chunk::MissingPrevious;
 pub use frame::{Frame, FrameWriter, Frames, Header};
 pub use history::{History, HistoryError, ReadLimit};
 pub use hub::{CatchUp, Hub, Stats};
@@ -35,7 +33,11 @@ pub use memory::MemoryHistory;
 pub use parts::Parts;
 pub use queue::{QueueLimit, ReplyQueue};
 pub use reply::{ReplyBody, WatchReply};
-#[doc(hidden)]
-pub use resumption::Resumption;
 pub use sink::{Sink, SinkError};
-pub use stream::{Stream, progress_period};
+pub use stream::Stream;
+
+/// What our other crates need of this one. It has no stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::{chunk::MissingPrevious, resumption::Resumption, stream::progress_period};
+}

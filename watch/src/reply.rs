@@ -1,6 +1,6 @@
 //! The replies sent to a stream.
 
-use crate::{EventSet, MissingPrevious};
+use crate::{EventSet, chunk::MissingPrevious};
 use bytes::Bytes;
 use oxetcd_api::Event;
 use std::borrow::Cow;

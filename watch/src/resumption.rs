@@ -12,7 +12,6 @@ use bytes::Bytes;
 use oxetcd_api::KeyRange;
 
 /// What would become of a stream's watchers if their client resumed them now.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resumption {
     /// Each watcher would continue exactly where it is.

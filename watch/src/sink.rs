@@ -7,6 +7,7 @@ const REPLY_BYTES: usize = 256;
 
 /// Why a sink rejected a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum SinkError {
     /// The sink is full; [`Stream::drained`](crate::Stream::drained) signals free capacity.
     #[error("the stream's reply queue is full")]

@@ -16,13 +16,11 @@
 //! ```
 
 mod brief;
-mod panics;
+pub(crate) mod panics;
 mod runner;
 pub mod strategy;
 pub mod wide;
 
 pub use brief::Brief;
-#[doc(hidden)]
-pub use panics::check_rule;
 pub use proptest;
 pub use runner::{Failure, Mismatch, check_steps, holds, same};

@@ -50,7 +50,6 @@ pub(super) fn catch_silently<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
 ///
 /// # Panics
 /// If `check` does. The payload is a `String` with the whole report.
-#[doc(hidden)]
 pub fn check_rule(rule: &str, advice: &str, check: impl FnOnce()) {
     if let Err(Panic { message: cause }) = catch(check) {
         let report = format!("violated: {rule}\n{advice}");

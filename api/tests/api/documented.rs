@@ -1,6 +1,6 @@
 //! `docs/limits.md` and the constants say the same.
 
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 
 /// A number as people read it.
 fn grouped(number: u64) -> String {

@@ -5,7 +5,7 @@ use oxetcd_api::{
         InternalRaftRequest, PutRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse, request_op::Request,
         response_op::Response,
     },
-    limits,
+    internal::limits,
 };
 use prost::Message;
 

@@ -96,6 +96,7 @@ fn time(claims: &Value, name: &str) -> Option<Option<f64>> {
 
 /// Why keys or options cannot be used, or a token cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum JwtError {
     /// The signing method is unknown.
     #[error("auth: invalid auth signature method")]

@@ -3,7 +3,7 @@
 
 use super::{InputError, Problem, Record};
 use bytes::Bytes;
-use oxetcd_storage::spool::{self, read_record, write_record};
+use oxetcd_storage::internal::{self, read_record, write_record};
 use prost::Message as _;
 use std::{
     collections::HashMap,
@@ -15,7 +15,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 /// Records in an unlinked file, each after its length.
 pub(crate) struct Spool {
-    file: BufWriter<spool::Spool>,
+    file: BufWriter<internal::Spool>,
     count: u64,
     last_key: Bytes,
     is_ascending: bool,
@@ -23,7 +23,7 @@ pub(crate) struct Spool {
 
 impl Spool {
     pub(crate) fn new() -> Result<Self, InputError> {
-        let file = spool::Spool::create_in(&std::env::temp_dir()).map_err(InputError::Spool)?;
+        let file = internal::Spool::create_in(&std::env::temp_dir()).map_err(InputError::Spool)?;
         let file = BufWriter::with_capacity(BUFFER_BYTES, file);
         Ok(Spool { file, count: 0, last_key: Bytes::new(), is_ascending: true })
     }

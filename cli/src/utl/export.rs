@@ -94,7 +94,7 @@ fn verify(path: &Path) -> Result<bool, Failure> {
         return Ok(false);
     }
     match oxetcd_datadir::verify_checksum(path) {
-        Ok(()) => Ok(!oxetcd_storage_bolt::has_trailer(metadata.len())),
+        Ok(()) => Ok(!oxetcd_storage_bolt::internal::has_trailer(metadata.len())),
         Err(error @ DatadirError::SnapshotLength { .. }) => {
             Err(failed(format!("{error}; --skip-hash-check tries to read it anyway")))
         }

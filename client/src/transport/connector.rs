@@ -91,7 +91,6 @@ impl Endpoint {
 
     /// Formats `message`, and appends the proxy that `traffic` to this endpoint goes through, if there is
     /// one.
-    #[doc(hidden)]
     pub fn mention_proxy(&self, traffic: Traffic, message: impl fmt::Display) -> String {
         match &self.address {
             Address::Tcp(address) => Proxies::of_environment().mention(address, traffic, message),
@@ -100,13 +99,11 @@ impl Endpoint {
     }
 
     /// The kind of traffic of plain HTTP requests, for a client that has a TLS connector or not.
-    #[doc(hidden)]
     pub fn http_traffic(&self, has_tls: bool) -> Traffic {
         if self.is_encrypted(has_tls) { Traffic::Https } else { Traffic::Http }
     }
 
     /// Whether its port accepts a connection. Sends nothing, and does not end if packets are dropped.
-    #[doc(hidden)]
     pub async fn is_listening(&self) -> bool {
         let traffic = self.http_traffic(false);
         let mut plain = self.clone();

@@ -71,7 +71,6 @@ impl Endpoint {
     }
 
     /// Whether connections are encrypted, for a client that has a TLS connector or not.
-    #[doc(hidden)]
     pub fn is_encrypted(&self, has_tls: bool) -> bool {
         match self.tls {
             TlsNeed::Never => false,
@@ -82,7 +81,6 @@ impl Endpoint {
 
     /// Removes the unencrypted endpoints from `found`, which members or DNS have named, if any of `given` is
     /// encrypted.
-    #[doc(hidden)]
     pub fn keep_encryption(given: &[String], mut found: Vec<String>, has_tls: bool) -> Vec<String> {
         let is_encrypted = |text: &String| Endpoint::parse(text).is_encrypted(has_tls);
         if given.iter().any(is_encrypted) {

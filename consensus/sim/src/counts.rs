@@ -4,6 +4,7 @@ use std::fmt;
 
 /// The kinds of counted events.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub enum Seen {
     /// Entries applied.
     Entry,

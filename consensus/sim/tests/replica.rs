@@ -3,7 +3,7 @@
 //! `SIM_FIRST=<seed> SIM_SEEDS=1 SIM_TRACE=1` repeats a failed seed and prints every event.
 
 use bytes::Bytes;
-use oxetcd_consensus::replica::{Sabotage, Shortcut};
+use oxetcd_consensus::internal::{Sabotage, Shortcut};
 use oxetcd_sim::proptest::test_runner::{Config, RngSeed};
 use oxetcd_sim::{Check, Command, Context, Counts, Machine, Random, Replicated, Seen, Simulation, mix_bytes};
 use oxetcd_testkit::seeds;

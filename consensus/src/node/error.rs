@@ -4,6 +4,7 @@ use thiserror::Error;
 
 /// Why a node rejected a call. The node remains usable.
 #[derive(Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum NodeError {
     /// The settings contradict each other.
     #[error("raft: invalid settings: {0}")]

@@ -157,18 +157,21 @@ impl Node {
 
     /// The index of a committed entry that differs in a leader's log, once one was seen. The node then
     /// ignores all input.
+    #[doc(hidden)]
     pub fn diverged_at(&self) -> Option<u64> {
         self.loss_guard.diverged_at
     }
 
     /// The lost entries, once a leader's heartbeat has revealed them. The node then ignores all input and
     /// must not be restarted with this log: its vote could elect a leader that lacks committed entries.
+    #[doc(hidden)]
     pub fn lost_entries(&self) -> Option<LostEntries> {
         self.loss_guard.lost
     }
 
     /// Defers vote requests for `ticks`, so that a leader's heartbeat can arrive first. Call it at every
     /// startup, except when bootstrapping a new cluster.
+    #[doc(hidden)]
     pub fn listen_first(&mut self, ticks: usize) {
         self.loss_guard.listening_ticks = ticks;
     }

@@ -33,8 +33,8 @@ mod loss_guard;
 mod reads;
 mod ready;
 mod restart;
-mod shedding;
-mod sole_voter;
+pub(crate) mod shedding;
+pub(crate) mod sole_voter;
 mod start;
 mod status;
 mod timeouts;
@@ -51,10 +51,6 @@ pub use error::NodeError;
 use loss_guard::LossGuard;
 pub use loss_guard::LostEntries;
 pub use ready::{ReadState, Ready, Role, SoftState};
-#[doc(hidden)]
-pub use shedding::shed;
-#[doc(hidden)]
-pub use sole_voter::Witness;
 pub use status::{PeerProgress, Status};
 use timeouts::Timeouts;
 

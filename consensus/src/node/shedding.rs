@@ -29,7 +29,6 @@ use crate::pb::raftpb;
 const SHED: &[u8] = b"shed";
 
 /// Removes the entries of an append that the host has no room for. A busy host must shed empty appends too.
-#[doc(hidden)]
 pub fn shed(append: &mut raftpb::Message) {
     append.entries = Vec::new();
     append.context = Some(Bytes::from_static(SHED));

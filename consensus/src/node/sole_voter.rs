@@ -11,7 +11,6 @@ use raft::eraftpb::{Message, MessageType};
 use super::{Node, NodeError};
 
 /// Which peers prove to a listening sole voter that its cluster has other members.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Witness {
     /// Only a leader. A restored member must be able to start beside old members that have lost their quorum.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 /// Whether a member bootstraps a new cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Start {
     /// The very first startup of an initial member of a new cluster. The member votes at once, so the host
     /// must first rule out, as far as it can, that the member has run before and lost its disk.

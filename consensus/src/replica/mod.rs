@@ -29,7 +29,7 @@ mod proposals;
 mod read_round;
 mod reads;
 #[cfg(feature = "sabotage")]
-mod sabotage;
+pub(crate) mod sabotage;
 mod stamped;
 mod succession;
 #[cfg(test)]
@@ -38,7 +38,7 @@ mod work;
 
 pub use input::{Host, Input, ReplicaConfig, Start};
 #[cfg(feature = "sabotage")]
-pub use sabotage::{Sabotage, Shortcut};
+pub(crate) use sabotage::{Sabotage, Shortcut};
 pub use work::{Event, Work};
 
 use crate::node::{LostEntries, Node, NodeError, Ready, SoftState};
@@ -61,6 +61,7 @@ const MAX_CATCH_UP_WINDOW_BYTES: u64 = 16 << 20;
 
 /// Why a replica must not be used again.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum ReplicaError {
     /// The log is inconsistent.
     #[error(transparent)]

@@ -26,7 +26,6 @@ pub enum Sabotage {
 }
 
 /// A wrong way to shorten a client's wait.
-#[doc(hidden)]
 #[non_exhaustive]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortcut {
@@ -102,6 +101,7 @@ impl<R> Replica<R> {
     }
 
     /// Breaks this replica, before its first round.
+    #[doc(hidden)]
     pub fn sabotage(&mut self, sabotage: Sabotage) {
         self.sabotage = Some(sabotage);
         if sabotage == Sabotage::ReuseReadIds {

@@ -26,6 +26,7 @@ const DATABASE_SUFFIX: &str = ".snap.db";
 
 /// Why a snapshot file could not be read or written.
 #[derive(Debug, Error)]
+#[non_exhaustive]
 pub enum SnapError {
     /// An I/O operation failed.
     #[error("snap: cannot {action} {}: {source}", path.display())]
@@ -238,6 +239,7 @@ impl SnapStore {
     ///
     /// # Errors
     /// [`SnapError::Io`].
+    #[doc(hidden)]
     pub fn release_databases(&self, index: u64) -> Result<usize, SnapError> {
         let names = self.list()?;
         let old = |name: &&String| {

@@ -7,6 +7,7 @@ use thiserror::Error;
 
 /// Why a log could not be read or written.
 #[derive(Debug, Error)]
+#[non_exhaustive]
 pub enum WalError {
     /// An I/O operation failed.
     #[error("wal: cannot {action} {}: {source}", path.display())]

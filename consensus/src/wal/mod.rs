@@ -34,7 +34,7 @@
 
 mod decode;
 mod encode;
-mod entries;
+pub(crate) mod entries;
 mod error;
 mod index;
 mod live;
@@ -46,8 +46,7 @@ mod segments;
 mod settle;
 
 use encode::Encoder;
-#[doc(hidden)]
-pub use entries::WalEntries;
+pub(crate) use entries::WalEntries;
 pub use error::WalError;
 use index::Extent;
 pub use replay::Replay;
@@ -209,6 +208,7 @@ impl Wal {
     ///
     /// # Errors
     /// As [`Wal::purge`].
+    #[doc(hidden)]
     pub fn unlink_old(&mut self, keep_files: usize) -> Result<Vec<Box<dyn DiskFile>>, WalError> {
         if let Some(entries) = &self.entries {
             entries.lock().index.retained_segment = self.segments.oldest_retained(keep_files);

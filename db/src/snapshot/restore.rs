@@ -5,7 +5,7 @@ use crate::{Error, Result, meta};
 use oxetcd_storage::{Batch, Durability, Engine, Table};
 use oxetcd_storage_bolt::{
     Reader,
-    checksum::{self, Verdict},
+    internal::checksum::{self, Verdict},
 };
 use std::{
     io::{self, ErrorKind},

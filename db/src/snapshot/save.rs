@@ -2,8 +2,11 @@
 
 use super::{copy_record, failed, from_bolt, temporary};
 use crate::Result;
-use oxetcd_storage::{Checkpoint, Table, Visit, fs::if_exists};
-use oxetcd_storage_bolt::{ExportError, Reader, checksum::Appender, has_trailer};
+use oxetcd_storage::{Checkpoint, Table, Visit, internal::if_exists};
+use oxetcd_storage_bolt::{
+    ExportError, Reader,
+    internal::{checksum::Appender, has_trailer},
+};
 use std::{
     fs::File,
     io::{self, BufWriter, ErrorKind},

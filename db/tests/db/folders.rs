@@ -111,7 +111,7 @@ fn only_previous_generation_is_removed() -> Outcome {
         directory.open()?.defragment()?;
         copy(&old, &first)?;
         // As after a crash at the end of that defragmentation.
-        storage::generations::mark_replacing(&directory.generation("2"))?;
+        storage::internal::generations::mark_replacing(&directory.generation("2"))?;
         assert!(directory.revision()? == 3 && !first.exists());
         copy(&old, &first)?;
         assert!(directory.revision().is_err(), "the marker counts only once");
@@ -177,7 +177,7 @@ fn sled_recovers_from_a_crash_while_a_reader_holds_an_early_generation() -> Outc
 /// Puts a link to itself at `path`. Calls that follow it fail with an error other than "not found", also for
 /// root.
 fn make_unreadable(path: &Path) -> io::Result<()> {
-    storage::fs::if_exists(fs::remove_file(path))?;
+    storage::internal::if_exists(fs::remove_file(path))?;
     fs::create_dir_all(path.parent().unwrap())?;
     std::os::unix::fs::symlink(path, path)
 }
@@ -210,9 +210,12 @@ fn a_backup_is_not_opened_in_place_of_a_generation_that_cannot_be_read() -> Outc
 #[test]
 fn an_unreadable_synced_mark_is_an_error() -> Outcome {
     let dir = tempfile::tempdir()?;
-    storage::SyncedMark::check(dir.path(), 0, String::new)?;
-    make_unreadable(&dir.path().join(storage::SyncedMark::NAME))?;
-    assert!(matches!(storage::SyncedMark::check(dir.path(), 0, String::new), Err(storage::Error::Io(_))));
+    storage::internal::SyncedMark::check(dir.path(), 0, String::new)?;
+    make_unreadable(&dir.path().join(storage::internal::SyncedMark::NAME))?;
+    assert!(matches!(
+        storage::internal::SyncedMark::check(dir.path(), 0, String::new),
+        Err(storage::Error::Io(_))
+    ));
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! An engine whose commits a test can hold up or fail.
 
 use oxetcd_db::{Bytes, Engine, Memory};
-use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit, pieces::is_compacted};
+use oxetcd_storage::{Batch, Checkpoint, Durability, Size, Table, Visit, internal::is_compacted};
 use parking_lot::Mutex;
 use std::sync::{
     atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},

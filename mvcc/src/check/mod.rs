@@ -5,7 +5,7 @@
 mod intervals;
 
 use self::intervals::{End, Intervals};
-use crate::range::options::{Filters, is_default_order, needs_sort};
+use crate::range::options::{Filters, is_default_order};
 use oxetcd_api::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     range_request::{SortOrder, SortTarget},
@@ -15,6 +15,7 @@ use std::collections::HashSet;
 
 /// Why a request is invalid. The gRPC code is `InvalidArgument`, or `Unimplemented` for the last two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Invalid {
     /// The key is empty.
     #[error("etcdserver: key is not provided")]
@@ -107,12 +108,6 @@ pub fn txn(request: &TxnRequest, max_txn_ops: usize) -> Result {
     changes(&request.success)?;
     changes(&request.failure)?;
     Ok(())
-}
-
-/// Whether a range needs a sort: the index has only the order of keys.
-#[doc(hidden)]
-pub fn is_sorted(request: &RangeRequest) -> bool {
-    needs_sort(request)
 }
 
 /// Whether the transaction's own operations are all ranges; a nested transaction counts as a write.

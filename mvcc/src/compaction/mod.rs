@@ -117,6 +117,7 @@ impl Compaction {
     /// Makes the compaction find superseded records in the index, instead of reading all records. The
     /// compaction then adds nothing to [`Store::compaction_hashes`]. Has no effect once the compaction has
     /// begun.
+    #[doc(hidden)]
     pub fn skip_hash(&mut self) {
         self.walks_index |= !self.has_begun;
     }

@@ -67,6 +67,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::events`].
+    #[doc(hidden)]
     pub fn indexed_events(
         &self,
         range: &KeyRange,

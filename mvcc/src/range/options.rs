@@ -72,7 +72,7 @@ pub(crate) fn is_default_order(request: &RangeRequest) -> bool {
 }
 
 /// Whether the request returns records in an order that the index lacks: by any field other than the key.
-pub(crate) fn needs_sort(request: &RangeRequest) -> bool {
+pub fn needs_sort(request: &RangeRequest) -> bool {
     !request.count_only && request.sort_target() != SortTarget::Key
 }
 

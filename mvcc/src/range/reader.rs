@@ -86,6 +86,7 @@ impl RangeReader {
 
     /// The memory that the reader holds for unread records, in bytes: the records themselves, or their sorted
     /// locations.
+    #[doc(hidden)]
     pub fn buffered_len(&self) -> usize {
         match &self.selection {
             Selection::InKeyOrder(_) => 0,
@@ -95,11 +96,13 @@ impl RangeReader {
     }
 
     /// The most by which a part can exceed its limit: usually the length of the longest record, in bytes.
+    #[doc(hidden)]
     pub fn longest_len(&self) -> usize {
         self.longest_len
     }
 
     /// Whether a compaction waits for this reader.
+    #[doc(hidden)]
     pub fn holds_back_compaction(&self) -> bool {
         self.store.compacted() > self.pin.revision()
     }
@@ -118,6 +121,7 @@ impl RangeReader {
     ///
     /// # Errors
     /// As [`RangeReader::next_part`].
+    #[doc(hidden)]
     pub fn next_part_within(&mut self, max_bytes: usize, pause: &dyn Fn()) -> Result<Option<EncodedKvs>> {
         if self.remaining_len == 0 {
             return Ok(None);

@@ -98,6 +98,7 @@ impl RangeStream {
     /// Limits the pages of an unsorted stream: a page ends with the record that reaches `page_bytes`, which
     /// is clamped to between 1 and 16 MiB.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_page_bytes(self, page_bytes: usize) -> Self {
         RangeStream { page_bytes, ..self }
     }
@@ -108,6 +109,7 @@ impl RangeStream {
     }
 
     /// Whether the next page requires sorting the whole range.
+    #[doc(hidden)]
     pub fn is_to_be_sorted(&self) -> bool {
         options::needs_sort(&self.request) && self.sorted.is_none()
     }
@@ -161,6 +163,7 @@ impl RangeStream {
     ///
     /// # Errors
     /// When the engine fails, or a compaction has passed a revision that `pin` does not hold.
+    #[doc(hidden)]
     pub fn measure(&self, pin: &Pin, pause: &dyn Fn()) -> Result<Option<(usize, PageEnd)>> {
         let shared = &self.store.shared;
         let work = &Work::paced(pause);

@@ -32,6 +32,7 @@ impl Store {
     ///
     /// # Errors
     /// [`Error::Storage`](crate::Error::Storage).
+    #[doc(hidden)]
     pub fn restore_bump_marker(&self, step: &Step<'_>, revision: i64) -> Result<bool> {
         let rev_key = Revision::new(revision, 0).to_bytes();
         let restores = (1..=self.compacted()).contains(&revision)

@@ -55,6 +55,7 @@ impl Store {
     /// Sets how many bytes of short, scattered records a large read fetches in one pass over the engine:
     /// 16 MiB by default, and at least 1 MiB. Sorting them takes up to as much again. Records above 1 KiB get
     /// less, in inverse proportion to their length, but 256 records or 4 MiB if `bytes` allows that.
+    #[doc(hidden)]
     pub fn set_part_bytes(&self, bytes: usize) {
         self.shared.set_part_bytes(bytes.max(crate::record::part::SMALL_BYTES));
     }
@@ -65,11 +66,13 @@ impl Store {
     }
 
     /// Bytes of the keys and values that were put since the store was opened.
+    #[doc(hidden)]
     pub fn put_bytes(&self) -> u64 {
         self.shared.put_bytes.load(Ordering::Relaxed)
     }
 
     /// Bytes of the current record of `key`; 0 if there is none. Reads only the index.
+    #[doc(hidden)]
     pub fn record_len(&self, key: &[u8]) -> usize {
         self.record_len_at(key, self.revision())
     }

@@ -174,6 +174,7 @@ impl Reads {
 
 impl DeferredRanges {
     /// Redirects the reads to `store`, which has replaced the original store and has applied the transaction.
+    #[doc(hidden)]
     pub fn move_to(&mut self, store: &Store) {
         (self.store, self.pin) = (store.clone(), Arc::new(store.shared.pins.pin_oldest()));
     }

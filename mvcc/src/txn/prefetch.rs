@@ -36,6 +36,7 @@ pub struct Prefetch<'a> {
 impl Store {
     /// Starts to collect requests that are about to be applied. `None` if the engine is local, and so gains
     /// nothing.
+    #[doc(hidden)]
     pub fn prefetch(&self) -> Option<Prefetch<'_>> {
         let remote = self.shared.buffer.engine().remote()?;
         Some(Prefetch { shared: &self.shared, remote, revisions: Vec::new() })
@@ -45,6 +46,7 @@ impl Store {
     ///
     /// # Errors
     /// [`Error::Storage`](crate::Error::Storage).
+    #[doc(hidden)]
     pub fn prefetch_previous(&self, events: &mut dyn Iterator<Item = &Event>) -> Result<()> {
         let Some(mut prefetch) = self.prefetch() else { return Ok(()) };
         for event in events.filter(|event| !event.created).take(RECORDS_MAX) {

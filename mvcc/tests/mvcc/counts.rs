@@ -1,7 +1,7 @@
 //! Counts at past revisions, over many leaves of the index.
 
 use oxetcd_api::etcdserverpb::RangeRequest;
-use oxetcd_mvcc::{Budget, IndexBuilder, NoLeases, Progress, Result, Store};
+use oxetcd_mvcc::{Budget, NoLeases, Progress, Result, Store, internal::IndexBuilder};
 use oxetcd_storage::{Buffer, Memory, Table};
 use proptest::{collection::vec, prelude::*};
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};

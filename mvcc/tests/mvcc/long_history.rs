@@ -2,7 +2,7 @@
 
 use crate::common::World;
 use oxetcd_api::Revision;
-use oxetcd_mvcc::{IndexBuilder, NoLeases, Progress, Result, Store};
+use oxetcd_mvcc::{NoLeases, Progress, Result, Store, internal::IndexBuilder};
 use oxetcd_storage::Table;
 use std::ops::ControlFlow;
 

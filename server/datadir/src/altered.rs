@@ -77,7 +77,7 @@ impl<'a> Altered<'a> {
             let layout = plan(&self.buckets, |at, visit| self.scan(at, &mut |_| {}, visit))?;
             write(&self.buckets, layout, file, |at, visit| self.scan(at, progress, visit))?;
             if is_ours {
-                oxetcd_storage_bolt::sign(file)?;
+                oxetcd_storage_bolt::internal::sign(file)?;
             }
             Ok(())
         })

@@ -1,7 +1,7 @@
 //! Reports a saved snapshot's wrong or missing checksum with etcdutl's errors.
 
 use crate::{DatadirError, altered::Progress};
-use oxetcd_storage_bolt::checksum::{self, Verdict};
+use oxetcd_storage_bolt::internal::checksum::{self, Verdict};
 use std::{fs::File, path::Path};
 
 /// Verifies a database file's checksum, if it has one: a saved snapshot does, a copy of a member's file does

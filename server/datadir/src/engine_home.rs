@@ -20,7 +20,7 @@ use crate::{
     index_cache::IndexCache,
     scratch::Scratch,
 };
-use oxetcd_mvcc::IndexBuilder;
+use oxetcd_mvcc::internal::IndexBuilder;
 use oxetcd_storage::{Engine, EngineFactory};
 use oxetcd_storage_bolt::Bolt;
 use std::{

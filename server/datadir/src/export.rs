@@ -10,8 +10,10 @@ use oxetcd_machine::{
     Members, V2Records,
     meta::{self, Notes},
 };
-use oxetcd_storage::{Batch, Buffer, Checkpoint, Durability, Engine, FileCopy, Memory, Table, Visit};
-use oxetcd_storage_bolt::{ExportError, Layout, checksum::Appender, plan, write};
+use oxetcd_storage::{
+    Batch, Buffer, Checkpoint, Durability, Engine, Memory, Table, Visit, internal::FileCopy,
+};
+use oxetcd_storage_bolt::{ExportError, Layout, internal::checksum::Appender, plan, write};
 use std::{io::Write, ops::ControlFlow, sync::Arc};
 
 /// Why an export failed.
@@ -127,7 +129,7 @@ impl Export {
     /// # Errors
     /// When the file cannot be read or written.
     pub fn sign(file: &std::fs::File) -> Result<(), DatadirError> {
-        Ok(oxetcd_storage_bolt::sign(file)?)
+        Ok(oxetcd_storage_bolt::internal::sign(file)?)
     }
 
     fn scan(&self, table: Table, visit: &mut Visit<'_>) -> oxetcd_storage::Result<()> {

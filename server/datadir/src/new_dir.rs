@@ -16,7 +16,7 @@ use crate::{
     sync_name,
 };
 use oxetcd_consensus::{OsDisk, Wal, WalOptions};
-use oxetcd_storage::Ownership;
+use oxetcd_storage::internal::Ownership;
 use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,

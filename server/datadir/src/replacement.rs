@@ -10,7 +10,7 @@
 //!   anybody could have put it there.
 
 use crate::{DatadirError, ReplaceError, dirs::is_mount_point, sync_name};
-use oxetcd_storage::{Ownership, folder};
+use oxetcd_storage::internal::{Ownership, engine_dir};
 use rustix::{
     fs::{FlockOperation, Mode, OFlags, flock},
     io::Errno,
@@ -111,9 +111,9 @@ impl Replacement {
             // An SMB share can delete the old file and then fail the rename. The new file is then the only
             // copy, and must not be removed on drop.
             self.is_only_copy =
-                had_old && (to.symlink_metadata().is_err() || folder::may_have_deleted(&to, &source));
+                had_old && (to.symlink_metadata().is_err() || engine_dir::may_have_deleted(&to, &source));
             if self.is_only_copy {
-                let kept = folder::keep_pending(&self.temporary, &to);
+                let kept = engine_dir::keep_pending(&self.temporary, &to);
                 return Err(ReplaceError::Pending { kept, to, source });
             }
             return Err(ReplaceError::Rename { from: self.temporary.clone(), to, source });

@@ -7,7 +7,7 @@ use crate::{
     DatadirError,
     members::{Membership, RaftFiles},
 };
-use oxetcd_consensus::{OsDisk, Replay, wal::WalEntries};
+use oxetcd_consensus::{OsDisk, Replay, internal::WalEntries};
 use oxetcd_machine::{v2_is_for_tree, v2_request};
 use oxetcd_v2::Tree;
 use std::{

@@ -26,7 +26,7 @@
 //! changes to [`Stored`] as it goes.
 
 use crate::{Peer, Refusal, Stored, Subject};
-use oxetcd_consensus::{Node, node::Witness};
+use oxetcd_consensus::{Node, internal::Witness};
 
 /// What the peers remember about the id of a member that has no log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -39,6 +39,7 @@ impl LogStyle {
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Format {
     /// One JSON object.
     #[default]
@@ -49,6 +50,7 @@ pub enum Format {
 
 /// A log destination.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum Output {
     /// Standard error.
     Stderr,

@@ -2,7 +2,7 @@
 
 use crate::{AuthChange, Response, kind::Request, permissions::Permissions};
 use oxetcd_api::etcdserverpb::{AuthStatusResponse, AuthUserAddRequest};
-use oxetcd_auth::{AuthError, AuthStore, SimpleTokens, name, password};
+use oxetcd_auth::{AuthError, AuthStore, SimpleTokens, internal::name};
 use oxetcd_storage::Step;
 
 /// Applies an auth request at log index `index`. Its effect on tokens is written to `change`.
@@ -53,7 +53,7 @@ pub(crate) fn apply(
 /// new member may replay their entries.
 fn password_hash(user: &str, password: &str, hash: &str, index: u64) -> String {
     match hash.is_empty() && !password.is_empty() {
-        true => password::hash_logged(user, &name::to_bytes(password), index),
+        true => oxetcd_auth::internal::hash_logged(user, &name::to_bytes(password), index),
         false => hash.to_owned(),
     }
 }

@@ -4,7 +4,7 @@
 //! a message, and an entry that cannot be decoded stops the member at every start. So after a failure the
 //! strings are converted, and the message is decoded again:
 //!
-//! * Names and passwords of users and roles are escaped without loss (see [`oxetcd_auth::name`]).
+//! * Names and passwords of users and roles are escaped without loss (see [`oxetcd_auth::internal::name`]).
 //! * etcd stores v2 keys, v2 values and members as JSON, which replaces invalid bytes. So does this module.
 
 use bytes::Bytes;
@@ -28,7 +28,7 @@ pub(crate) fn decode_request(data: &Bytes) -> Result<InternalRaftRequest, Decode
             return rewrite(message, &|number, field| attributes(field).filter(|_| number == ATTRIBUTES));
         }
         let strings = string_fields(number)?;
-        let escaped = |text: &[u8]| oxetcd_auth::name::from_bytes(text).into_owned().into();
+        let escaped = |text: &[u8]| oxetcd_auth::internal::name::from_bytes(text).into_owned().into();
         rewrite(message, &|number, text| strings.contains(&number).then(|| escaped(text)))
     })
 }

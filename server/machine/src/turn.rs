@@ -424,6 +424,6 @@ fn lease_error(error: LeaseError) -> ApplyError {
     match error {
         LeaseError::Exists => ApplyError::LeaseExists,
         LeaseError::TtlTooLarge => ApplyError::LeaseTtlTooLarge,
-        LeaseError::NotFound | LeaseError::NotPrimary | LeaseError::Expired => ApplyError::LeaseNotFound,
+        _ => ApplyError::LeaseNotFound,
     }
 }

@@ -3,7 +3,7 @@
 //! Invariant: the texts are etcd's, byte for byte. Its client libraries compare them to recover typed errors.
 
 use crate::leader::Lost;
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 use oxetcd_auth::{AuthError, JwtError, PasswordError};
 use oxetcd_machine::{ApplyError, MemberRefusal};
 use oxetcd_mvcc::{Error as StoreError, check::Invalid};
@@ -79,7 +79,12 @@ pub enum Error {
         "etcdserver: sorting needs {bytes} bytes of memory, more than {limit_bytes}: set a limit, narrow the range, or raise \
          --memory-budget-bytes"
     )]
-    SortTooLarge { bytes: usize, limit_bytes: usize },
+    SortTooLarge {
+        /// The memory that the sort needs.
+        bytes: usize,
+        /// The most that one sort may take.
+        limit_bytes: usize,
+    },
     /// Only the leader serves this request.
     #[error("etcdserver: not leader")]
     NotLeader,
@@ -288,7 +293,6 @@ fn has_lost_records(failure: &oxetcd_datadir::ExportFailure) -> bool {
 fn auth_kind(error: AuthError) -> ErrorKind {
     use AuthError::*;
     match error {
-        NoPasswordUser => ErrorKind::Unknown,
         InvalidToken => ErrorKind::Unauthenticated,
         PermissionDenied => ErrorKind::PermissionDenied,
         UserEmpty | RoleEmpty | PermissionNotGiven | Failed | OldRevision | InvalidManagement => {
@@ -298,6 +302,8 @@ fn auth_kind(error: AuthError) -> ErrorKind {
             ErrorKind::FailedPrecondition
         }
         RoleNotGranted | PermissionNotGranted | NotEnabled => ErrorKind::FailedPrecondition,
+        // `NoPasswordUser`, for which etcd has no code.
+        _ => ErrorKind::Unknown,
     }
 }
 
@@ -305,7 +311,6 @@ fn auth_kind(error: AuthError) -> ErrorKind {
 /// that etcd logs.
 fn auth_text(error: AuthError) -> String {
     let text = match error {
-        AuthError::NoPasswordUser => return error.to_string(),
         AuthError::UserEmpty => "user name is empty",
         AuthError::InvalidToken => "invalid auth token",
         AuthError::RootUserMissing => "root user does not exist",
@@ -323,6 +328,7 @@ fn auth_text(error: AuthError) -> String {
         AuthError::NotEnabled => "authentication is not enabled",
         AuthError::OldRevision => "revision of auth store is old",
         AuthError::InvalidManagement => "invalid auth management",
+        _ => return error.to_string(),
     };
     format!("etcdserver: {text}")
 }
@@ -379,7 +385,7 @@ impl From<StoreError> for Error {
             StoreError::Storage(oxetcd_storage::Error::Unavailable(_)) => Error::Storage(error),
             // The engine has logged the loss.
             StoreError::Storage(oxetcd_storage::Error::LostRecords { .. }) => Error::RecordLost(error),
-            StoreError::Storage(_) | StoreError::Corrupt(_) => {
+            _ => {
                 tracing::error!(%error, "storage failed");
                 Error::Storage(error)
             }

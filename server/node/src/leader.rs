@@ -13,7 +13,7 @@ const MAX_LEADERLESS_ELECTIONS: u32 = 3;
 
 /// This member's latest view of the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LeaderView {
+pub(crate) struct LeaderView {
     /// The leader; 0 when there is none.
     pub leader: u64,
     /// The term of this view.
@@ -37,7 +37,7 @@ pub enum Lost {
 
 /// Tracks the current leader and notifies subscribers of changes.
 #[derive(Debug)]
-pub struct Leadership {
+pub(crate) struct Leadership {
     seen: watch::Sender<LeaderView>,
     /// Whether there has been no leader for so long that streams end.
     given_up: watch::Sender<bool>,
@@ -67,7 +67,7 @@ impl Leadership {
     }
 
     /// The current view.
-    pub fn seen(&self) -> LeaderView {
+    pub(crate) fn seen(&self) -> LeaderView {
         *self.seen.borrow()
     }
 
@@ -110,7 +110,7 @@ impl Leadership {
     }
 
     /// Resolves when there has been no leader for too long.
-    pub fn given_up(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn given_up(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut given_up = self.given_up.subscribe();
         async move {
             if given_up.wait_for(|given_up| *given_up).await.is_err() {

@@ -9,7 +9,7 @@ use oxetcd_tls::{ClientTls, Protocol, ServerTls, TlsOptions, check_cipher_suites
 use std::{net::IpAddr, sync::Arc};
 
 /// TLS of one member.
-pub struct Secure {
+pub(crate) struct Secure {
     /// For client listeners.
     pub client: Option<Arc<ServerTls>>,
     /// For peer listeners.
@@ -64,7 +64,7 @@ impl Secure {
 
     /// TLS of the metrics listeners: that of clients, but as in etcd a certificate must match the caller's
     /// address.
-    pub fn for_metrics(&self, config: &Config) -> Option<Arc<ServerTls>> {
+    pub(crate) fn for_metrics(&self, config: &Config) -> Option<Arc<ServerTls>> {
         let tls =
             self.client.as_ref()?.with_address_check(config.security.client.options.check_caller_address);
         Some(Arc::new(tls.with_names(Box::new(|address| Box::pin(names_of(address))))))

@@ -11,8 +11,7 @@ use crate::{
     status,
 };
 use bytes::Bytes;
-use hyper::{Request, Response, body::Incoming};
-use oxetcd_admission::Memory;
+use hyper::{Request, Response};
 use oxetcd_node::{Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
     Account, Remote, ResponseFuture, boxed, inflated, inflated_unary, is_compressed, timeout,

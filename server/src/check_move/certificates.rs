@@ -40,7 +40,9 @@ pub(super) async fn examine(config: &Config, options: &Options, report: &mut Rep
         {
             let kind = match has_peers {
                 Some(false) => Kind::Note,
-                Some(true) if CERTAIN_FAULTS.iter().any(|words| fault.contains(words)) => Kind::Refusal,
+                Some(true) if CERTAIN_FAULTS.iter().any(|words| fault.message.contains(words)) => {
+                    Kind::Refusal
+                }
                 _ => Kind::Risk,
             };
             report
@@ -131,7 +133,7 @@ async fn handshake(server: TlsOptions, client: TlsOptions, role: Role) -> Option
 /// A certificate, and why it is rejected.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-struct Fault {
+pub(super) struct Fault {
     message: String,
     /// Whether it is a server's certificate that no trusted CA has signed.
     has_unknown_issuer: bool,

@@ -10,10 +10,10 @@ use super::{
 };
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
-use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalError, wal::WalEntries};
+use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalError, internal::WalEntries};
 use oxetcd_datadir::{EngineHome, Offline, read_applied_index};
 use oxetcd_pace::SyncPace;
-use oxetcd_storage_bolt::checksum::{self, Verdict, Verifier};
+use oxetcd_storage_bolt::internal::checksum::{self, Verdict, Verifier};
 use prost::Message as _;
 use std::{
     fs::File,

@@ -13,7 +13,7 @@ use fastrand::Rng;
 use oxetcd_api::{
     authpb::UserAddOptions,
     etcdserverpb::{self as pb, request_op::Request as Op},
-    limits,
+    internal::limits,
 };
 use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient};
 use oxetcd_testkit::env_number;

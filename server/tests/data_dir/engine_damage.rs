@@ -80,7 +80,9 @@ async fn a_damaged_export_blocks_neither_the_start_nor_a_conversion() {
         fs::write(snap(dir.path()).join("db"), [7; 20_000]).expect("written");
         let converted = copy(dir.path());
         assert_eq!(
-            convert_engine(converted.path(), "bolt", Duration::ZERO, &mut |_, _| {}).expect("converted"),
+            convert_engine(converted.path(), "bolt", Duration::ZERO, &mut |_, _| {})
+                .expect("converted")
+                .source,
             engine
         );
         assert_eq!(state_of(&Server::start(converted.path(), &FLAGS)).await, state, "{engine}");

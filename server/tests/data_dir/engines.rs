@@ -21,6 +21,7 @@ fn expect_engine(server: &Server, engine: &str) {
 
 fn convert_to(dir: &Path, engine: &str) -> Result<&'static str, String> {
     convert_engine(dir, engine, Duration::from_millis(200), &mut |done, total| assert!(done <= total))
+        .map(|converted| converted.source)
         .map_err(|error| error.to_string())
 }
 

@@ -1,6 +1,6 @@
 //! The checksum of a saved snapshot.
 
-use oxetcd_storage_bolt::checksum::{Appender, Verdict, Verifier};
+use oxetcd_storage_bolt::internal::checksum::{Appender, Verdict, Verifier};
 use oxetcd_testkit::{Server, beside};
 use std::{fs, io::Write, process::Command};
 

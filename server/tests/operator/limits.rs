@@ -2,7 +2,7 @@
 //! restore; the others are refused at once with a clear error.
 
 use crate::support::{Server, http};
-use oxetcd_api::{etcdserverpb as pb, limits};
+use oxetcd_api::{etcdserverpb as pb, internal::limits};
 use oxetcd_datadir::{Member, Restore, member_id};
 use oxetcd_grpc::etcdserverpb::{
     auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient,

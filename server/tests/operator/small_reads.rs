@@ -12,8 +12,8 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_grpc::etcdserverpb::{kv_client::KvClient, watch_client::WatchClient};
 use oxetcd_server::{Member, config::Config};
 use oxetcd_storage::{
-    Batch, Checkpoint, Durability, Engine, EngineFactory, FileReads, Memory, Result, Size, Table, Visit,
-    VisitFound,
+    Batch, Checkpoint, Durability, Engine, EngineFactory, Memory, Result, Size, Table, Visit, VisitFound,
+    internal::FileReads,
 };
 use std::{
     fs::File,

@@ -3,7 +3,7 @@
 //! Every index has exactly one event, so an event's position follows from its index.
 
 use crate::{Code, Event, V2Error};
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 use std::{collections::VecDeque, sync::Arc};
 
 /// Maximum number of events in the history.

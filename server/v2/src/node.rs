@@ -3,7 +3,7 @@
 //! Nothing here is recursive, because a path may be thousands of directories deep.
 
 use crate::{NodeView, path, time};
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// What a node holds. It is copied on write, so a clone is a cheap snapshot of a subtree.

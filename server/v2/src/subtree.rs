@@ -1,7 +1,7 @@
 //! A snapshot of one node and its descendants, which is listed without access to the tree.
 
 use crate::{Action, Code, Event, V2Error, node::Node};
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 
 /// A node as of one index. Later changes of the tree do not affect it.
 #[derive(Debug)]

@@ -117,7 +117,7 @@ impl Tree {
     /// Reads the node at `path`, with TTLs relative to `now`.
     ///
     /// # Errors
-    /// When it does not exist, or the result nests more than [`V2_LEVELS`](oxetcd_api::limits::V2_LEVELS)
+    /// When it does not exist, or the result nests more than [`V2_LEVELS`](oxetcd_api::internal::limits::V2_LEVELS)
     /// directories.
     pub fn get(&mut self, path: &str, recursive: bool, now: i64) -> Result<Event, V2Error> {
         let event = self.subtree(path).and_then(|subtree| subtree.get(recursive, now));

@@ -2,7 +2,7 @@
 
 use crate::{PREFIX, form::Form};
 use http::Method;
-use oxetcd_api::{etcdserverpb::Request, limits};
+use oxetcd_api::{etcdserverpb::Request, internal::limits};
 use oxetcd_v2::{Code, V2Error};
 
 const SECOND: i64 = 1_000_000_000;

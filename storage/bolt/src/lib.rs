@@ -18,8 +18,7 @@
 // snapshot ends with a checksum (`has_trailer`).
 
 mod check;
-#[doc(hidden)]
-pub mod checksum;
+mod checksum;
 mod engine;
 mod error;
 mod export;
@@ -38,15 +37,25 @@ mod walk;
 mod writer;
 
 pub use check::Report;
-#[doc(inline)]
-pub use checksum::{TRAILER_BYTES, has_trailer};
 pub use engine::{Bolt, ReadOnlyBolt};
 pub use error::{Error, ExportError, Result};
 pub use export::{Visit, plan, write};
 pub use format::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-#[doc(hidden)]
-pub use meta::sign;
 pub use plan::{Layout, Plan};
 pub use reader::Reader;
 pub use source::{LockedFile, ReadAt};
 pub use writer::{SeekWriter, Writer};
+
+/// What our other crates need of this one. It has no stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::{
+        checksum::{TRAILER_BYTES, has_trailer},
+        meta::sign,
+    };
+
+    /// The checksum that follows the pages of a backup.
+    pub mod checksum {
+        pub use crate::checksum::*;
+    }
+}

@@ -74,6 +74,7 @@ impl<S: ReadAt> Reader<S> {
     ///
     /// # Errors
     /// When the meta page cannot be read.
+    #[doc(hidden)]
     pub fn is_last_commit_ours(&self) -> Result<bool> {
         self.meta.is_signed(&self.source)
     }

@@ -7,7 +7,7 @@
 //! the meta pages are zeroed, and the waiter fails with `invalid database`.
 
 use nix::fcntl::{Flock, FlockArg};
-use oxetcd_storage::{UnlinkedFile, is_open_for_writing};
+use oxetcd_storage::{UnlinkedFile, internal::is_open_for_writing};
 use std::{
     fs::{File, OpenOptions},
     io,

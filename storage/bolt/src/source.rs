@@ -5,7 +5,7 @@ use nix::{
     errno::Errno,
     fcntl::{Flock, FlockArg},
 };
-use oxetcd_storage::FileReads;
+use oxetcd_storage::internal::FileReads;
 use std::{
     fs::{File, OpenOptions},
     io,
@@ -35,7 +35,7 @@ pub trait ReadAt {
 
 impl ReadAt for File {
     fn will_need(&self, offset: u64, length: u64) {
-        oxetcd_storage::fs::read_ahead(self, offset, length);
+        oxetcd_storage::internal::read_ahead(self, offset, length);
     }
 
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {

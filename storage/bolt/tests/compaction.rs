@@ -4,7 +4,7 @@
 //! The peak of memory belongs to the process, so these tests have their own, and take turns.
 
 use oxetcd_storage::{
-    Batch, Checkpoint, Durability, Engine, Size, Table, contract::Model, pieces::commit_in_pieces,
+    Batch, Checkpoint, Durability, Engine, Size, Table, contract::Model, internal::commit_in_pieces,
 };
 use oxetcd_storage_bolt::{Bolt, Reader};
 use proptest::prelude::*;

@@ -3,7 +3,7 @@
 use oxetcd_storage::{
     Batch, Durability, Engine, Error, Op, Result, Table,
     contract::{Model, Subject},
-    pieces::commit_in_pieces,
+    internal::commit_in_pieces,
 };
 use oxetcd_storage_bolt::{Bolt, Reader};
 use std::{

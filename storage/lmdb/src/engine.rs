@@ -362,7 +362,7 @@ impl Engine for Lmdb {
     fn check_files(&self) -> Result<()> {
         // The lock keeps a defragmentation from removing the file meanwhile.
         let env = self.env.read();
-        oxetcd_storage::folder::check_same_file(env.path(), env.pages().file())
+        oxetcd_storage::internal::engine_dir::check_same_file(env.path(), env.pages().file())
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

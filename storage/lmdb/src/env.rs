@@ -83,7 +83,7 @@ impl Env {
         options: &Options,
     ) -> Result<Self> {
         if new_generation.is_some() {
-            oxetcd_storage::folder::refuse_existing(crate::error::NAME, path)?;
+            oxetcd_storage::internal::engine_dir::refuse_existing(crate::error::NAME, path)?;
         } else {
             open::settle(path, dir.has_failed())?;
             dir.forget_failure()?;

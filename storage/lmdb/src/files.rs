@@ -15,10 +15,13 @@ use crate::{
     open,
 };
 use oxetcd_storage::{
-    Error, Result, UnlinkedFile, copy_tree_ownership, folder,
+    Error, Result, UnlinkedFile,
     fs::LockedDir,
-    generations::{self, Current},
-    inherit_owner,
+    internal::{
+        copy_tree_ownership, engine_dir,
+        generations::{self, Current},
+        inherit_owner,
+    },
 };
 use std::{
     fs::{self, File, OpenOptions},
@@ -78,13 +81,13 @@ impl Dir {
 
     /// The generation to open; `None` if a database may be created. Removes its unfinished successor.
     pub(crate) fn current(&self) -> Result<Option<Current>> {
-        let names = folder::names(&self.path)?;
+        let names = engine_dir::names(&self.path)?;
         let numbers = names.iter().filter_map(|name| generations::number(name, "data.", ".mdb"));
         let path = |number| self.data_path(number);
         let numbers = numbers.filter(|number| !path(*number).is_dir()).collect();
         let current = generations::find_current(numbers, path, |number| open::read_stamp(&path(number)))?;
         if current.is_none() {
-            folder::refuse_other_engines(NAME, &self.path)?;
+            engine_dir::refuse_other_engines(NAME, &self.path)?;
             // A lock file without its data file means that the data was lost or moved. Refuse to start empty:
             // a new database would conflict with the file once it is put back. Generation 1 is exempt,
             // because an interrupted first creation leaves such a lock file too.
@@ -113,7 +116,7 @@ impl Dir {
     pub(crate) fn publish(&self, generation: u64) -> Result<PathBuf> {
         let from = self.temporary_path(generation);
         let to = self.data_path(generation);
-        folder::refuse_existing(NAME, &to)?;
+        engine_dir::refuse_existing(NAME, &to)?;
         if generation > 1 {
             generations::mark_replacing(&to)?;
         }

@@ -10,7 +10,10 @@ use crate::{
     raw::{Dbis, WriteTxn},
 };
 use lmdb::{DatabaseFlags, Environment, EnvironmentFlags, Error as Code, Transaction};
-use oxetcd_storage::{Error, Result, fs::if_exists, generations::Stamp};
+use oxetcd_storage::{
+    Error, Result,
+    internal::{generations::Stamp, if_exists},
+};
 use std::{fs::File, os::unix::fs::FileExt, path::Path};
 
 /// Map sizes are multiples of this; any page size divides it.

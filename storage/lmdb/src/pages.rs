@@ -6,7 +6,7 @@
 
 use crate::page::Page;
 use lmdb::Error as Code;
-use oxetcd_storage::FileReads;
+use oxetcd_storage::internal::FileReads;
 use parking_lot::RwLock;
 use std::{fs::File, io};
 

@@ -17,8 +17,8 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_storage::{
-    Batch, Checkpoint, Durability, Engine, Error, Result, Resumable, Size, SyncedMark, Table, Visit,
-    VisitFound,
+    Batch, Checkpoint, Durability, Engine, Error, Result, Size, Table, Visit, VisitFound,
+    internal::{Resumable, SyncedMark},
 };
 use parking_lot::Mutex;
 use rocksdb::{
@@ -268,7 +268,7 @@ impl Engine for RocksDb {
     }
 
     fn check_files(&self) -> Result<()> {
-        oxetcd_storage::folder::check_present(&self.shared.path.join("CURRENT"))
+        oxetcd_storage::internal::engine_dir::check_present(&self.shared.path.join("CURRENT"))
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

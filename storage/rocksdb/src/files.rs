@@ -8,8 +8,9 @@
 
 use crate::error::{NAME, from_io};
 use oxetcd_storage::{
-    Error, Result, copy_tree_ownership, folder,
-    fs::{LockedDir, create_private_dir},
+    Error, Result,
+    fs::LockedDir,
+    internal::{copy_tree_ownership, create_private_dir, engine_dir},
 };
 use std::{
     fs::{self, File},
@@ -44,11 +45,12 @@ impl Dir {
             check_format(&path)?;
             return Ok(path);
         }
-        folder::refuse_other_engines(NAME, &self.path)?;
-        if folder::names(&temporary).is_ok_and(|names| names.iter().all(|name| is_of_new_database(name))) {
+        engine_dir::refuse_other_engines(NAME, &self.path)?;
+        if engine_dir::names(&temporary).is_ok_and(|names| names.iter().all(|name| is_of_new_database(name)))
+        {
             fs::remove_dir_all(&temporary).map_err(failed)?;
         }
-        folder::refuse_existing(NAME, &temporary)?;
+        engine_dir::refuse_existing(NAME, &temporary)?;
         create_private_dir(&temporary).map_err(failed)?;
         make(&temporary)?;
         let publish = || {

@@ -12,7 +12,10 @@ use crate::{
     error::{from_io, from_rocksdb},
     space::COMPACTION_BYTES,
 };
-use oxetcd_storage::{Error, Result, SyncedMark, fs::if_exists};
+use oxetcd_storage::{
+    Error, Result,
+    internal::{SyncedMark, if_exists},
+};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME,
     LogLevel,

@@ -18,7 +18,7 @@
 //! record again at once. A crash before that write costs a full scan at the next startup.
 
 use crate::error::from_rocksdb;
-use oxetcd_storage::{Result, folder};
+use oxetcd_storage::{Result, internal::engine_dir};
 use rocksdb::{DB, WriteBatch};
 use std::path::Path;
 
@@ -32,7 +32,7 @@ pub(crate) struct Session(u64);
 impl Session {
     /// The latest open of the database at `path`; `None` if the file was removed.
     pub(crate) fn latest(path: &Path) -> Result<Option<Self>> {
-        let names = folder::names(path)?;
+        let names = engine_dir::names(path)?;
         let numbers = names.iter().filter_map(|name| name.strip_prefix("OPTIONS-")?.parse::<u64>().ok());
         Ok(numbers.max().map(Session))
     }

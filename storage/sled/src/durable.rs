@@ -12,7 +12,7 @@ use crate::{
     files::{FORMAT_FILE, has_journal, set_has_journal, sync_tree, wait_for_sled},
     journal::{JOURNAL, Journal},
 };
-use oxetcd_storage::{Error, Result, SyncedMark};
+use oxetcd_storage::{Error, Result, internal::SyncedMark};
 use std::{
     fs::{self, File},
     io::{self, Read},

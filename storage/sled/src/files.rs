@@ -15,10 +15,13 @@ use crate::{
     journal::JOURNAL,
 };
 use oxetcd_storage::{
-    Error, Result, UnlinkedFile, copy_tree_ownership, folder,
-    fs::{LockedDir, create_private_dir, if_exists},
-    generations::{self, Current, Stamp},
-    inherit_owner,
+    Error, Result, UnlinkedFile,
+    fs::LockedDir,
+    internal::{
+        copy_tree_ownership, create_private_dir, engine_dir,
+        generations::{self, Current, Stamp},
+        if_exists, inherit_owner,
+    },
 };
 use rustix::{
     fs::{FlockOperation, flock},
@@ -77,7 +80,7 @@ impl Dir {
         let temporary = self.temporary_path(generation);
         for path in [&path, &temporary] {
             remove_leftover(path)?;
-            folder::refuse_existing(NAME, path)?;
+            engine_dir::refuse_existing(NAME, path)?;
         }
         let make = || {
             create_private_dir(&temporary)?;
@@ -148,7 +151,7 @@ impl Dir {
 
     /// The generation to open; `None` if a database may be created. Removes the marked leftovers of crashes.
     pub(crate) fn current(&self) -> Result<Option<Current>> {
-        let names = folder::names(&self.path)?;
+        let names = engine_dir::names(&self.path)?;
         let numbers = names.iter().filter_map(|name| generations::number(name, "db.", ""));
         let path = |number| self.db_path(number);
         let mut leftovers = Vec::new();
@@ -162,7 +165,7 @@ impl Dir {
             // volume.
             let mut empty = leftovers.into_iter().filter(|number| self.is_complete(*number));
             empty.try_for_each(|number| self.check_format(number))?;
-            return folder::refuse_other_engines(NAME, &self.path).map(|()| None);
+            return engine_dir::refuse_other_engines(NAME, &self.path).map(|()| None);
         };
         self.check_format(current_number)?;
         for number in leftovers.into_iter().filter(|number| *number <= current_number + 1) {

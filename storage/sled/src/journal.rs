@@ -11,7 +11,10 @@
 
 use crate::error::from_io;
 use bytes::{Buf, BufMut, Bytes};
-use oxetcd_storage::{Error, Op, Result, SyncedMark, Table, copy_ownership, folder};
+use oxetcd_storage::{
+    Error, Op, Result, Table, copy_ownership,
+    internal::{SyncedMark, engine_dir},
+};
 use std::{
     fs::{self, File, OpenOptions},
     io,
@@ -122,7 +125,7 @@ impl Journal {
         let renamed = fs::rename(&new.path, &self.path);
         if renamed
             .as_ref()
-            .is_err_and(|error| self.path.exists() && !folder::may_have_deleted(&self.path, error))
+            .is_err_and(|error| self.path.exists() && !engine_dir::may_have_deleted(&self.path, error))
         {
             return self.named(renamed);
         }

@@ -17,7 +17,10 @@ use crate::{
     values,
 };
 use bytes::Bytes;
-use oxetcd_storage::{Batch, Error, Op, Result, SyncedMark, Table, Visit, folder};
+use oxetcd_storage::{
+    Batch, Error, Op, Result, Table, Visit,
+    internal::{SyncedMark, engine_dir},
+};
 use parking_lot::{Mutex, RwLock};
 use sled::{Db, IVec};
 use std::{
@@ -223,8 +226,8 @@ impl Store {
     pub(crate) fn check_journal(&self) -> Result<()> {
         let path = self.path.join(JOURNAL);
         match self.journal.try_lock_for(CHECK_TIMEOUT) {
-            Some(journal) => folder::check_same_file(&path, journal.file()),
-            None => folder::check_present(&path),
+            Some(journal) => engine_dir::check_same_file(&path, journal.file()),
+            None => engine_dir::check_present(&path),
         }
     }
 

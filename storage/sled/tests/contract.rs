@@ -263,6 +263,6 @@ fn long_values_are_deleted_on_a_tight_disk_without_a_failed_write() {
     oxetcd_space::extend(&ballast, free_bytes - (12 << 20)).expect("extended");
     let commit = |batch: &Batch| engine.commit(batch, Durability::Buffered);
     assert!(matches!(commit(&deletions), Err(Error::Full(_))));
-    oxetcd_storage::pieces::commit_in_pieces(&deletions, &commit).expect("smaller batches fit");
+    oxetcd_storage::internal::commit_in_pieces(&deletions, &commit).expect("smaller batches fit");
     assert!(Model::read(&engine).table(Table::Key).is_empty());
 }

@@ -26,6 +26,7 @@ impl Buffer {
     ///
     /// # Errors
     /// When the calling thread holds that step, and so would deadlock. The buffer stays usable.
+    #[doc(hidden)]
     pub fn check_outside_step(&self, work: &str) -> Result<()> {
         if self.step.is_owned_by_current_thread() {
             let message = format!("{work} cannot run inside an open step: drop the step first");

@@ -6,7 +6,7 @@
 #[cfg(unix)]
 use super::{Child, churn, crashes, files, full, neighbours, recovery, resources, syncs};
 use super::{Subject, Waiver, model, print_uncaptured, reads, sizes, views};
-use oxetcd_api::testing::check_rule;
+use oxetcd_api::internal::check_rule;
 
 /// Defines `RULES`, and for each rule a public function that runs its body through [`enforce`].
 /// `RULES` is the same on every platform, so that a waiver may name a check that this platform lacks.

@@ -313,7 +313,7 @@ fn pieces_are_committed_oldest_first_with_all_other_changes_in_the_last() {
     batch.put(Table::Key, "K", "");
     for (room, expected) in [(8, "ML12345K "), (4, "12 3 4 5MLK "), (3, "12 3 4 ")] {
         let committed = Mutex::new(Vec::new());
-        let outcome = oxetcd_storage::pieces::commit_in_pieces(&batch, &|piece| {
+        let outcome = oxetcd_storage::internal::commit_in_pieces(&batch, &|piece| {
             if piece.ops().len() > room {
                 return Err(Error::Full("as told".into()));
             }

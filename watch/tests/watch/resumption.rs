@@ -2,7 +2,7 @@
 
 use crate::common::{Client, World, request};
 use oxetcd_api::etcdserverpb::{WatchCreateRequest, WatchResponse, watch_create_request::FilterType};
-use oxetcd_watch::{History, Resumption};
+use oxetcd_watch::{History, internal::Resumption};
 use proptest::prelude::*;
 use std::sync::atomic::Ordering;
 

@@ -2,7 +2,7 @@
 
 use crate::common::{Client, Op, Store, World, request};
 use oxetcd_api::etcdserverpb::{WatchCreateRequest, watch_create_request::FilterType};
-use oxetcd_watch::{Hub, progress_period};
+use oxetcd_watch::{Hub, internal::progress_period};
 use prost::Message;
 use std::{sync::Arc, time::Duration};
 

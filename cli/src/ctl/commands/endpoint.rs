@@ -168,7 +168,7 @@ impl<'a> Members<'a> {
                 }
                 Err(error) => error,
             };
-            let failure = Failure::new(exit::BAD_CONNECTION, &error);
+            let failure = Failure::new(exit::BAD_CONNECTION, error.clone());
             let has_failed_everywhere = !self.has_connected && self.endpoints.as_slice().is_empty();
             if error.code() == Code::InvalidArgument || has_failed_everywhere {
                 return Err(failure);

@@ -16,7 +16,7 @@ use oxetcd_api::etcdserverpb::StatusRequest;
 use oxetcd_client::{Client, Error as ClientError};
 use oxetcd_datadir::{ReplaceError, Replacement};
 use oxetcd_pace::SyncPace;
-use oxetcd_storage_bolt::checksum::{TRAILER_BYTES, Verdict, Verifier};
+use oxetcd_storage_bolt::internal::checksum::{TRAILER_BYTES, Verdict, Verifier};
 use std::{
     ffi::OsString,
     fs::{self, File},

@@ -65,7 +65,7 @@ fn key_failure(error: RequestError) -> Failure {
 }
 
 /// The failure of any other request.
-fn plain(error: impl ToString) -> Failure {
+fn plain(error: impl crate::failure::Cause) -> Failure {
     Failure::new(exit::ERROR, error)
 }
 

@@ -7,10 +7,10 @@ use crate::plan::{Plan, Release, TICK_MS};
 use crate::random::Random;
 use bytes::Bytes;
 use oxetcd_consensus::disk::MemDisk;
+use oxetcd_consensus::internal::WalEntries;
 use oxetcd_consensus::node::bootstrap;
 use oxetcd_consensus::raftpb::ConfState;
 use oxetcd_consensus::replica::{ReplicaConfig, Start};
-use oxetcd_consensus::wal::WalEntries;
 use oxetcd_consensus::{Disk, Node, NodeConfig, Replica, RestoredLog, SnapStore, Wal, WalOptions};
 use std::{path::Path, sync::Arc, time::Duration};
 

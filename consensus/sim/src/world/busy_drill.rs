@@ -1,4 +1,4 @@
-//! A drill in which a follower has no room for entries, and [sheds](oxetcd_consensus::node::shed) all
+//! A drill in which a follower has no room for entries, and [sheds](oxetcd_consensus::internal::shed) all
 //! appends.
 //!
 //! Resending is safe, so random faults find nothing wrong with it. Here it is a violation if entries still
@@ -23,7 +23,7 @@ impl BusyFollower {
     pub(super) fn receive(&mut self, message: &mut Message) {
         if message.to() == self.id && message.r#type() == MessageType::MsgApp {
             self.shed_entries += message.entries.len();
-            oxetcd_consensus::node::shed(message);
+            oxetcd_consensus::internal::shed(message);
         }
     }
 }

@@ -24,6 +24,7 @@ use super::{Disk, DiskFile, Open};
 
 /// A one-time failure of a mutating operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Fault {
     /// The operation does nothing and fails with this kind.
     Error(io::ErrorKind),

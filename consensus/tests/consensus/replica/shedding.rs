@@ -1,7 +1,7 @@
 //! A follower that has no room for entries, and a leader that probes it.
 
 use super::support::*;
-use oxetcd_consensus::node::shed;
+use oxetcd_consensus::internal::shed;
 use oxetcd_consensus::raftpb::{Entry, Message, MessageType};
 use oxetcd_consensus::replica::Input;
 

@@ -1,7 +1,7 @@
 //! A sole voter whose cluster may exist without it.
 
 use super::support::*;
-use oxetcd_consensus::node::Witness;
+use oxetcd_consensus::internal::Witness;
 use oxetcd_consensus::raftpb::{ConfState, Message, MessageType};
 use oxetcd_consensus::replica::{Input, Start};
 use oxetcd_consensus::{Node, NodeConfig, RestoredLog};

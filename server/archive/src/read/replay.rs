@@ -18,7 +18,7 @@ use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::{Buffer, Durability, Pending};
 use oxetcd_storage_bolt::{
     Bolt,
-    checksum::{self, Appender},
+    internal::checksum::{self, Appender},
 };
 use std::{
     fs::{self, File},

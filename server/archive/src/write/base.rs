@@ -9,7 +9,7 @@ use crate::{
     format::{self, Mark, Part, Recipients, Segment, Sum},
     store::Store,
 };
-use oxetcd_storage_bolt::TRAILER_BYTES;
+use oxetcd_storage_bolt::internal::TRAILER_BYTES;
 use std::io::{self, Write};
 
 const PART_BYTES: usize = 8 << 20;

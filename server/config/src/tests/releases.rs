@@ -149,7 +149,7 @@ impl Row {
             let warnings = config.notices.iter().filter(|notice| notice.level == Level::Warn);
             let told: Vec<_> = warnings.filter(|notice| notice.message.contains("is deprecated")).collect();
             let new = self.effect.trim_start_matches("gate ").trim_start_matches('-');
-            assert!(matches!(told[..], [one] if one.to_line().contains(new)), "{self:?}: {told:?}");
+            assert!(matches!(told[..], [one] if one.for_stderr().contains(new)), "{self:?}: {told:?}");
         }
     }
 }

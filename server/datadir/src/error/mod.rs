@@ -368,15 +368,18 @@ pub enum DatadirError {
     Io(#[from] io::Error),
     /// A conversion has failed.
     #[error("{source}. The data stays in the {engine} engine")]
+    #[allow(missing_docs, reason = "the message explains the fields")]
     NotConverted { engine: &'static str, source: Box<DatadirError> },
     /// An engine has lost entries that the log no longer has.
     #[error(
         "the {engine} data in {} is damaged, or an older copy: it ends at entry {applied}, before the snapshot of entry {index}",
         .snap_dir.display()
     )]
+    #[allow(missing_docs, reason = "the message explains the fields")]
     BehindSnapshot { engine: &'static str, snap_dir: PathBuf, applied: u64, index: u64 },
     /// A conversion would run out of disk space.
     #[error("the conversion needs about {needed_bytes} bytes in {}, and {free_bytes} are free", .path.display())]
+    #[allow(missing_docs, reason = "the message explains the fields")]
     NoSpace { path: PathBuf, needed_bytes: u64, free_bytes: u64 },
 }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   frame    kind u8 | length u32 | payload | CRC-32C of the format's name and of all kinds, lengths and payloads so far
-//!   kind 1   a block of versions, as `oxetcd_mvcc::index_cache` encodes it
+//!   kind 1   a block of versions, as `oxetcd_mvcc::internal::index_cache` encodes it
 //!   kind 2   the end of a segment: token u128 | revision, compacted revision, bump marker or 0, versions: i64 each
 //! ```
 //!
@@ -11,7 +11,7 @@
 
 use bytes::Buf;
 use crc32c::{crc32c, crc32c_append};
-use oxetcd_mvcc::index_cache::{CachedIndex, Coverage};
+use oxetcd_mvcc::internal::index_cache::{CachedIndex, Coverage};
 use oxetcd_pace::SyncPace;
 use std::{
     fs::File,

@@ -4,7 +4,7 @@
 //! The file is only a cache. It is a sequence of *segments*, each of which ends in a random *token*. The
 //! database stores the token of the last segment that matches it, and a commit by any other program
 //! invalidates that token. If there is any doubt, startup reads all records instead.
-//! [`oxetcd_mvcc::index_cache`] has the rules for compactions.
+//! [`oxetcd_mvcc::internal::index_cache`] has the rules for compactions.
 //!
 //! A member that has started from the cache compares it with the records in the background. If they differ,
 //! the cache becomes *evidence* of corruption. It is then kept, and the member does not start until the
@@ -20,8 +20,11 @@ use file::{SPARE_BYTES, SegmentEnd, SegmentWriter};
 use oxetcd_api::LeaseId;
 use oxetcd_limits::CodePath;
 use oxetcd_mvcc::{
-    Compaction, Error, IndexBuilder, Store,
-    index_cache::{Coverage, IndexCheck},
+    Compaction, Error, Store,
+    internal::{
+        IndexBuilder,
+        index_cache::{Coverage, IndexCheck},
+    },
 };
 use oxetcd_storage::Buffer;
 use std::{

@@ -5,8 +5,8 @@ use super::{Membership, Roles, decode_change};
 use crate::{DatadirError, v2_membership};
 use oxetcd_consensus::{
     OsDisk, RestoredLog, SnapStore,
+    internal::WalEntries,
     raftpb::{Entry, EntryType},
-    wal::WalEntries,
     walpb,
 };
 use oxetcd_machine::{MemberChange, V2Change, cluster_change, v2_counts, v2_replay, v2_request};

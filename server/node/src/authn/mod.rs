@@ -30,7 +30,7 @@ const COSTS: std::ops::RangeInclusive<u64> = 4..=31;
 const DEFAULT_COST: u32 = 10;
 
 /// Tokens, password verification, and notification of permission changes.
-pub struct Logins {
+pub(crate) struct Logins {
     tokens: Tokens,
     /// Used with JWTs only. A simple token that is revoked is forgotten instead.
     revocations: Mutex<Revocations>,
@@ -69,7 +69,7 @@ impl Logins {
     }
 
     /// Hashes and checks passwords.
-    pub fn passwords(&self) -> &Passwords {
+    pub(crate) fn passwords(&self) -> &Passwords {
         &self.passwords
     }
 
@@ -88,7 +88,7 @@ impl Logins {
     }
 
     /// Generates the random part of a simple token; empty for other token types.
-    pub fn letters(&self) -> String {
+    pub(crate) fn letters(&self) -> String {
         if !self.are_simple() {
             return String::new();
         }
@@ -100,7 +100,7 @@ impl Logins {
     ///
     /// # Errors
     /// When there is no key to sign with.
-    pub fn issue(&self, user: &str, simple: String, revision: u64) -> Result<String, JwtError> {
+    pub(crate) fn issue(&self, user: &str, simple: String, revision: u64) -> Result<String, JwtError> {
         self.tokens.issue(user, simple, revision)
     }
 
@@ -141,7 +141,7 @@ impl Logins {
     }
 
     /// Subscribes to the auth revision, which changes whenever permissions do.
-    pub fn changes(&self) -> watch::Receiver<u64> {
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 

@@ -30,7 +30,7 @@ type Mac = [u8; 32];
 type Verified = HashMap<String, (Vec<u8>, Mac)>;
 
 /// Checks and hashes passwords.
-pub struct Passwords {
+pub(crate) struct Passwords {
     cost: u32,
     key: [u8; 32],
     verified: Arc<Mutex<Verified>>,

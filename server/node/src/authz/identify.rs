@@ -106,7 +106,7 @@ impl Authorizer {
 }
 
 /// The permissions of `caller` in this state.
-pub fn permissions(machine: &Machine, caller: Option<Caller>) -> Permissions<'_> {
+pub(crate) fn permissions(machine: &Machine, caller: Option<Caller>) -> Permissions<'_> {
     Permissions::new(machine.auth(), caller)
 }
 
@@ -133,7 +133,7 @@ pub(super) fn current(machine: &Machine, user: &str) -> Option<Caller> {
 }
 
 /// Requests that are proposed on behalf of a user.
-pub trait AsUser: Sized {
+pub(crate) trait AsUser: Sized {
     /// The same request on behalf of `caller`.
     fn by(self, caller: Option<Caller>) -> Self;
     /// The same request on behalf of the cluster itself, which has all permissions.

@@ -10,6 +10,6 @@ mod user_slot;
 
 pub use context::Context;
 pub use credentials::Credentials;
-pub use identify::{AsUser, permissions};
+pub(crate) use identify::{AsUser, permissions};
 pub(crate) use identify::{Authorizer, check_unchanged};
 pub use user_slot::UserSlot;

@@ -7,7 +7,7 @@ use crate::{
 };
 use futures::future::join_all;
 use http::StatusCode;
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 use oxetcd_autopilot::{Answer, Report, Running};
 use oxetcd_config::Config;
 use oxetcd_dns::{Resolver, service};

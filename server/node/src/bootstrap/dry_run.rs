@@ -12,7 +12,7 @@ use super::{
 use crate::{DataError, FatalError};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
-use oxetcd_consensus::{OsDisk, RestoredLog, Wal, wal::WalEntries};
+use oxetcd_consensus::{OsDisk, RestoredLog, Wal, internal::WalEntries};
 use oxetcd_datadir::{Database, EngineHome, Offline};
 use oxetcd_machine::{Member, meta};
 use oxetcd_storage::{Buffer, Memory, Table};

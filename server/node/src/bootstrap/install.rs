@@ -18,7 +18,7 @@ use crate::{DataError, FatalError};
 use oxetcd_consensus::RestoredLog;
 use oxetcd_datadir::{Database, DatadirError, EngineHome, OldExport, Opened};
 use oxetcd_machine::meta::{self, Applied, Notes};
-use oxetcd_mvcc::IndexBuilder;
+use oxetcd_mvcc::internal::IndexBuilder;
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Table};
 use std::{
     path::{Path, PathBuf},
@@ -60,7 +60,7 @@ impl State {
 /// Gives the directory of an installed engine the owners and modes of the one that it replaces.
 pub(crate) fn keep_ownership(old_dir: Option<&Path>, installed: &Opened) {
     if let (Some(old_dir), Some(dir)) = (old_dir, &installed.dir)
-        && let Err(error) = oxetcd_storage::copy_tree_ownership(old_dir, dir)
+        && let Err(error) = oxetcd_storage::internal::copy_tree_ownership(old_dir, dir)
     {
         tracing::warn!(path = %dir.display(), %error, "cannot keep the owner and mode of the data");
     }

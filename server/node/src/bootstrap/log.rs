@@ -9,7 +9,7 @@ use super::open::{BootOptions, Joining, make_dir};
 use crate::{DataError, FatalError, MembershipError};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::{ClusterState, Url};
-use oxetcd_consensus::{Disk, RestoredLog, Wal, WalError, WalOptions, node::bootstrap, wal::WalEntries};
+use oxetcd_consensus::{Disk, RestoredLog, Wal, WalError, WalOptions, internal::WalEntries, node::bootstrap};
 use oxetcd_machine::Member;
 use prost::Message;
 use std::{io::ErrorKind, path::Path, sync::Arc};

@@ -13,8 +13,8 @@ use crate::{DataError, FatalError, log::raft::conf_change};
 use oxetcd_config::{ClusterState, Config};
 use oxetcd_consensus::{
     RestoredLog,
+    internal::WalEntries,
     raftpb::{EntryType, SnapshotMetadata},
-    wal::WalEntries,
 };
 use oxetcd_datadir::members::{Established, Membership, Occasion, RaftFiles, establish, is_etcd_backup};
 use oxetcd_machine::{MemberChange, Members, meta};

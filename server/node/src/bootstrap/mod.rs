@@ -31,5 +31,5 @@ pub(crate) use force_new_cluster::{Address, Forcing, Ids};
 pub(crate) use held_dir::HeldDir;
 use metered_disk::{DiskTimes, MeteredDisk};
 pub(crate) use open::boot;
-pub use open::{BootOptions, Booted, Joining};
-pub use stop_export::StopExport;
+pub(crate) use open::{BootOptions, Booted, Joining};
+pub(crate) use stop_export::StopExport;

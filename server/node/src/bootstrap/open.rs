@@ -30,7 +30,7 @@ use super::{
 use crate::{DataError, FatalError, advice::overrule};
 use oxetcd_config::ClusterConfig;
 use oxetcd_consensus::{
-    Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, replica::Start, wal::WalEntries,
+    Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, internal::WalEntries, replica::Start,
 };
 use oxetcd_datadir::{
     DatadirError, EngineHome, EngineOptions, Finding, index_cache::IndexCache, members::Established,
@@ -48,7 +48,7 @@ use std::{
 
 /// The settings for opening a data directory.
 #[derive(Clone, Debug)]
-pub struct BootOptions {
+pub(crate) struct BootOptions {
     /// The data directory.
     pub data_dir: PathBuf,
     /// The WAL directory, if it is not in the data directory.
@@ -85,7 +85,7 @@ pub struct BootOptions {
 
 /// What a member learns of the cluster that it joins.
 #[derive(Clone, Debug)]
-pub struct Joining {
+pub(crate) struct Joining {
     /// The id that the cluster has given this member.
     pub(crate) member_id: u64,
     /// The cluster's id.
@@ -97,7 +97,7 @@ pub struct Joining {
 }
 
 /// A member ready to run.
-pub struct Booted {
+pub(crate) struct Booted {
     pub(crate) member_id: u64,
     pub(crate) cluster_id: u64,
     pub(crate) start: Start,

@@ -35,7 +35,7 @@ const SPARE_BYTES: u64 = 64 << 20;
 
 /// Exports the database at shutdown.
 #[derive(Clone)]
-pub struct StopExport {
+pub(crate) struct StopExport {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) snap_dir: HeldDir,
     pub(crate) wal_dir: PathBuf,

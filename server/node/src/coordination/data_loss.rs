@@ -50,7 +50,7 @@ pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted) -> Result<()
 }
 
 /// The identity and position of a restarting member, as stored in its data dir.
-pub struct Returning {
+pub(crate) struct Returning {
     id: u64,
     cluster_id: u64,
     term: u64,
@@ -59,7 +59,7 @@ pub struct Returning {
 
 impl Returning {
     /// Reads the identity and position from the opened data.
-    pub fn new(booted: &Booted) -> Self {
+    pub(crate) fn new(booted: &Booted) -> Self {
         Returning {
             id: booted.member_id,
             cluster_id: booted.cluster_id,

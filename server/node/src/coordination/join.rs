@@ -52,7 +52,7 @@ pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Opti
 
 /// Whether the member has a WAL. A directory that cannot be listed may hold one; opening it reports the
 /// error.
-pub fn has_log(config: &Config) -> bool {
+pub(crate) fn has_log(config: &Config) -> bool {
     let wal_dir = &config.member.wal_dir;
     let wal_dir = wal_dir.clone().unwrap_or_else(|| config.member.data_dir.join("member").join("wal"));
     Wal::exists(&OsDisk, &wal_dir).unwrap_or_else(|_| wal_dir.is_dir())

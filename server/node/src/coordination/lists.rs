@@ -9,7 +9,7 @@ use crate::{
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use http::StatusCode;
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 use oxetcd_config::{Url, UrlMismatch, compare_peer_urls};
 use oxetcd_machine::Member;
 use std::{collections::BTreeSet, time::Duration};

@@ -17,7 +17,7 @@ use crate::{
     },
 };
 use http::{HeaderValue, StatusCode, header};
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 use oxetcd_config::Url;
 use oxetcd_limits::Timer;
 use oxetcd_machine::{Member, MemberChange, Response};

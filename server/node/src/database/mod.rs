@@ -10,7 +10,7 @@ mod stall;
 mod view;
 
 pub(crate) use damage::{is_store_damage, is_unavailable};
-pub use view::OpenView;
+pub(crate) use view::OpenView;
 
 use crate::{Error, bootstrap::HeldDir, tasks::Shutdown};
 use arc_swap::{ArcSwap, Guard};

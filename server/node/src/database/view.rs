@@ -7,12 +7,12 @@ use super::{Database, damage};
 use crate::tasks::Shutdown;
 use oxetcd_datadir::Export;
 use oxetcd_metrics::Metrics;
-use oxetcd_storage::{Buffer, Checkpoint, FileCopy, Table, Visit};
+use oxetcd_storage::{Buffer, Checkpoint, Table, Visit, internal::FileCopy};
 use prometheus::{Histogram, IntGauge};
 use std::{io, ops::Deref, sync::Arc, time::Instant};
 
 /// A view as a database that can be written out.
-pub struct OpenView {
+pub(crate) struct OpenView {
     export: Export,
     /// The view keeps the engine's files open, so it counts as a user of the buffer. After a leader's
     /// snapshot, the old engine's directory is removed only when its buffer has no user left.
@@ -28,7 +28,7 @@ impl OpenView {
     ///
     /// # Errors
     /// When the engine fails.
-    pub fn of(buffer: &Arc<Buffer>, metrics: &Metrics) -> oxetcd_storage::Result<OpenView> {
+    pub(crate) fn of(buffer: &Arc<Buffer>, metrics: &Metrics) -> oxetcd_storage::Result<OpenView> {
         OpenView::over(buffer.checkpoint()?, buffer, metrics)
     }
 

@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use oxetcd_api::Event;
-use oxetcd_mvcc::{PreviousReader, Result};
+use oxetcd_mvcc::{Result, internal::PreviousReader};
 use oxetcd_watch::{EventSet, Frame, Frames};
 use std::sync::Arc;
 

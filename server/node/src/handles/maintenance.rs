@@ -23,7 +23,7 @@ use oxetcd_api::etcdserverpb::{
 };
 use oxetcd_machine::Downgrade;
 use oxetcd_metrics::Metrics;
-use oxetcd_mvcc::HashPair;
+use oxetcd_mvcc::internal::HashPair;
 use std::{io, sync::Arc, time::Instant};
 use tokio::sync::Semaphore;
 

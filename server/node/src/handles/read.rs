@@ -181,7 +181,9 @@ pub(super) async fn unless_long<R: Clone + Send + 'static, T: Send + 'static>(
     budget: Budget,
     read: fn(&Store, &R, Budget) -> oxetcd_mvcc::Result<Option<T>>,
 ) -> Result<Option<T>, Error> {
-    if let Some(done) = oxetcd_storage::without_blocking(|| read(reads.machine().store(), request, budget)) {
+    if let Some(done) =
+        oxetcd_storage::internal::without_blocking(|| read(reads.machine().store(), request, budget))
+    {
         return done.map_err(|error| reads.read_failed(error));
     }
     // Boxed to keep the future of every read small.

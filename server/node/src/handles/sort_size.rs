@@ -8,7 +8,7 @@ use crate::{
     overload::Client,
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, request_op::Request};
-use oxetcd_mvcc::{Budget, SortSize, check};
+use oxetcd_mvcc::{Budget, check, internal::SortSize};
 use std::sync::Arc;
 
 /// Smaller sorts need no reservation.
@@ -91,7 +91,9 @@ impl Keys<'_> {
 fn collect_sorted<'a>(operations: &'a [RequestOp], ranges: &mut Vec<&'a RangeRequest>) {
     for operation in operations {
         match &operation.request {
-            Some(Request::RequestRange(range)) if check::is_sorted(range) => ranges.push(range),
+            Some(Request::RequestRange(range)) if oxetcd_mvcc::internal::needs_sort(range) => {
+                ranges.push(range)
+            }
             Some(Request::RequestTxn(nested)) => {
                 collect_sorted(&nested.success, ranges);
                 collect_sorted(&nested.failure, ranges);

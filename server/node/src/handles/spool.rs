@@ -1,7 +1,7 @@
 //! A file without a name that holds the rest of a response, so that a slow client delays no compaction.
 
 use bytes::Bytes;
-use oxetcd_storage::spool;
+use oxetcd_storage::internal;
 use std::{
     io::{self, Read, Write},
     path::Path,
@@ -13,7 +13,7 @@ use std::{
 
 /// A spool file, written completely before it is read.
 pub(super) struct Spool {
-    file: spool::Spool,
+    file: internal::Spool,
     len: usize,
     all_bytes: Arc<AtomicU64>,
 }
@@ -25,7 +25,7 @@ impl Spool {
     /// # Errors
     /// When there is no room for it, or it cannot be created.
     pub(super) fn create(dir: &Path, len: usize, all_bytes: &Arc<AtomicU64>) -> io::Result<Self> {
-        let file = spool::Spool::create_in(dir)?;
+        let file = internal::Spool::create_in(dir)?;
         let others_bytes = all_bytes.fetch_add(len as u64, Ordering::Relaxed);
         let spool = Spool { file, len, all_bytes: all_bytes.clone() };
         spool.file.check_room(others_bytes + 2 * len as u64)?;

@@ -16,7 +16,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use oxetcd_api::{
     authpb::permission::Type,
     etcdserverpb::{self as pb, InternalAuthenticateRequest},
-    limits,
+    internal::limits,
 };
 use oxetcd_auth::{AuthError, Caller};
 use oxetcd_machine::Response;

@@ -5,7 +5,7 @@ use crate::{
     Error, authn::Logins, clock::unix_nanos, cluster_view::ClusterView, database::Database,
     log_client::LogClient, overload::background, space::quota,
 };
-use oxetcd_api::{etcdserverpb::Request, limits};
+use oxetcd_api::{etcdserverpb::Request, internal::limits};
 use oxetcd_machine::Response;
 use oxetcd_metrics::Metrics;
 use oxetcd_v2::{Event, Sink, Stats, Tree, V2Error, Watch, WatchId};

@@ -16,7 +16,7 @@ use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
 use oxetcd_gate::{Host, NoSample, Rank, Wait};
-use oxetcd_mvcc::{HashPair, KeyValueHash};
+use oxetcd_mvcc::{KeyValueHash, internal::HashPair};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 

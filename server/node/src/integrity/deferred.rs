@@ -6,7 +6,7 @@
 use super::Integrity;
 use futures::{FutureExt, future::join_all};
 use oxetcd_gate::{Gate, Host, Rank, Verdict, Wait, collect};
-use oxetcd_mvcc::HashPair;
+use oxetcd_mvcc::internal::HashPair;
 use std::time::Duration;
 use tokio::time::sleep;
 

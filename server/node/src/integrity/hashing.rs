@@ -12,7 +12,7 @@ use futures::{
 };
 use oxetcd_config::Config;
 use oxetcd_machine::Machine;
-use oxetcd_mvcc::HashPair;
+use oxetcd_mvcc::internal::HashPair;
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,

@@ -12,7 +12,7 @@ use crate::peer::{
 use futures::FutureExt;
 use http::{HeaderName, HeaderValue, StatusCode};
 use oxetcd_gate::{Host, NO_RECORDS, NoSample, Peer, REVISION_TIMEOUTS, Rank, Sample, Wait, collect};
-use oxetcd_mvcc::{HashPair, KeyValueHash};
+use oxetcd_mvcc::{KeyValueHash, internal::HashPair};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::time::Duration;

@@ -13,7 +13,7 @@ pub(crate) use sink::{Committed, Event, Sink, Snapshot, View};
 use crate::FatalError;
 use bytes::Bytes;
 use oxetcd_machine::MemberChange;
-use std::{any::Any, time::Instant};
+use std::time::Instant;
 use tokio::sync::oneshot;
 
 /// A linearizable read. Sending on it lets the read proceed; dropping it fails the read.

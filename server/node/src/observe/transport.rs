@@ -5,7 +5,7 @@ use oxetcd_transport::server::refusal_counts;
 use parking_lot::Mutex;
 
 /// Exports how often changed certificate files were reloaded.
-pub fn count_reloads(metrics: &Metrics) {
+pub(crate) fn count_reloads(metrics: &Metrics) {
     metrics.on_scrape(|metrics| {
         let now = oxetcd_tls::reloads();
         let queues = &metrics.queues;

@@ -43,7 +43,7 @@ static JOB_PERMITS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(JOBS))
 ///
 /// # Errors
 /// If the thread cannot be spawned.
-pub fn with_low_priority(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
+pub(crate) fn with_low_priority(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
     tasks::job_thread(name, move || {
         take_low_priority();
         work();
@@ -80,7 +80,7 @@ fn lower_priority(increment: i32) {
 fn lower_priority(_increment: i32) {}
 
 /// Runs `work` as a background job. `None` if it panicked or no thread could be spawned.
-pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+pub(crate) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let permit = JOB_PERMITS.acquire().await.ok()?;
     // The work outlives a cancelled caller, and so must its permit.
     on_thread(move || {
@@ -91,7 +91,7 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 }
 
 /// Runs `work` on another thread at once; the caller limits concurrency. `None` as for [`run`].
-pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+pub(crate) async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let pool = POOL.as_ref()?;
     // tokio panics if the system refuses a thread.
     catch_unwind(AssertUnwindSafe(|| pool.spawn_blocking(work))).ok()?.await.ok()

@@ -30,7 +30,7 @@ use watch_backpressure::WatchBackpressure;
 const LONG_WAIT: Duration = Duration::from_millis(100);
 
 /// A member's admission control state.
-pub struct Admission {
+pub(crate) struct Admission {
     pub(crate) memory: MemoryBudget,
     /// The part of `memory` for client connections.
     pub(crate) connections: Arc<Memory>,

@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends HTTP requests to other members.
 #[derive(Clone)]
-pub struct PeerClient(Client<Dialer, Full<Bytes>>);
+pub(crate) struct PeerClient(Client<Dialer, Full<Bytes>>);
 
 #[derive(Clone)]
 struct Executor(Handle);
@@ -37,7 +37,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executo
 
 /// A request, without its destination.
 #[derive(Clone, Debug)]
-pub struct PeerRequest {
+pub(crate) struct PeerRequest {
     method: Method,
     path: String,
     headers: HeaderMap,
@@ -48,7 +48,7 @@ pub struct PeerRequest {
 
 /// A response of any status.
 #[derive(Clone, Debug)]
-pub struct PeerResponse {
+pub(crate) struct PeerResponse {
     /// Its status.
     pub status: StatusCode,
     /// Its headers.
@@ -59,7 +59,7 @@ pub struct PeerResponse {
 
 /// Why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AskError {
+pub(crate) enum AskError {
     /// The member's URL is missing or invalid.
     #[error("invalid peer URL: {0:?}")]
     Url(String),
@@ -107,7 +107,7 @@ impl PeerRequest {
     }
 
     /// A GET of `path`, which may include a query.
-    pub fn get(path: &str) -> Self {
+    pub(crate) fn get(path: &str) -> Self {
         PeerRequest::new(Method::GET, path, Bytes::new())
     }
 
@@ -139,7 +139,7 @@ impl PeerRequest {
     }
 
     /// Sets the timeout.
-    pub fn within(self, timeout: Duration) -> Self {
+    pub(crate) fn within(self, timeout: Duration) -> Self {
         PeerRequest { timeout, ..self }
     }
 
@@ -164,7 +164,7 @@ impl PeerRequest {
 
 impl PeerClient {
     /// A client without connections yet.
-    pub fn new(dialer: Dialer) -> Self {
+    pub(crate) fn new(dialer: Dialer) -> Self {
         PeerClient::with(Client::builder(TokioExecutor::new()), dialer)
     }
 

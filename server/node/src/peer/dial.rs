@@ -25,7 +25,7 @@ const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Opens connections to members.
 #[derive(Clone, Debug, Default)]
-pub struct Dialer {
+pub(crate) struct Dialer {
     /// Used for TLS URLs.
     pub(crate) tls: Option<Arc<ClientTls>>,
     /// The source address to bind, if any.
@@ -61,7 +61,7 @@ impl Connect for Dialer {
 }
 
 /// Adapts a connection to hyper's client.
-pub struct Dialed {
+pub(crate) struct Dialed {
     socket: TokioIo<Box<dyn Socket>>,
     /// Whether it leads to a proxy that takes requests in absolute form.
     is_forwarded: bool,

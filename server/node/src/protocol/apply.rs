@@ -1,7 +1,7 @@
 //! The order in which committed entries are applied, and in which their effects become visible.
 //!
-//! Entries are applied in batches; the released API calls a batch a *turn*. A batch is one *step* of the
-//! write buffer: its changes and its applied index reach the engine in the same commit. After a crash the
+//! Entries are applied in batches. A batch is one *step* of the write buffer:
+//! its changes and its applied index reach the engine in the same commit. After a crash the
 //! member therefore replays exactly the entries that the engine lacks. Nothing here waits for that commit,
 //! because a committed entry is already durable in the log.
 //!
@@ -58,8 +58,10 @@ pub trait ApplyHost {
 
 /// Sees each entry of one batch before any client does, for the metrics and the archive.
 pub trait TurnObserver: Sized {
+    /// Sees an applied request.
     fn entry(&mut self, _at: Applied, _data: &Bytes, _id: u64, _outcome: &Outcome, _effects: &Effects) {}
 
+    /// Sees an applied membership change.
     fn change(&mut self, _at: Applied, _change: &DecidedChange) {}
 
     /// Whether the batch ends here, and leaves the remaining entries to the next batch.

@@ -5,8 +5,11 @@ use oxetcd_machine::{MemberChange, MemberRefusal};
 
 /// A committed entry.
 pub struct Entry {
+    /// Its log index.
     pub index: u64,
+    /// The term of the leader that appended it.
     pub term: u64,
+    /// What it holds.
     pub payload: Payload,
 }
 
@@ -18,9 +21,11 @@ impl Entry {
     }
 }
 
+/// The contents of an entry.
 pub enum Payload {
     /// A proposal's data; empty in an entry that the log appended by itself.
     Data(Bytes),
+    /// A change of the membership.
     Change(Box<DecidedChange>),
 }
 

@@ -38,6 +38,7 @@ pub trait LeaseHost {
     /// Resolves when this member has applied a proposal. Dropping it does not withdraw the proposal.
     type Proposal: Future<Output = Result<(), Error>>;
 
+    /// The current state machine.
     fn machine(&self) -> Guard<Arc<Machine>>;
 
     /// The member's monotonic clock.

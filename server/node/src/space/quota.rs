@@ -12,7 +12,7 @@ use oxetcd_metrics::{Metrics, Refused};
 use std::time::Duration;
 
 /// The estimated size of a lease, in bytes.
-pub const LEASE_BYTES: u64 = 64;
+pub(crate) const LEASE_BYTES: u64 = 64;
 /// The estimated overhead of a record, beyond its key and value.
 const KEY_OVERHEAD_BYTES: u64 = 256;
 /// The part of the quota that must be free after NOSPACE: with less, the next few writes would raise the
@@ -22,12 +22,12 @@ const FREE_PART: u64 = 20;
 const MONITOR_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An upper bound on the bytes that a put adds to the store.
-pub fn of_put(put: &PutRequest) -> u64 {
+pub(crate) fn of_put(put: &PutRequest) -> u64 {
     KEY_OVERHEAD_BYTES + (put.key.len() + put.value.len()) as u64
 }
 
 /// An upper bound on the bytes that a transaction adds: the cost of its larger branch.
-pub fn of_txn(txn: &TxnRequest) -> u64 {
+pub(crate) fn of_txn(txn: &TxnRequest) -> u64 {
     let branch = |ops: &[RequestOp]| -> u64 {
         let cost = |op: &RequestOp| match &op.request {
             Some(Request::RequestPut(put)) => of_put(put),

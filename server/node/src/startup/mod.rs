@@ -41,7 +41,7 @@ use oxetcd_peer::PeerHost;
 use std::{sync::Arc, thread::JoinHandle, time::Duration};
 
 /// The boot options that follow from the configuration.
-pub fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptions {
+pub(crate) fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptions {
     BootOptions {
         data_dir: config.member.data_dir.clone(),
         wal_dir: config.member.wal_dir.clone(),

@@ -11,7 +11,7 @@
 
 mod shutdown;
 
-pub use shutdown::Shutdown;
+pub(crate) use shutdown::Shutdown;
 
 use crate::FatalError;
 use futures::FutureExt;

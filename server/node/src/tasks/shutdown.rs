@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 /// Signals shutdown to every part of the member, and records its cause.
 #[derive(Clone, Debug, Default)]
-pub struct Shutdown {
+pub(crate) struct Shutdown {
     over: CancellationToken,
     removed: CancellationToken,
     cause: Arc<Mutex<Option<Arc<FatalError>>>>,
@@ -56,12 +56,12 @@ impl Shutdown {
     }
 
     /// Is cancelled when this member has been removed.
-    pub fn removed(&self) -> CancellationToken {
+    pub(crate) fn removed(&self) -> CancellationToken {
         self.removed.clone()
     }
 
     /// Starts a requested shutdown of the member.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.over.cancel();
     }
 
@@ -71,7 +71,7 @@ impl Shutdown {
     }
 
     /// A token that is cancelled at shutdown.
-    pub fn token(&self) -> CancellationToken {
+    pub(crate) fn token(&self) -> CancellationToken {
         self.over.clone()
     }
 

@@ -10,7 +10,7 @@ use crate::{
 };
 use oxetcd_datadir::index_cache::{IndexCache, IndexCacheError, LeaseOf, run_check};
 use oxetcd_limits::{CodePath, Limit};
-use oxetcd_mvcc::{Error, Store, index_cache::IndexCheck};
+use oxetcd_mvcc::{Error, Store, internal::index_cache::IndexCheck};
 use std::{
     io,
     sync::Arc,

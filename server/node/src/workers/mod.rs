@@ -44,4 +44,4 @@ pub(crate) use sampling::sample;
 pub(crate) use self_check::check_self;
 pub(crate) use slow_disk::LeadershipTransfer;
 pub(crate) use snapshot_install::SnapshotInstall;
-pub use watching::Watching;
+pub(crate) use watching::Watching;

@@ -23,7 +23,7 @@ use oxetcd_consensus::raftpb::SnapshotMetadata;
 use oxetcd_datadir::EngineHome;
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
-use oxetcd_mvcc::{Compaction, IndexBuilder};
+use oxetcd_mvcc::{Compaction, internal::IndexBuilder};
 use oxetcd_storage::{Buffer, UnlinkedFile};
 use std::{
     io,

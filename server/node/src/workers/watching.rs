@@ -21,7 +21,7 @@ const RETRY: Duration = Duration::from_millis(10);
 const OVERDRAWN_BYTES_PER_S: f64 = 16e6;
 
 /// The watch hub and its thread.
-pub struct Watching {
+pub(crate) struct Watching {
     hub: Arc<Hub>,
     is_stopped: Arc<AtomicBool>,
     wake: Sender<()>,
@@ -47,7 +47,7 @@ impl Watching {
     }
 
     /// The hub.
-    pub fn hub(&self) -> &Arc<Hub> {
+    pub(crate) fn hub(&self) -> &Arc<Hub> {
         &self.hub
     }
 }

@@ -17,7 +17,7 @@ mod watchers;
 
 use clients::{Clients, Flaw};
 use member::Member;
-use oxetcd_consensus::replica::Sabotage;
+use oxetcd_consensus::internal::Sabotage;
 use oxetcd_sim::{Counts, Simulation};
 use oxetcd_testkit::seeds;
 use std::{cell::RefCell, collections::BTreeMap, env, rc::Rc};

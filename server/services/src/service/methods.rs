@@ -226,7 +226,7 @@ async fn txn(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Sta
 
 async fn range(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
     let request = call.decode()?;
-    if oxetcd_mvcc::check::is_sorted(&request) {
+    if oxetcd_mvcc::internal::needs_sort(&request) {
         // Boxed to keep the future of every read small.
         let size = Box::pin(call.node.keys().sort_size(call.context, &request)).await.map_err(status::of)?;
         memory.expect_sort(0, size.peak_bytes).await?;

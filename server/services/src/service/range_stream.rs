@@ -17,7 +17,7 @@ const PART_BYTES: usize = 1 << 20;
 /// Serves one call.
 pub(crate) async fn serve(node: Node, request: Request<Body>) -> Result<Response<Body>, Status> {
     let (context, account, request) = only_request::<RangeRequest>(&node, request).await?;
-    if check::is_sorted(&request) {
+    if oxetcd_mvcc::internal::needs_sort(&request) {
         return sorted(&node, &context, account.as_ref(), &request).await;
     }
     // Only the first page can be dropped and read again.

@@ -1,7 +1,7 @@
 //! Directories nested up to the limit, and beyond it as older versions allowed, do not overflow the stack.
 
 use super::{NEVER, NOW};
-use oxetcd_api::limits;
+use oxetcd_api::internal::limits;
 use oxetcd_v2::{Action, Code, Event, HISTORY_CAPACITY, NodeView, Tree, V2Error};
 use proptest::prelude::*;
 

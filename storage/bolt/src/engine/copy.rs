@@ -23,7 +23,7 @@ use crate::{
     reader::bucket_root,
     walk::Root,
 };
-use oxetcd_storage::{FileCopy, Table};
+use oxetcd_storage::{Table, internal::FileCopy};
 use std::{
     io::{self, BufWriter, Write},
     ops::ControlFlow,

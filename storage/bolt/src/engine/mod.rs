@@ -54,8 +54,9 @@ use error::{NAME, failed};
 use name::Name;
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::{
-    Batch, Checkpoint, DefragBacklog, Durability, Engine, Op, Result, Resumable, Size, Table, Visit,
-    VisitFound, catch_up, folder,
+    Batch, Checkpoint, DefragBacklog, Durability, Engine, Op, Result, Size, Table, Visit, VisitFound,
+    catch_up,
+    internal::{Resumable, engine_dir},
 };
 use parking_lot::{Condvar, Mutex, RwLock};
 use std::{
@@ -143,7 +144,7 @@ impl Bolt {
         if !path.metadata().is_ok_and(|file| file.len() > 0)
             && let Some(dir) = std::path::absolute(&path)?.parent().filter(|dir| dir.is_dir())
         {
-            folder::refuse_other_engines(NAME, dir)?;
+            engine_dir::refuse_other_engines(NAME, dir)?;
             Name::keep_orphans(&path)?;
         }
         let mut locked = LockedFile::open_or_create(&path).map_err(failed)?;
@@ -442,7 +443,7 @@ impl Engine for Bolt {
             let _writer = self.writer.lock();
             is_missing()
         };
-        if is_missing() && is_confirmed() { Err(folder::lost(self.name.path())) } else { Ok(()) }
+        if is_missing() && is_confirmed() { Err(engine_dir::lost(self.name.path())) } else { Ok(()) }
     }
 
     fn checkpoint(&self) -> Result<Box<dyn Checkpoint>> {

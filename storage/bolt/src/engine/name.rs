@@ -13,7 +13,10 @@
 //!   old file is closed, or else at the next open.
 
 use crate::LockedFile;
-use oxetcd_storage::{copy_ownership, folder, fs::if_exists};
+use oxetcd_storage::{
+    copy_ownership,
+    internal::{engine_dir, if_exists},
+};
 use parking_lot::Mutex;
 use std::{
     collections::HashSet,
@@ -96,7 +99,9 @@ impl Name {
             Err(error) => (error, false),
             Ok(()) => match rename(from, &target, new) {
                 Ok(()) => return Ok(true),
-                Err(error) => (cannot_replace(&target, &error), folder::may_have_deleted(&target, &error)),
+                Err(error) => {
+                    (cannot_replace(&target, &error), engine_dir::may_have_deleted(&target, &error))
+                }
             },
         };
         // The rename has failed. Find out whether the old file is still where the next open would look.
@@ -109,7 +114,7 @@ impl Name {
         }
         // The old file is gone, or may vanish when it is closed. Give the new file a name that the next open
         // recognizes, and that is not cleaned up as temporary.
-        let pending = folder::keep_pending(from, &target);
+        let pending = engine_dir::keep_pending(from, &target);
         // SMB refuses only a rename over an open file, so it allows this one. If this one has failed too, on
         // a local file system, some policy forbids all renames, and the old file was never in danger.
         let is_refused_locally = pending == from && !oxetcd_space::is_on_smb(&target);
@@ -156,7 +161,7 @@ impl Name {
     /// see `remove_original`. The rename is not synced here. Opening syncs the directory before any commit.
     pub(super) fn recover(path: &Path) -> io::Result<()> {
         let target = resolve(path);
-        let pending = folder::pending_path(&target);
+        let pending = engine_dir::pending_path(&target);
         if !pending.is_file() {
             return Ok(());
         }
@@ -212,10 +217,10 @@ impl Name {
         let names = NAMES.lock();
         if let Err(error) = rename(from, &target, new) {
             let is_gone = matches!(target.try_exists(), Ok(false));
-            let has_removed_old = old.is_some() && (is_gone || folder::may_have_deleted(&target, &error));
+            let has_removed_old = old.is_some() && (is_gone || engine_dir::may_have_deleted(&target, &error));
             let error = cannot_replace(&target, &error);
             // The new file needs a name of its own, because the caller may remove `from` after a success.
-            let pending = has_removed_old.then(|| folder::keep_pending(from, &target));
+            let pending = has_removed_old.then(|| engine_dir::keep_pending(from, &target));
             let Some(pending) = pending.filter(|pending| pending != from) else { return Err(error) };
             if !is_gone && !remove_original(&target, &pending) {
                 return Err(error);

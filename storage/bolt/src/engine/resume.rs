@@ -4,7 +4,7 @@
 //! free pages, which an ordinary open does first, are done later by [`Resumable::finish_open`].
 
 use super::{Bolt, error::failed, store::Store, sweep::Sweep};
-use oxetcd_storage::{Result, Resumable, Visit};
+use oxetcd_storage::{Result, Visit, internal::Resumable};
 use std::path::PathBuf;
 
 impl Bolt {

@@ -8,7 +8,7 @@
 //! system without preallocation, a full disk shows only when the pages are written or synced, which also
 //! precedes the meta page.
 
-use crate::{Result, has_trailer};
+use crate::{Result, checksum::has_trailer};
 use oxetcd_space::check_spare;
 use oxetcd_storage::fs::reserve_space;
 use std::fs::File;

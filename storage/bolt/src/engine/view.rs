@@ -18,7 +18,7 @@ use crate::{
     reader::{bucket_root, plain_record},
 };
 use bytes::Bytes;
-use oxetcd_storage::{Checkpoint, FileCopy, Table, Visit, VisitFound};
+use oxetcd_storage::{Checkpoint, Table, Visit, VisitFound, internal::FileCopy};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 

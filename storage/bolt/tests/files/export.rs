@@ -2,7 +2,8 @@
 
 use crate::common::*;
 use oxetcd_storage_bolt::{
-    Error, ExportError, MAX_KEY_BYTES, Plan, Reader, SeekWriter, TRAILER_BYTES, Visit, Writer, has_trailer,
+    Error, ExportError, MAX_KEY_BYTES, Plan, Reader, SeekWriter, Visit, Writer,
+    internal::{TRAILER_BYTES, has_trailer},
     plan, write,
 };
 use std::{

@@ -1,7 +1,7 @@
 //! Passes in the order of the file: snapshots as copies, and the search for free pages after a resumed open.
 
 use oxetcd_storage::{
-    Batch, Checkpoint, Durability, Engine, Error, Result, Resumable, Table, contract::Model,
+    Batch, Checkpoint, Durability, Engine, Error, Result, Table, contract::Model, internal::Resumable,
 };
 use oxetcd_storage_bolt::{Bolt, Reader};
 use std::{fs, ops::ControlFlow, os::unix::fs::FileExt, path::Path};

@@ -4,7 +4,7 @@ mod readers;
 mod records;
 
 use crate::{Fence, Flush, Progress, Record, RecordStore};
-use oxetcd_api::{Revision, testing::check_rule};
+use oxetcd_api::{Revision, internal::check_rule};
 
 /// A test, which takes a new, empty database, and panics if it fails.
 pub type Case = fn(&dyn RecordStore);

@@ -1,6 +1,6 @@
 //! The token of the index cache is found only if nobody else can have changed the records.
 
-use oxetcd_storage::{Batch, Durability, Engine, Resumable, Table};
+use oxetcd_storage::{Batch, Durability, Engine, Table, internal::Resumable};
 use oxetcd_storage_rocksdb::{Options, RocksDb};
 use oxetcd_testkit::syncs::{Trace, step};
 use rocksdb::{DB, SstFileWriter};

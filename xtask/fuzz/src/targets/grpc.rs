@@ -5,7 +5,7 @@
 use crate::MemoryBound;
 use crate::body::{finish, in_pieces};
 use bytes::Bytes;
-use oxetcd_api::{etcdserverpb as pb, limits};
+use oxetcd_api::{etcdserverpb as pb, internal::limits};
 use oxetcd_mvcc::check;
 use oxetcd_transport::server::unary;
 use prost::Message;

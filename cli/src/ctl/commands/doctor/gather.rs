@@ -10,7 +10,7 @@ use super::{
     survey,
     views::{self, View},
 };
-use crate::{args::Failure, connectivity, ctl::Session, go::duration::GoDuration, waiting};
+use crate::{args::Failure, ctl::Session, go::duration::GoDuration, waiting};
 use futures::future::{join_all, select_ok};
 use oxetcd_api::etcdserverpb::{MemberListRequest, StatusRequest};
 use oxetcd_client::{

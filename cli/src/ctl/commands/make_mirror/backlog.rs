@@ -4,7 +4,7 @@
 //! exceeds a few megabytes goes to an unlinked temporary file. Only when that is full too, or cannot be
 //! written, does reading pause.
 
-use oxetcd_storage::spool::{Spool, read_record};
+use oxetcd_storage::internal::{Spool, read_record};
 use std::{cell::RefCell, collections::VecDeque, io, path::PathBuf};
 use tokio::sync::Notify;
 

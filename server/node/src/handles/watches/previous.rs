@@ -26,8 +26,8 @@ use futures::{FutureExt, future::BoxFuture};
 use oxetcd_admission::Account;
 use oxetcd_api::Event;
 use oxetcd_machine::Machine;
-use oxetcd_mvcc::PreviousReader;
-use oxetcd_watch::{EventSet, Frames, MissingPrevious, WatchReply};
+use oxetcd_mvcc::internal::PreviousReader;
+use oxetcd_watch::{EventSet, Frames, WatchReply, internal::MissingPrevious};
 use std::{collections::VecDeque, sync::Arc};
 
 /// The number of previous values that a stream reads before it yields its async worker.
@@ -245,7 +245,8 @@ impl Lookup {
         if !self.reply.lacks_previous() {
             return Ok(self.complete_frames());
         }
-        let read_here = || oxetcd_storage::without_blocking(|| self.read(bytes, SHORT_BATCH, &|| {}));
+        let read_here =
+            || oxetcd_storage::internal::without_blocking(|| self.read(bytes, SHORT_BATCH, &|| {}));
         let outcome = if is_short && let Some(done) = read_here() {
             done.map_err(|error| reads.read_failed(error))
         } else {

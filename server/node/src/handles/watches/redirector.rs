@@ -12,7 +12,7 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::WatchCreateRequest;
 use oxetcd_transport::server::Remote;
-use oxetcd_watch::Resumption;
+use oxetcd_watch::internal::Resumption;
 use parking_lot::Mutex;
 use std::sync::{Arc, atomic::Ordering};
 use tokio::{sync::Notify, time::Instant};

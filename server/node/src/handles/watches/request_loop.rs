@@ -5,7 +5,7 @@ use crate::{authz::Context, observe::spans};
 use futures::{StreamExt, future::OptionFuture, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use oxetcd_metrics::ChildSpan;
-use oxetcd_watch::progress_period;
+use oxetcd_watch::internal::progress_period;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;

@@ -8,7 +8,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// quorum needs this member.
 const MAX_DRAIN_BYTES: usize = 64 << 20;
 
-/// Decides when a follower [sheds](oxetcd_consensus::node::shed) appends.
+/// Decides when a follower [sheds](oxetcd_consensus::internal::shed) appends.
 ///
 /// Shedding drops the entries of an append. It begins when the backlog exceeds the limit, and ends only when
 /// a quarter of the limit, or [`MAX_DRAIN_BYTES`], is free. The leader then resends a whole window of

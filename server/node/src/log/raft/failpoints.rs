@@ -1,10 +1,6 @@
 //! Failure points around the replica's work, and its sabotage by `OXETCD_SABOTAGE`.
 
-use oxetcd_consensus::{
-    Node, Replica,
-    raftpb::MessageType,
-    replica::{Sabotage, Work},
-};
+use oxetcd_consensus::{Node, Replica, internal::Sabotage, raftpb::MessageType, replica::Work};
 use oxetcd_failpoints::hit;
 
 /// Triggers, on drop, the failure point that follows a unit of work.

@@ -8,7 +8,7 @@ use super::{
 use crate::log::{Event, Sink};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
 use oxetcd_consensus::{
-    node::shed,
+    internal::shed,
     raftpb::{self, MessageType},
 };
 use oxetcd_machine::v2_is_for_tree;

@@ -3,7 +3,7 @@
 
 use super::PurgeStatus;
 use crate::overload::background;
-use oxetcd_consensus::{Wal, disk::DiskFile, wal::WalEntries};
+use oxetcd_consensus::{Wal, disk::DiskFile, internal::WalEntries};
 use std::{path::PathBuf, time::Duration};
 
 /// The bytes of entries kept for lagging followers even if the database is smaller, disk space permitting.

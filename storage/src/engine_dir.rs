@@ -1,10 +1,6 @@
 //! Checks on an engine's directory: that a new database hides no other, and that an open one is still there.
 
-use crate::{
-    Error, Result,
-    fs::{from_io, if_exists},
-    generations,
-};
+use crate::{Error, Result, fs::from_io, generations, os::if_exists};
 use std::{
     fs::{self, File},
     io,
@@ -100,7 +96,6 @@ pub fn check_present(path: &Path) -> Result<()> {
 ///
 /// # Errors
 /// When the path is missing or leads to another file. If that cannot be determined, the check passes.
-#[doc(hidden)]
 pub fn check_same_file(path: &Path, open: &File) -> Result<()> {
     match (fs::metadata(path), open.metadata()) {
         (Ok(named), Ok(open)) if (named.dev(), named.ino()) != (open.dev(), open.ino()) => Err(lost(path)),
