@@ -53,4 +53,4 @@ mod threads;
 pub use memory::{Account, Exhausted, Memory, Reservation, Shortage};
 pub use pool::{Permit, Pool};
 pub use queue::{ClientId, FairQueue, Ticket};
-pub use threads::{Threads, Turn};
+pub use threads::{ThreadPermit, Threads};

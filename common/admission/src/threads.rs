@@ -20,7 +20,7 @@ pub struct Threads {
 }
 
 /// A read's right to run, until it is dropped.
-pub struct Turn {
+pub struct ThreadPermit {
     threads: Arc<Threads>,
     /// The ticket is kept across yields, so that a client finishes its reads before it begins new ones.
     ticket: Ticket,
@@ -35,11 +35,11 @@ impl Threads {
     }
 
     /// Waits for `client`'s turn. Cancel-safe.
-    pub async fn turn(self: &Arc<Self>, client: ClientId) -> Turn {
+    pub async fn turn(self: &Arc<Self>, client: ClientId) -> ThreadPermit {
         let ticket = self.running.ticket(client);
         let mut permit = self.running.request(1, |_| ticket);
         permit.granted().await;
-        Turn { threads: self.clone(), ticket, permit, since: Instant::now() }
+        ThreadPermit { threads: self.clone(), ticket, permit, since: Instant::now() }
     }
 
     /// Whether any read waits for a turn, including one that has yielded its turn.
@@ -48,7 +48,7 @@ impl Threads {
     }
 }
 
-impl Turn {
+impl ThreadPermit {
     /// Yields to other reads if their turn has come, and blocks until this read may continue. Call it often,
     /// with no lock held.
     pub fn yield_if_due(&mut self) {
@@ -74,7 +74,7 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for ThreadPermit {
     fn drop(&mut self) {
         self.charge();
     }

@@ -56,7 +56,7 @@ code_paths! {
     /// A write transaction's result was too large to read while applying it.
     ResultDeferred,
     /// Committed entries did not fit into one turn.
-    SeveralTurns,
+    SeveralBatches,
     /// The apply loop waited for a commit.
     ApplyThrottled,
     /// The log's size made a raft snapshot due.

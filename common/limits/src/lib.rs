@@ -4,15 +4,15 @@
 //! ```
 //! use oxetcd_limits::Limit;
 //!
-//! const TURN_BYTES: u64 = 4 << 20;
-//! assert!(Limit::TurnBytes.cap(TURN_BYTES) <= TURN_BYTES);
+//! const BATCH_BYTES: u64 = 4 << 20;
+//! assert!(Limit::BatchBytes.cap(BATCH_BYTES) <= BATCH_BYTES);
 //! ```
 //!
 //! A threshold stays a constant beside its code, which passes it through `Limit::cap`. The code behind it
 //! reports a `CodePath`. Both compile to nothing without the feature `failpoints`. With it, a process reads
 //! two variables, once:
 //!
-//! * `OXETCD_LIMITS` is a list such as `small,turn_entries=1`, in which later items override earlier ones.
+//! * `OXETCD_LIMITS` is a list such as `small,batch_entries=1`, in which later items override earlier ones.
 //!   `small` gives each limit its small value, and a number is a seed from which each limit is chosen at
 //!   random. `name=value` sets one limit, and `name=default` restores it.
 //! * `OXETCD_PATHS` names a directory. The process creates an empty file there when it first takes a code

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 macro_rules! limits {
     ($($(#[$doc:meta])* $name:ident = $small:expr,)*) => {
         /// A threshold that tests can lower. Its name in `OXETCD_LIMITS` is in snake case, such as
-        /// `turn_bytes`.
+        /// `batch_bytes`.
         #[derive(Clone, Copy, Debug)]
         #[non_exhaustive]
         pub enum Limit {
@@ -49,9 +49,9 @@ limits! {
     /// A write transaction's larger results are read after it is applied.
     DeferredBytes = 64,
     /// The entries that the apply loop applies as one step.
-    TurnEntries = 2,
+    BatchEntries = 2,
     /// The same in bytes.
-    TurnBytes = 1 << 10,
+    BatchBytes = 1 << 10,
     /// The applied entries after which the log is told. A log on a database delivers only as many ahead.
     NotifyEntries = 8,
     /// The apply loop waits for a commit when the write buffer is larger.

@@ -54,13 +54,13 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    const LIMITS: &[(&str, u64)] = &[("TurnBytes", 10), ("TurnEntries", 2)];
+    const LIMITS: &[(&str, u64)] = &[("BatchBytes", 10), ("BatchEntries", 2)];
 
     #[test]
     fn later_items_override_earlier_ones() {
         assert_eq!(parse("", LIMITS, &[]), Ok(vec![None, None]));
-        assert_eq!(parse("turn_bytes=7", LIMITS, &[]), Ok(vec![Some(7), None]));
-        assert_eq!(parse("small,turn_bytes=default", LIMITS, &[]), Ok(vec![None, Some(2)]));
+        assert_eq!(parse("batch_bytes=7", LIMITS, &[]), Ok(vec![Some(7), None]));
+        assert_eq!(parse("small,batch_bytes=default", LIMITS, &[]), Ok(vec![None, Some(2)]));
     }
 
     #[test]
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn mistakes_are_refused() {
-        for item in ["tiny", "-1", "turn=1", "turn_bytes=0", "turn_bytes="] {
+        for item in ["tiny", "-1", "turn=1", "batch_bytes=0", "batch_bytes="] {
             assert_eq!(parse(item, LIMITS, &[]), Err(BadItem(item)));
         }
     }

@@ -9,13 +9,14 @@
 //! assert_eq!(machine.store().revision(), 1);
 //! ```
 //!
-//! Every member feeds the same log entries, in the same order, to `Turn::apply` and reaches the same state:
+//! Every member feeds the same log entries, in the same order, to `ApplyBatch::apply` and reaches the same state:
 //! keys, leases, users, membership and alarms. It is synchronous, and uses neither a clock (`now` is an
 //! argument) nor the network. An entry's side effects, such as events for watchers or a background
 //! compaction, are returned as data in `Effects`.
 
 mod alarms;
 mod auth;
+mod batch;
 mod checkpoint_term;
 mod downgrade;
 mod error;
@@ -28,12 +29,12 @@ pub mod meta;
 mod outcome;
 mod permissions;
 mod roster;
-mod turn;
 mod v2_apply;
 mod v2_records;
 mod v2_request;
 
 pub use alarms::Alarms;
+pub use batch::ApplyBatch;
 pub use downgrade::Downgrade;
 pub use error::{ApplyError, Failure};
 pub use kind::Kind;
@@ -43,7 +44,6 @@ pub use members::Members;
 pub use outcome::{AuthChange, Effects, Outcome, Response};
 pub use permissions::Permissions;
 pub use roster::Roster;
-pub use turn::Turn;
 pub use v2_apply::{of_change as v2_counts, replay as v2_replay};
 pub use v2_records::V2Records;
 pub use v2_request::cluster_change;

@@ -32,8 +32,8 @@ use std::{
 /// The write buffer is committed when it holds this much.
 const BATCH_BYTES: usize = 4 << 20;
 const BATCH_OPS: usize = 64 << 10;
-/// Entries per turn. A commit starts between two turns.
-const TURN_ENTRIES: u64 = 512;
+/// Entries per batch. A commit starts between two batches.
+const BATCH_ENTRIES: u64 = 512;
 /// Records per batch of a compaction.
 const COMPACTION_RECORDS: usize = 10_000;
 
@@ -120,7 +120,7 @@ impl Replay {
             return Err(diverged(self.cursor.at.index));
         }
         let machine = &self.machine;
-        let mut turn = None;
+        let mut batch = None;
         segment.records(plain, |before, record, mark| {
             if is_astray(mark, self.cursor.at) {
                 return Err(diverged(mark.index));
@@ -129,21 +129,21 @@ impl Replay {
                 return Ok(());
             }
             let Record { index, term, data, change, .. } = record;
-            let open = turn.get_or_insert_with(|| machine.begin(0));
+            let open = batch.get_or_insert_with(|| machine.begin(0));
             let applied = Applied { index, term };
             if let Some(change) = change {
                 open.apply_conf_change(applied, change.accepted(), change.conf_state);
             } else if let Some(compaction) = open.apply(applied, data, &|_| false)?.2.compaction {
-                turn = None;
+                batch = None;
                 self.commits.compact(compaction)?;
             }
-            if index % TURN_ENTRIES == 0 {
-                turn = None;
+            if index % BATCH_ENTRIES == 0 {
+                batch = None;
                 self.commits.start_if_full()?;
             }
             if machine.store().revision() == mark.revision { Ok(()) } else { Err(diverged(index)) }
         })?;
-        drop(turn);
+        drop(batch);
         self.commits.start_if_full()
     }
 }
@@ -167,7 +167,7 @@ impl Commits {
         Ok(())
     }
 
-    /// Starts a background commit if the write buffer holds a full batch. Call it outside a turn.
+    /// Starts a background commit if the write buffer holds a full batch. Call it outside a batch.
     fn start_if_full(&mut self) -> Result<(), Error> {
         let running = self.running.as_ref().filter(|(thread, _)| !thread.is_finished());
         let leaving = running.map(|(_, size)| *size).unwrap_or_default();

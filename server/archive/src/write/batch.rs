@@ -23,7 +23,7 @@ impl<'a> Batch<'a> {
         Batch { context, machine, v2_index, records: Vec::new() }
     }
 
-    /// Adds the entry that was just applied, with the results of `Turn::apply`.
+    /// Adds the entry that was just applied, with the results of `ApplyBatch::apply`.
     pub fn entry(&mut self, at: Applied, data: &Bytes, id: u64, outcome: &Outcome, effects: &Effects) {
         let is_change = self.is_change(data, outcome, effects);
         let data = match outcome {
@@ -35,7 +35,7 @@ impl<'a> Batch<'a> {
         self.push(at, Record { id, data, ..Record::default() }, is_change);
     }
 
-    /// Adds a membership change, with the arguments of `Turn::apply_conf_change`.
+    /// Adds a membership change, with the arguments of `ApplyBatch::apply_conf_change`.
     pub fn conf_change(&mut self, at: Applied, change: Option<&MemberChange>, conf_state: &[u8]) {
         let record = Record { change: Some(Box::new(Change::new(change, conf_state))), ..Record::default() };
         self.push(at, record, change.is_some());

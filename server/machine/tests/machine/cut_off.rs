@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, PutRequest, RequestOp, TxnRequest, request_op::Request};
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::{Failure, Machine, Turn, meta::Applied};
+use oxetcd_machine::{ApplyBatch, Failure, Machine, meta::Applied};
 use oxetcd_storage::{
     Batch, Buffer, Checkpoint, Durability, Engine, Error, Memory, Result, Size, Table, Visit,
 };
@@ -94,7 +94,7 @@ fn at(index: u64) -> Applied {
 }
 
 /// Applies a put that must succeed.
-fn put_whole(turn: &mut Turn<'_>, index: u64, key: &'static str) {
+fn put_whole(turn: &mut ApplyBatch<'_>, index: u64, key: &'static str) {
     turn.apply(at(index), entry_put(key), &|_| true).expect("the engine works").1.expect("it is valid");
 }
 

@@ -15,7 +15,7 @@ use crate::{
     overload::{Admission, Client, background},
 };
 use arc_swap::Guard;
-use oxetcd_admission::Turn;
+use oxetcd_admission::ThreadPermit;
 use oxetcd_api::etcdserverpb::{
     RangeRequest, ResponseHeader, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
@@ -136,10 +136,10 @@ pub(super) async fn in_background<T: Send + 'static>(
     in_turn(reads, reads.admission().thread_for(client).await, work).await
 }
 
-/// As [`in_background`], for a caller that already holds a [`Turn`], the permit to use a thread.
+/// As [`in_background`], for a caller that already holds a [`ThreadPermit`], the permit to use a thread.
 pub(super) async fn in_turn<T: Send + 'static>(
     reads: &Arc<ReadPath>,
-    turn: Turn,
+    turn: ThreadPermit,
     work: impl FnOnce(&Arc<ReadPath>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
     CodePath::LongRead.taken();

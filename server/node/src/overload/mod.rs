@@ -13,7 +13,7 @@ pub(crate) use oxetcd_admission::ClientId;
 pub(crate) use watch_backpressure::StreamLag;
 
 use client::Reporter;
-use oxetcd_admission::{Memory, Threads, Turn};
+use oxetcd_admission::{Memory, ThreadPermit, Threads};
 use oxetcd_metrics::Metrics;
 use oxetcd_transport::server::Remote;
 use oxetcd_watch::Hub;
@@ -63,16 +63,16 @@ impl Admission {
     }
 
     /// Waits for a thread on which `client` may run a long read.
-    pub(crate) async fn thread_for(&self, client: &Client) -> Turn {
+    pub(crate) async fn thread_for(&self, client: &Client) -> ThreadPermit {
         self.turn_on(&self.threads, client).await
     }
 
     /// Waits for a thread on which `client` may read a few records. No long read takes those threads.
-    pub(crate) async fn small_read_thread_for(&self, client: &Client) -> Turn {
+    pub(crate) async fn small_read_thread_for(&self, client: &Client) -> ThreadPermit {
         self.turn_on(&self.small_read_threads, client).await
     }
 
-    async fn turn_on(&self, threads: &Arc<Threads>, client: &Client) -> Turn {
+    async fn turn_on(&self, threads: &Arc<Threads>, client: &Client) -> ThreadPermit {
         let began = Instant::now();
         let turn = threads.turn(client.id).await;
         if began.elapsed() > LONG_WAIT {

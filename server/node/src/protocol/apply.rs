@@ -17,7 +17,7 @@ use super::{DecidedChange, Entry, Payload};
 use crate::FatalError;
 use bytes::Bytes;
 use oxetcd_machine::{
-    ApplyError, AuthChange, Effects, Kind, Machine, Outcome, Response, Turn, meta::Applied,
+    ApplyBatch, ApplyError, AuthChange, Effects, Kind, Machine, Outcome, Response, meta::Applied,
 };
 use oxetcd_mvcc::Compaction;
 use oxetcd_watch::Hub;
@@ -57,7 +57,7 @@ pub trait ApplyHost {
 }
 
 /// Sees each entry of one batch before any client does, for the metrics and the archive.
-pub trait TurnObserver: Sized {
+pub trait BatchObserver: Sized {
     /// Sees an applied request.
     fn entry(&mut self, _at: Applied, _data: &Bytes, _id: u64, _outcome: &Outcome, _effects: &Effects) {}
 
@@ -73,14 +73,14 @@ pub trait TurnObserver: Sized {
     fn finish(self) {}
 }
 
-impl TurnObserver for () {}
+impl BatchObserver for () {}
 
 /// Applies entries as one step until `entries` ends or the observer is full, and publishes their effects. The
 /// other entries stay in the iterator. `observe` creates the observer once the step is open.
 ///
 /// # Errors
 /// When an entry is missing or cannot be applied. The member must stop.
-pub fn turn<O: TurnObserver>(
+pub fn batch<O: BatchObserver>(
     host: &impl ApplyHost,
     machine: &Arc<Machine>,
     entries: &mut impl ExactSizeIterator<Item = Entry>,
@@ -90,7 +90,7 @@ pub fn turn<O: TurnObserver>(
     let mut changes = Vec::new();
     let mut events = Vec::new();
     let mut applied = host.applied();
-    let mut turn = machine.begin(host.now_ms());
+    let mut batch = machine.begin(host.now_ms());
     let revision_before = machine.store().revision();
     let mut observer = observe();
     for Entry { index, term, payload } in entries {
@@ -110,7 +110,7 @@ pub fn turn<O: TurnObserver>(
             Payload::Data(data) => data,
             Payload::Change(change) => {
                 observer.change(at, &change);
-                changes.push((change.id, change_members(machine, &mut turn, at, *change)));
+                changes.push((change.id, change_members(machine, &mut batch, at, *change)));
                 continue;
             }
         };
@@ -120,11 +120,11 @@ pub fn turn<O: TurnObserver>(
         // An error is a local failure: if this member continued, its data would differ from those of its
         // peers.
         //
-        // Returning early drops `turn`, but stores no partial entry. If the entry may be half applied,
+        // Returning early drops `batch`, but stores no partial entry. If the entry may be half applied,
         // `apply` has failed the step, and the write buffer never commits it. Otherwise the step holds only
         // the earlier entries, with their applied index. `is_awaited` only saves the work for a response that
         // nobody reads.
-        let (id, outcome, effects) = turn.apply(at, data.clone(), &|id| host.is_awaited(id))?;
+        let (id, outcome, effects) = batch.apply(at, data.clone(), &|id| host.is_awaited(id))?;
         observer.entry(at, &data, id, &outcome, &effects);
         events.extend(effects.events);
         // This only queues the compaction. Its deletions have to wait for this step to close, so they cannot
@@ -146,7 +146,7 @@ pub fn turn<O: TurnObserver>(
     #[cfg(feature = "failpoints")]
     oxetcd_failpoints::hit("commitBeforePreCommitHook");
     // This adds the applied index to the step and closes it. Only a closed step can be committed.
-    drop(turn);
+    drop(batch);
     #[cfg(feature = "failpoints")]
     oxetcd_failpoints::hit("commitAfterPreCommitHook");
     assert!(machine.store().revision() >= revision_before, "applying entries never lowers the revision");
@@ -171,9 +171,14 @@ pub fn turn<O: TurnObserver>(
 
 /// Applies a membership change that the log has already validated. A rejected change still advances the
 /// applied index.
-fn change_members(machine: &Machine, turn: &mut Turn<'_>, at: Applied, change: DecidedChange) -> Outcome {
+fn change_members(
+    machine: &Machine,
+    batch: &mut ApplyBatch<'_>,
+    at: Applied,
+    change: DecidedChange,
+) -> Outcome {
     let refusal = change.verdict.as_ref().err().copied();
-    turn.apply_conf_change(at, change.verdict.ok(), change.conf_state);
+    batch.apply_conf_change(at, change.verdict.ok(), change.conf_state);
     match refusal {
         Some(refusal) => Err(ApplyError::Member(refusal)),
         None => Ok(Response::Members(machine.members().list())),

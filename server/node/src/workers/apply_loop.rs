@@ -20,7 +20,7 @@ use crate::{
     database::{Database, is_unavailable},
     log::{Committed, DecidedChange, Entry, Payload, Snapshot},
     log_client::LogClient,
-    protocol::apply::{self, ApplyHost, TurnObserver},
+    protocol::apply::{self, ApplyHost, BatchObserver},
     tasks::{Shutdown, Tasks},
 };
 use bytes::Bytes;
@@ -127,8 +127,8 @@ impl ApplyLoop {
         );
         let bytes = Entry::total_bytes(&entries);
         let mut entries = entries.into_iter();
-        let batch_limit = Limit::TurnEntries.cap(BATCH_LIMIT);
-        CodePath::SeveralTurns.taken_if(entries.len() > batch_limit);
+        let batch_limit = Limit::BatchEntries.cap(BATCH_LIMIT);
+        CodePath::SeveralBatches.taken_if(entries.len() > batch_limit);
         while entries.len() > 0 {
             self.prefetch(&entries.as_slice()[..entries.len().min(batch_limit)])?;
             let mut prefetched = entries.by_ref().take(batch_limit);
@@ -198,7 +198,7 @@ impl ApplyLoop {
             machine: &machine,
             archived: self.archiver.as_ref().map(|archiver| archiver.batch(&machine)),
             meter: ApplyMeter::new(&self.metrics, machine.store(), self.log.limits().warn_apply),
-            full_at: machine.store().put_bytes() + Limit::TurnBytes.cap(BATCH_BYTES),
+            full_at: machine.store().put_bytes() + Limit::BatchBytes.cap(BATCH_BYTES),
             has_changed_members: false,
         })?;
         self.notify_log(self.applied());
@@ -297,7 +297,7 @@ struct Observer<'a> {
     has_changed_members: bool,
 }
 
-impl TurnObserver for Observer<'_> {
+impl BatchObserver for Observer<'_> {
     fn entry(&mut self, at: Applied, data: &Bytes, id: u64, outcome: &Outcome, effects: &Effects) {
         if let Some(batch) = &mut self.archived {
             batch.entry(at, data, id, outcome, effects);

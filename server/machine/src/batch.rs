@@ -1,6 +1,6 @@
 //! Applies committed log entries to the state machine, in batches.
 //!
-//! A [`Turn`] is one batch. It holds one *step* of the write buffer, which is a group of changes that reaches
+//! A [`ApplyBatch`] is one batch. It holds one *step* of the write buffer, which is a group of changes that reaches
 //! the storage engine in a single commit. The *applied index*, the index of the last completely applied
 //! entry, is written in the same step as the records, leases, alarms and members. After a crash the member
 //! replays its log from the stored applied index, so no entry is lost or applied twice.
@@ -42,7 +42,7 @@ use parking_lot::Mutex;
 use prost::Message;
 
 /// A batch of entries whose changes reach the engine atomically. Dropping it stores the applied index.
-pub struct Turn<'a> {
+pub struct ApplyBatch<'a> {
     machine: &'a Machine,
     step: Step<'a>,
     /// The lease book. It is locked for one operation at a time, so that a renewal never waits for a whole
@@ -97,13 +97,19 @@ const DETACH_KEYS: usize = 512;
 impl Machine {
     /// Begins a batch at `now_ms` of the member's clock. Blocks while another step is open. The time only
     /// sets the deadlines of new leases, which are not replicated.
-    pub fn begin(&self, now_ms: u64) -> Turn<'_> {
-        Turn { machine: self, step: self.buffer().begin(), leases: self.leases(), now_ms, applied: None }
+    pub fn begin(&self, now_ms: u64) -> ApplyBatch<'_> {
+        ApplyBatch {
+            machine: self,
+            step: self.buffer().begin(),
+            leases: self.leases(),
+            now_ms,
+            applied: None,
+        }
     }
 
-    /// Fetches the records that [`Turn::apply`] will read for `entries`, so that the batch does not wait for
+    /// Fetches the records that [`ApplyBatch::apply`] will read for `entries`, so that the batch does not wait for
     /// a remote engine while it holds its locks. This call waits through an outage of the engine. It does
-    /// nothing on a local engine. `awaited` is as in [`Turn::apply`].
+    /// nothing on a local engine. `awaited` is as in [`ApplyBatch::apply`].
     ///
     /// # Errors
     /// When this member must stop.
@@ -113,7 +119,7 @@ impl Machine {
         awaited: &dyn Fn(u64) -> bool,
     ) -> Result<(), Failure> {
         let Some(mut prefetch) = self.store().prefetch() else { return Ok(()) };
-        // Prefetching changes no state, so an entry that does not decode here is left to `Turn::apply`.
+        // Prefetching changes no state, so an entry that does not decode here is left to `ApplyBatch::apply`.
         for request in entries.filter_map(|data| InternalRaftRequest::decode(data).ok()) {
             let id = request.header.as_ref().map_or(request.id, |header| header.id);
             match Request::of(&request) {
@@ -129,7 +135,7 @@ impl Machine {
     }
 }
 
-impl Turn<'_> {
+impl ApplyBatch<'_> {
     /// Applies the entry at `at`, which holds an encoded request, or nothing (a new leader's first entry).
     /// Returns the request's id and outcome. `awaited` says whether a local client waits for the response to
     /// an id; if not, data needed only for the response is not computed.
@@ -388,7 +394,7 @@ impl Turn<'_> {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for ApplyBatch<'_> {
     fn drop(&mut self) {
         // Fields are dropped after this runs, so the step is still open, and the index commits with the data.
         if let Some(applied) = self.applied {
