@@ -7,7 +7,7 @@ use crate::{
     go::os_error,
     progress,
 };
-use oxetcd_config::{ClusterError, Url, founding_members, parse_urls};
+use oxetcd_config::{ClusterError, Url, bootstrap_members, parse_urls};
 use oxetcd_datadir::{EngineHome, Member, Offline, Restore, member_id, members::stored_members};
 use std::{
     fs,
@@ -195,7 +195,7 @@ fn log_step(what: &str, restore: &Restore) {
 /// The ID of the member `name`, and all members of the new cluster.
 fn members(initial: &str, name: &str, advertised: &str, token: &str) -> Result<(u64, Vec<Member>), Failure> {
     let advertised = parse_urls(advertised).map_err(failed)?;
-    let initial_members = founding_members(initial, name, &advertised).map_err(|error| match error {
+    let initial_members = bootstrap_members(initial, name, &advertised).map_err(|error| match error {
         // etcdutl prints it without the server's prefix.
         ClusterError::Url(error) => failed(error),
         error => failed(error),

@@ -33,11 +33,11 @@ pub(super) struct Timer {
 
 impl Timer {
     pub(super) fn new(node: &mut Node, config: &ReplicaConfig) -> Self {
-        if config.start != Start::Founding {
+        if config.start != Start::Bootstrap {
             node.listen_first(SETTLE_TICKS);
         }
         let is_lowest_initial_member =
-            config.start == Start::Founding && node.conf_state().voters.iter().min() == Some(&node.id());
+            config.start == Start::Bootstrap && node.conf_state().voters.iter().min() == Some(&node.id());
         Timer {
             next_tick: config.tick,
             tick: config.tick,

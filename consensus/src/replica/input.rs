@@ -10,7 +10,7 @@ use std::time::Duration;
 pub enum Start {
     /// The very first startup of an initial member of a new cluster. The member votes at once, so the host
     /// must first rule out, as far as it can, that the member has run before and lost its disk.
-    Founding,
+    Bootstrap,
     /// Any other startup. The member defers its vote until a leader's heartbeat has had time to arrive,
     /// because that heartbeat would reveal a lost disk.
     Joining,

@@ -50,7 +50,7 @@ fn start(voters: &[u64], learners: &[u64]) -> (Replica<()>, Vec<Work<()>>) {
     let node = Node::new(&NodeConfig::new(1), RestoredLog { conf_state, ..Default::default() }).unwrap();
     let config = ReplicaConfig {
         tick: Duration::from_millis(100),
-        start: Start::Founding,
+        start: Start::Bootstrap,
         early_election: None,
         read_timeout: Duration::from_secs(7),
         first_read_id: 0,

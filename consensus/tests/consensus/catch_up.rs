@@ -92,7 +92,7 @@ impl Leader {
         let log = RestoredLog { conf_state: members(), ..replay.into() };
         let config = ReplicaConfig {
             tick: Duration::from_millis(100),
-            start: Start::Founding,
+            start: Start::Bootstrap,
             early_election: None,
             read_timeout: Duration::from_secs(7),
             first_read_id: 0,

@@ -184,7 +184,7 @@ impl Cluster {
                 };
                 for id in 1..=last {
                     let log = RestoredLog { conf_state: conf_state.clone(), ..RestoredLog::default() };
-                    self.members.insert(id, Member::start(id, log, Start::Founding));
+                    self.members.insert(id, Member::start(id, log, Start::Bootstrap));
                     self.round(id, None);
                 }
             }

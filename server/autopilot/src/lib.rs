@@ -5,12 +5,12 @@
 //! rounds: it fetches the reports of the other processes, passes them in, and carries out the one step that
 //! it gets back.
 //!
-//! * A process without usable data is an `Applicant`. It draws a random member id, and starts only when a
+//! * A process without usable data is a `Joiner`. It draws a random member id, and starts only when a
 //!   member list holds that id. A member that has lost its log therefore never votes under its old id. A
-//!   `Scout` first filters out the answers of other clusters, and a `Record` carries the applicant's progress
+//!   `PeerFinder` first filters out the answers of other clusters, and a `Record` carries the joiner's progress
 //!   across restarts.
-//! * Only the leader's `Steward` changes the membership. An applicant's call merely makes the leader fetch
-//!   the applicant's current report, so a delayed call does no harm.
+//! * Only the leader's `Reconciler` changes the membership. A joiner's call merely makes the leader fetch
+//!   the joiner's current report, so a delayed call does no harm.
 //!
 //! Reports and records write an absent id as 0. The decisions read such fields through methods that return an
 //! `Option` or name the case.
@@ -19,24 +19,24 @@
 //! `server/autopilot/tests/traces` has an annotated trace of a bootstrap and a replacement, and
 //! `server/autopilot/tests/simulation` is a complete host, on real raft replicas.
 
-mod applicant;
 mod disk;
 mod handover;
 mod identity;
+mod joiner;
+mod peer_finder;
 mod reason;
+mod reconciler;
 mod record;
 mod report;
-mod scout;
 mod slow_leader;
-mod steward;
 
-pub use applicant::{Applicant, Files, Step, WAL_BYTES};
 pub use disk::DiskMonitor;
 pub use handover::Handover;
 pub use identity::{DEFAULT_TOKEN, Identity};
+pub use joiner::{Files, Joiner, Step, WAL_BYTES};
+pub use peer_finder::{Contacts, Findings, PeerFinder};
 pub use reason::{Hold, NoPlace, Refusal, Stranger, Wait};
+pub use reconciler::{Action, Limits, Progress, Reconciler, Round};
 pub use record::{Record, Seat};
 pub use report::{Answer, Listed, Report, Running, Waiting};
-pub use scout::{Contacts, Findings, Scout};
 pub use slow_leader::{SlowLeader, Successor};
-pub use steward::{Action, Limits, Progress, Round, Steward};

@@ -5,17 +5,17 @@
 pub(crate) const UNPROTECTED: &str = "with users or client certificates, autopilot changes the membership only under --peer-client-cert-auth \
      with --peer-trusted-ca-file";
 
-/// Why an applicant has not started yet.
+/// Why a joiner has not started yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wait {
     #[error("a cluster is bootstrapped as soon as the initial members have seen each other")]
-    Founding,
+    Bootstrap,
     #[error(
         "no cluster answers, and a new one needs all initial members: start {}, and check that they are \
          reachable at their --initial-advertise-peer-urls",
         .0.join(", ")
     )]
-    SilentFounders(Vec<String>),
+    SilentInitialMembers(Vec<String>),
     #[error(
         "{0} differs in --initial-cluster-state or the list of initial members, or its name is taken \
          twice: start all members with the same flags"
@@ -37,7 +37,7 @@ pub enum Wait {
         "no cluster answers, and this member only joins one: start the other members. It bootstraps one only with \
          --initial-cluster-state=new, and if its name is in --autopilot-founders or, without that flag, in --initial-cluster"
     )]
-    NotAFounder,
+    NotAnInitialMember,
     #[error(
         "the cluster has no leader: start the members that have data. If they cannot regain a quorum, find the best with \
          `etcdutl recover --dry-run`, and start it once with --force-new-cluster"
@@ -71,7 +71,7 @@ pub enum Wait {
     Held(String),
 }
 
-/// Why an applicant ignores the answer from a URL.
+/// Why a joiner ignores the answer from a URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stranger {
     #[error("{0} has another --initial-cluster-token")]
@@ -80,7 +80,7 @@ pub enum Stranger {
     OtherName(String, String),
 }
 
-/// Why an applicant exits, and leaves its data as it is.
+/// Why a joiner exits, and leaves its data as it is.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     #[error("no other member is known")]

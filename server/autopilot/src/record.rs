@@ -9,7 +9,7 @@
 //! | The process has applied | `has_applied`, and no usable data | continues to apply |
 //! | The process has its place | `seat` | creates the log |
 //! | The member has opened its data | `cluster_id`, and no `seat` | opens the data |
-//! | The data is unusable | `fault` | becomes an applicant |
+//! | The data is unusable | `fault` | becomes a joiner |
 
 use crate::Listed;
 use serde::{Deserialize, Serialize};
@@ -48,7 +48,8 @@ pub struct Seat {
     /// All members, the new one included.
     pub members: Vec<Listed>,
     /// Whether the new log begins with `members`. Otherwise the log is empty until the leader fills it.
-    pub is_founder: bool,
+    #[serde(rename = "is_founder")]
+    pub is_initial_member: bool,
 }
 
 impl Record {
@@ -81,7 +82,7 @@ impl Record {
         Record { id, cluster_id, peer_urls, ..Record::default() }
     }
 
-    /// Whether a start opens the data. Otherwise the member is an [`Applicant`](crate::Applicant) first.
+    /// Whether a start opens the data. Otherwise the member is a [`Joiner`](crate::Joiner) first.
     pub fn may_open(&self, has_log: bool) -> bool {
         self.fault.is_none() && (has_log || self.seat.is_some())
     }

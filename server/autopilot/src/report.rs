@@ -34,7 +34,7 @@ pub struct Waiting {
     pub founders: Vec<String>,
     /// The id of the first founder by name, if this process saw it empty in the last round; otherwise 0. This
     /// is the process's consent to a bootstrap by that id.
-    pub first_founder: u64,
+    pub first_initial_member: u64,
     /// The member id of the process's unusable data; 0 if unknown.
     pub former_id: u64,
     /// The cluster that the process asks to join; 0 for none.
@@ -118,7 +118,7 @@ impl Report {
     }
 
     /// Whether the process is waiting, and has never held data or seen a cluster.
-    pub(crate) fn is_empty_applicant(&self) -> bool {
+    pub(crate) fn is_empty_joiner(&self) -> bool {
         self.waiting.as_ref().is_some_and(|waiting| waiting.is_empty)
     }
 

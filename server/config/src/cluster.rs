@@ -138,7 +138,7 @@ impl ClusterConfig {
     /// # Errors
     /// When the member is missing, its URLs do not match, or a URL occurs twice.
     pub fn members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
-        founding_members(&self.initial, name, &self.advertise_peer)
+        bootstrap_members(&self.initial, name, &self.advertise_peer)
     }
 
     /// As [`members_for_bootstrap`](Self::members_for_bootstrap), but without retries, for a caller that must
@@ -200,7 +200,7 @@ impl ClusterConfig {
 ///
 /// # Errors
 /// As [`ClusterConfig::members_for_bootstrap`].
-pub fn founding_members(initial: &str, name: &str, advertised: &[Url]) -> Result<Members, ClusterError> {
+pub fn bootstrap_members(initial: &str, name: &str, advertised: &[Url]) -> Result<Members, ClusterError> {
     let dns_retry = DnsRetry::start();
     loop {
         let outcome = validate_initial_members(initial, name, advertised);

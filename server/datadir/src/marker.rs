@@ -30,7 +30,7 @@ pub enum Marker {
     /// users, nor v2 keys.
     ConflictingLog,
     /// This member bootstrapped its cluster alone, and not from a backup.
-    FoundedEmpty,
+    BootstrappedEmpty,
     /// The last start had `--force-new-cluster`.
     Forced,
 }
@@ -46,7 +46,7 @@ impl Marker {
             Marker::Disputed => snap_dir.join("refused.disputed"),
             Marker::Diverged => snap_dir.join("refused.diverged"),
             Marker::ConflictingLog => snap_dir.join("refused.conflicting-log"),
-            Marker::FoundedEmpty => snap_dir.with_file_name("founded-empty"),
+            Marker::BootstrappedEmpty => snap_dir.with_file_name("founded-empty"),
             Marker::Forced => snap_dir.with_file_name("forced-new-cluster"),
         }
     }

@@ -73,7 +73,7 @@ pub fn forget_missing(stored: &mut Stored, has_records: bool, has_log: bool) {
         Refusal::Outvoted => has_records,
         _ => has_log,
     });
-    stored.is_founded_empty &= has_log;
+    stored.is_bootstrapped_empty &= has_log;
 }
 
 /// A member's log at its start.
@@ -200,8 +200,8 @@ fn refusal_of_log(stored: &Stored, log: &Log<'_>) -> Option<Refusal> {
     // `UnlistedPeer` is final only for a log that began empty, which means that a wiped member has
     // bootstrapped again. A restored sole voter may start once the old members have stopped, so
     // [`listen_if_alone`] lets it try again. A restore always writes a snapshot, so a log without one began
-    // empty; `is_founded_empty` remembers that after the log has got a snapshot.
-    let began_empty = log.snapshot_index == 0 || stored.is_founded_empty;
+    // empty; `is_bootstrapped_empty` remembers that after the log has got a snapshot.
+    let began_empty = log.snapshot_index == 0 || stored.is_bootstrapped_empty;
     let unlisted = began_empty.then_some(Refusal::UnlistedPeer);
     [Refusal::LostEntries, Refusal::ConflictingLog]
         .into_iter()
@@ -268,6 +268,6 @@ pub fn listen_if_alone(stored: &mut Stored, node: &mut Node, snapshot_index: u64
         // A restore must work beside old members that have lost their quorum, so only a leader counts against
         // it. A log that began empty has no such excuse, and any peer counts.
         node.listen_before_leading(ticks, if is_restored { Witness::Leader } else { Witness::AnyPeer });
-        stored.is_founded_empty |= !is_restored;
+        stored.is_bootstrapped_empty |= !is_restored;
     }
 }

@@ -106,7 +106,7 @@ pub struct Stored {
     /// Whether this member bootstrapped its cluster as the only voter, with an empty store and not from a
     /// backup. [`Refusal::UnlistedPeer`] then prevents every start, because it shows that a wiped member has
     /// bootstrapped again. A restored member may try again once the old members have stopped.
-    pub is_founded_empty: bool,
+    pub is_bootstrapped_empty: bool,
     /// Present if the last start had `--force-new-cluster`: its [address](crate::boot::ForceFlag::address),
     /// or empty if that is unknown.
     pub forced_at: Option<String>,

@@ -51,7 +51,7 @@ mod tls;
 mod workers;
 
 pub use authz::{Context, Credentials, UserSlot};
-pub use autopilot::{Unreached, WaitingRoom, note_failure};
+pub use autopilot::{PendingMember, Unreached, note_failure};
 pub use clock::unix_nanos;
 pub use error::{Error, ErrorKind};
 pub use fatal::{

@@ -4,7 +4,7 @@ use super::{Access, EXPOSITION, Role, Text};
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::{Request, body::Incoming};
-use oxetcd_node::{Node, WaitingRoom, peer_routes::AUTOPILOT};
+use oxetcd_node::{Node, PendingMember, peer_routes::AUTOPILOT};
 use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ pub(super) async fn answer(member: &Node, request: Request<Drained>) -> Text {
 
 /// Serves the peer or metrics listeners while autopilot waits. The process is alive, but not ready.
 pub(crate) struct WaitingHttp {
-    pub(crate) room: Arc<WaitingRoom>,
+    pub(crate) room: Arc<PendingMember>,
     pub(crate) access: Access,
     pub(crate) role: Role,
 }

@@ -5,7 +5,7 @@ use crate::{
     Error,
     http::{Access, Role, WaitingHttp},
 };
-use oxetcd_node::{FatalError, PreparedNode, WaitingRoom, check_auth_tokens};
+use oxetcd_node::{FatalError, PendingMember, PreparedNode, check_auth_tokens};
 use oxetcd_transport::server::serve;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -17,7 +17,7 @@ pub(super) async fn wait_for_cluster(
     runtime: &MemberRuntime,
     has_own_engine: bool,
 ) -> Result<(), Error> {
-    while let Some(room) = node.waiting_room() {
+    while let Some(room) = node.pending_member() {
         serve_while_waiting(node, room, runtime, has_own_engine).await?;
     }
     Ok(())
@@ -25,7 +25,7 @@ pub(super) async fn wait_for_cluster(
 
 async fn serve_while_waiting(
     node: &mut PreparedNode,
-    room: Arc<WaitingRoom>,
+    room: Arc<PendingMember>,
     runtime: &MemberRuntime,
     has_own_engine: bool,
 ) -> Result<(), Error> {

@@ -139,7 +139,7 @@ impl Member {
         let config = ReplicaConfig {
             tick: Duration::from_millis(TICK_MS),
             start: if self.incarnation == 0 && self.id <= plan.initial_members {
-                Start::Founding
+                Start::Bootstrap
             } else {
                 Start::Joining
             },

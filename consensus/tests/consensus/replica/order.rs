@@ -54,7 +54,7 @@ fn a_vote_survives_a_power_cut_once_it_is_sent() {
         let mut wal = Wal::create(disk.clone(), dir, b"member", options()).unwrap();
         let snapshots = SnapStore::new(disk.clone(), Path::new("/snap"));
         let work =
-            Member::start(Start::Founding, NodeConfig::new(ME)).receive(message(MessageType::MsgVote, 1, 2));
+            Member::start(Start::Bootstrap, NodeConfig::new(ME)).receive(message(MessageType::MsgVote, 1, 2));
         for work in work.iter().take_while(|work| !matches!(work, Work::Send(_))) {
             work.persist::<Box<dyn Error>>(&mut wal, &snapshots).unwrap();
         }

@@ -195,7 +195,7 @@ fn a_withdrawn_proposal_is_neither_forwarded_nor_appended() {
 
 #[test]
 fn a_proposal_is_marked_as_sent_while_an_attempt_can_commit() {
-    let mut member = Member::start(Start::Founding, NodeConfig::new(ME));
+    let mut member = Member::start(Start::Bootstrap, NodeConfig::new(ME));
     member.round([propose("a")]);
     assert!(!member.host.is_sent.get());
     let attempt = sent(&member.receive(heartbeat(LEADER, 1)), MessageType::MsgProp).remove(0);

@@ -27,7 +27,7 @@ fn halts_at(member: &mut Member, message: Message) -> bool {
 
 #[test]
 fn a_sole_voter_leads_as_soon_as_it_has_listened() {
-    for start in [Start::Founding, Start::Joining] {
+    for start in [Start::Bootstrap, Start::Joining] {
         let mut member = listening(start, Witness::AnyPeer);
         assert!(!leads_at(&mut member, 299));
         assert!(leads_at(&mut member, 300));
@@ -47,7 +47,7 @@ fn a_witness_halts_a_listening_sole_voter_in_its_term() {
         (Witness::AnyPeer, Some(vote_request), true),
         (Witness::AnyPeer, None, true),
     ] {
-        let mut member = listening(Start::Founding, witness);
+        let mut member = listening(Start::Bootstrap, witness);
         assert!(!leads_at(&mut member, 299));
         let has_halted = match message {
             Some(message) => halts_at(&mut member, message),
@@ -63,7 +63,7 @@ fn a_witness_halts_a_listening_sole_voter_in_its_term() {
 #[test]
 fn an_unlisted_leader_halts_a_sole_voter_that_leads() {
     for term in [1, 2] {
-        let mut member = listening(Start::Founding, Witness::Leader);
+        let mut member = listening(Start::Bootstrap, Witness::Leader);
         assert!(leads_at(&mut member, 300));
         assert!(halts_at(&mut member, heartbeat(LEADER, term)));
         assert_eq!(member.replica.node().term(), 1);

@@ -13,7 +13,7 @@ fn refused_by(peer: u64, mut member: Member) -> Member {
 }
 
 fn follower_with(config: NodeConfig) -> Member {
-    Member::start(Start::Founding, config).following()
+    Member::start(Start::Bootstrap, config).following()
 }
 
 #[test]
@@ -22,7 +22,7 @@ fn a_restarted_member_listens_for_three_ticks_before_it_votes() {
         let mut restarted = Member::start(Start::Joining, NodeConfig::new(ME));
         assert_eq!(sent(&restarted.receive(message(request, 1, 2)), response), []);
         assert_eq!(restarted.times_of(response, 900), [300]);
-        let mut initial_member = Member::start(Start::Founding, NodeConfig::new(ME));
+        let mut initial_member = Member::start(Start::Bootstrap, NodeConfig::new(ME));
         assert_eq!(sent(&initial_member.receive(message(request, 1, 2)), response).len(), 1);
     }
 }

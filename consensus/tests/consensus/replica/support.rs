@@ -86,7 +86,7 @@ impl Member {
 
     /// A follower of [`LEADER`].
     pub(super) fn follower() -> Member {
-        Member::start(Start::Founding, NodeConfig::new(ME)).following()
+        Member::start(Start::Bootstrap, NodeConfig::new(ME)).following()
     }
 
     pub(super) fn following(mut self) -> Member {

@@ -14,7 +14,7 @@ impl World {
             self.reuse_address(at);
         }
         // The operator has begun to change the token, at the last of several members.
-        let is_last = at >= 2 && at + 1 == self.hosts.len() && self.is_founded();
+        let is_last = at >= 2 && at + 1 == self.hosts.len() && self.is_bootstrapped();
         let host = &mut self.hosts[at];
         match kind {
             _ if matches!(host.process, Process::Removed) => return,
@@ -69,7 +69,7 @@ impl World {
     fn may_lose(&self, at: usize) -> bool {
         let others = || self.hosts.iter().enumerate().filter(|(other, _)| *other != at);
         let keeps = |(other, host): (usize, &Host)| other < self.founders && host.disk.record.cluster_id != 0;
-        let is_founded = self.lists().next().is_some();
+        let is_bootstrapped = self.lists().next().is_some();
         let is_intact = |member: &&Listed| {
             others().any(|(_, host)| host.disk.record.id == member.id && !host.disk.is_damaged)
         };
@@ -82,17 +82,17 @@ impl World {
         };
         match self.losses {
             Losses::None => false,
-            Losses::Minority if !is_founded => self.wipes == 0 && self.founders > 2,
+            Losses::Minority if !is_bootstrapped => self.wipes == 0 && self.founders > 2,
             Losses::Minority => others().any(keeps) && self.lists().all(keeps_majority),
             // The first founder's data may be lost as long as no other member has seen it.
-            Losses::AllButOneFounder => {
+            Losses::AllButOneInitialMember => {
                 others().any(keeps) || self.oracle.applied.is_empty() || at == 0 && self.is_unseen()
             }
         }
     }
 
     /// Whether every founder has a log.
-    pub(crate) fn is_founded(&self) -> bool {
+    pub(crate) fn is_bootstrapped(&self) -> bool {
         self.hosts[..self.founders].iter().all(|host| host.disk.log.is_some())
     }
 

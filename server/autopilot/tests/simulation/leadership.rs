@@ -2,7 +2,7 @@
 //! all slow.
 
 use oxetcd_autopilot::{
-    Action, Answer, DiskMonitor, Limits, Listed, Progress, Report, Round, Running, SlowLeader, Steward,
+    Action, Answer, DiskMonitor, Limits, Listed, Progress, Reconciler, Report, Round, Running, SlowLeader,
     Successor,
 };
 use std::time::Duration;
@@ -21,9 +21,9 @@ fn successor(members: [(i64, u64, &[u64]); 3]) -> Option<u64> {
     let answers: Vec<Answer> = (1..).zip(members).map(answer).collect();
     let progress = (1..=3).map(|id| (id, Progress { matched: 0, is_connected: true })).collect();
     let own = answers[0].report.running.as_ref()?;
-    let mut steward = Steward::new(Limits { max_learners: 1, remove_after: None, founders: 3 });
+    let mut reconciler = Reconciler::new(Limits { max_learners: 1, remove_after: None, founders: 3 });
     (0..60).map(Duration::from_secs).find_map(|now| {
-        match steward.decide(&Round { now, id: 1, own, progress: &progress, answers: &answers }) {
+        match reconciler.decide(&Round { now, id: 1, own, progress: &progress, answers: &answers }) {
             Ok(Some(Action::Transfer(to, _))) => Some(to),
             _ => None,
         }

@@ -55,7 +55,7 @@ fn each_safety_rule_is_needed() {
     for (sabotage, violation, first) in [
         (Sabotage::SilenceIsEmpty, "a second cluster", 50),
         (Sabotage::DamagedIsEmpty, "a second cluster", 160),
-        (Sabotage::FoundersAgree, "a second cluster", 3145),
+        (Sabotage::InitialMembersAgree, "a second cluster", 3145),
         (Sabotage::ReuseId, "acknowledged", 0),
         (Sabotage::SetAsideAtOnce, "before its removal", 0),
         (Sabotage::AllAreHealthy, "too few healthy voters", 4815),

@@ -1,7 +1,7 @@
 //! A running member: a real replica, over a log in memory and a state of members and writes.
 
 use crate::{oracle::Oracle, world::Check};
-use oxetcd_autopilot::{Action, DiskMonitor, Listed, Running, Seat, SlowLeader, Steward};
+use oxetcd_autopilot::{Action, DiskMonitor, Listed, Reconciler, Running, Seat, SlowLeader};
 use oxetcd_consensus::{
     Node, NodeConfig, Replica, RestoredLog,
     node::bootstrap,
@@ -21,9 +21,9 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    pub(crate) fn new(Seat { id, cluster_id, members, is_founder }: &Seat) -> Log {
+    pub(crate) fn new(Seat { id, cluster_id, members, is_initial_member }: &Seat) -> Log {
         let first = |member: &Listed| (member.id, context(&Listed { has_served: false, ..member.clone() }));
-        let raft = if *is_founder {
+        let raft = if *is_initial_member {
             bootstrap(&members.iter().map(first).collect::<Vec<_>>())
         } else {
             RestoredLog::default()
@@ -40,7 +40,7 @@ pub(crate) struct Member {
     pub(crate) inbox: Vec<Input<u64>>,
     pub(crate) disk: DiskMonitor,
     pub(crate) slow_leader: SlowLeader,
-    pub(crate) steward: Option<(u64, Steward)>,
+    pub(crate) reconciler: Option<(u64, Reconciler)>,
     /// The URLs that have called, and when.
     pub(crate) callers: Vec<(String, u64)>,
     /// An action that waits for the read barrier of this id; the term and the list that it was decided on.
@@ -115,7 +115,7 @@ impl Member {
             inbox: Vec::new(),
             disk: DiskMonitor::default(),
             slow_leader: SlowLeader::default(),
-            steward: None,
+            reconciler: None,
             callers: Vec::new(),
             confirming: None,
             has_joined: false,

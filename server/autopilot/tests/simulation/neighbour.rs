@@ -86,7 +86,7 @@ impl World {
         let name =
             self.seeds.get(&url).cloned().flatten().filter(|_| !self.neighbour.is_doubtful(self.token));
         // Any other neighbour at a seed's URL would block the bootstrap until an operator intervenes.
-        if name.is_some() || self.is_founded() {
+        if name.is_some() || self.is_bootstrapped() {
             self.neighbour.live.push(listed(id, &name.unwrap_or(format!("n{id}")), &url));
         }
     }

@@ -5,8 +5,8 @@ use crate::{
     world::{Check, Process, Sabotage, World},
 };
 use oxetcd_autopilot::{
-    Action, Answer, Contacts, Handover, Limits, Progress, Report, Round, Running, Step, Steward, Successor,
-    Wait, Waiting,
+    Action, Answer, Contacts, Handover, Limits, Progress, Reconciler, Report, Round, Running, Step,
+    Successor, Wait, Waiting,
 };
 use oxetcd_consensus::replica::Input;
 use std::{collections::BTreeSet, time::Duration};
@@ -22,7 +22,7 @@ pub(crate) struct Survey {
     /// The URLs that have yet to get the request, and when they do.
     pending: Vec<(u64, String)>,
     answers: Vec<Answer>,
-    /// An applicant's contacts when the round began.
+    /// A joiner's contacts when the round began.
     contacts: Contacts,
     /// A member's term and state when the round began.
     own: (u64, Running),
@@ -58,7 +58,7 @@ impl World {
     pub(crate) fn report(&self, at: usize) -> Option<Report> {
         let host = &self.hosts[at];
         match &host.process {
-            Process::Waiting(room) => Some(room.applicant.report()),
+            Process::Waiting(room) => Some(room.joiner.report()),
             Process::Running(member) => {
                 let peers =
                     (0..self.hosts.len()).filter(|other| *other != at && self.is_connected(at, *other));
@@ -101,7 +101,7 @@ impl World {
         }
     }
 
-    /// Notes who dials the applicant at host `at`, and returns its contacts.
+    /// Notes who dials the joiner at host `at`, and returns its contacts.
     fn contacts(&mut self, at: usize) -> Contacts {
         let url = &self.hosts[at].url;
         let lists = |other: &usize| {
@@ -125,7 +125,7 @@ impl World {
         let mut own = Default::default();
         let sync_ms = self.hosts[at].sync_ms;
         if let Process::Waiting(room) = &self.hosts[at].process {
-            urls = room.scout.urls(&contacts, &room.applicant.record);
+            urls = room.peer_finder.urls(&contacts, &room.joiner.record);
         } else if let Some(state) = &report.running {
             if !state.lists_at(report.id, &report.peer_urls) {
                 let others: Vec<Report> =
@@ -173,16 +173,16 @@ impl World {
         let host = &mut self.hosts[at];
         let fresh_id = self.random.number() | 1;
         let Process::Waiting(room) = &mut host.process else { return Ok(()) };
-        let mut record = room.applicant.record.clone();
+        let mut record = room.joiner.record.clone();
         if self.sabotage == Some(Sabotage::TokenOutranksId) {
             record.cluster_id = 0;
         }
         let is_in_doubt = self.neighbour.is_doubtful_dialer(host.token, &host.name, &host.url, &answers);
-        let findings = room.scout.sift(&contacts, &record, answers);
+        let findings = room.peer_finder.sift(&contacts, &record, answers);
         let now = Duration::from_millis(self.now_ms - room.began_ms);
-        let step = room.applicant.decide(now, &findings, true, fresh_id);
+        let step = room.joiner.decide(now, &findings, true, fresh_id);
         if matches!(step, Step::Apply { .. } | Step::Start) {
-            host.disk.record = room.applicant.record.clone();
+            host.disk.record = room.joiner.record.clone();
         }
         if host.disk.record.cluster_id == neighbour::CLUSTER_ID {
             return Err(format!("m{at} joins the other cluster"));
@@ -190,7 +190,7 @@ impl World {
         if matches!(step, Step::Wait(Wait::Operator { cluster_id: neighbour::CLUSTER_ID, .. })) {
             return Err(format!("m{at} advises a change of the other cluster"));
         }
-        if is_in_doubt && room.applicant.report().waiting.is_some_and(|its| its.first_founder != 0) {
+        if is_in_doubt && room.joiner.report().waiting.is_some_and(|its| its.first_initial_member != 0) {
             return Err(format!("m{at} agrees to bootstrap a cluster while it is dialed"));
         }
         self.trace(at, || format!("{step:?}"));
@@ -233,15 +233,15 @@ impl World {
         };
         let progress = status.progress.iter().map(|peer| (peer.id, of(peer.id, peer.matched))).collect();
         let Process::Running(member) = &mut self.hosts[at].process else { return Ok(()) };
-        member.steward.take_if(|(its_term, _)| *its_term != term);
-        let (_, steward) = member.steward.get_or_insert_with(|| (term, Steward::new(limits)));
+        member.reconciler.take_if(|(its_term, _)| *its_term != term);
+        let (_, reconciler) = member.reconciler.get_or_insert_with(|| (term, Reconciler::new(limits)));
         let round = Round { now, id: member.id, own: &own, progress: &progress, answers: &answers };
         let own_ms = member.disk.sustained_ms().unwrap_or(0);
         let decided = match member.slow_leader.decide(own_ms, &successors(&round)) {
             Some((to, cause)) => Ok(Some(Action::Transfer(to, cause))),
-            None => steward.decide(&round),
+            None => reconciler.decide(&round),
         };
-        self.oracle.has_warned |= steward.warning(&round).is_some();
+        self.oracle.has_warned |= reconciler.warning(&round).is_some();
         if let Ok(Some(action)) = &decided {
             if matches!(action, Action::Transfer(_, Handover::SlowDisk { .. })) {
                 member.disk.demote(now);
@@ -261,7 +261,8 @@ impl World {
         match (self.sabotage, &mine.waiting) {
             (Some(Sabotage::SilenceIsEmpty), Some(waiting)) => {
                 for (id, host) in (1..).zip(&self.hosts[..self.founders]) {
-                    let waiting = Some(Waiting { is_empty: true, first_founder: mine.id, ..waiting.clone() });
+                    let waiting =
+                        Some(Waiting { is_empty: true, first_initial_member: mine.id, ..waiting.clone() });
                     let name = host.name.clone();
                     let peer_urls = vec![host.url.clone()];
                     if name != mine.name && answers.iter().all(|answer| answer.url != host.url) {
@@ -270,10 +271,10 @@ impl World {
                     }
                 }
             }
-            (Some(Sabotage::FoundersAgree), _) => {
+            (Some(Sabotage::InitialMembersAgree), _) => {
                 let others = answers.iter_mut().filter_map(|answer| answer.report.waiting.as_mut());
                 for other in others {
-                    other.first_founder = mine.id;
+                    other.first_initial_member = mine.id;
                 }
             }
             (Some(Sabotage::ReuseId), _) => {

@@ -1,8 +1,8 @@
-//! Foreign clusters that the random runs omit: an applicant can recognise these only while its own cluster
+//! Foreign clusters that the random runs omit: a joiner can recognise these only while its own cluster
 //! responds too.
 
 use oxetcd_autopilot::{
-    Answer, Applicant, Contacts, DEFAULT_TOKEN, Files, Identity, Listed, Record, Report, Running, Scout,
+    Answer, Contacts, DEFAULT_TOKEN, Files, Identity, Joiner, Listed, PeerFinder, Record, Report, Running,
     Step, Wait,
 };
 use std::time::Duration;
@@ -44,11 +44,14 @@ fn choice(token: &str, recorded: u64, answers: &[&Answer]) -> Result<u64, Wait> 
         [("http://a", "m1"), ("http://b", "m2")].map(|(url, name)| (url.to_owned(), Some(name.to_owned())));
     let contacts = Contacts { seeds: seeds.into(), ..Contacts::default() };
     let record = Record { cluster_id: recorded, ..Record::default() };
-    let findings =
-        Scout::new(identity.clone()).sift(&contacts, &record, answers.iter().copied().cloned().collect());
-    let mut applicant = Applicant::new(identity, record, Files::default(), 99);
-    match applicant.decide(Duration::ZERO, &findings, true, 99) {
-        Step::Apply { .. } => Ok(applicant.record.cluster_id),
+    let findings = PeerFinder::new(identity.clone()).sift(
+        &contacts,
+        &record,
+        answers.iter().copied().cloned().collect(),
+    );
+    let mut joiner = Joiner::new(identity, record, Files::default(), 99);
+    match joiner.decide(Duration::ZERO, &findings, true, 99) {
+        Step::Apply { .. } => Ok(joiner.record.cluster_id),
         Step::Wait(wait) => Err(wait),
         step => panic!("{step:?}"),
     }
@@ -85,5 +88,5 @@ fn seed_without_autopilot_is_accepted_unless_token_differs() {
     let led_with = |token| choice("ours", 0, &[&plain, &leader(7, token, &[("m4", "d"), ("m1", "a")])]);
     assert!(matches!(choice("ours", 0, &[&plain]), Err(Wait::Operator { cluster_id: 7, .. })));
     assert_eq!(led_with("ours"), Ok(7));
-    assert_eq!(led_with("theirs"), Err(Wait::NotAFounder));
+    assert_eq!(led_with("theirs"), Err(Wait::NotAnInitialMember));
 }

@@ -92,11 +92,11 @@ impl Runner {
     }
 }
 
-/// The part of an applicant's or a leader's report that the others act on. Followers' reports are left out.
+/// The part of a joiner's or a leader's report that the others act on. Followers' reports are left out.
 fn summary(report: &Report) -> Option<String> {
     let id = report.id;
     if let Some(waiting) = &report.waiting {
-        return Some(match waiting.first_founder {
+        return Some(match waiting.first_initial_member {
             _ if waiting.applies_to != 0 => format!("applies for id {id}"),
             0 => format!("is empty, and offers id {id}"),
             first => format!("is empty, offers id {id}, and consents to a bootstrap by {first}"),

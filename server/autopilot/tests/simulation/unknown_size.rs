@@ -1,7 +1,7 @@
 //! A leader whose flags name no initial members, as with `--discovery-srv` after the bootstrap. The random
 //! runs always name some.
 
-use oxetcd_autopilot::{Action, Answer, Limits, Listed, Progress, Report, Round, Running, Steward};
+use oxetcd_autopilot::{Action, Answer, Limits, Listed, Progress, Reconciler, Report, Round, Running};
 use std::time::Duration;
 
 /// The first action within a minute of a leader of five voters, of which the last two are silent.
@@ -15,9 +15,9 @@ fn action_in_outage(founders: usize) -> Option<Action> {
     let answers: Vec<Answer> = (1..=3).map(answer).collect();
     let progress = (1..=3).map(|id| (id, Progress { matched: 0, is_connected: true })).collect();
     let remove_after = Some(Duration::from_secs(10));
-    let mut steward = Steward::new(Limits { max_learners: 1, remove_after, founders });
+    let mut reconciler = Reconciler::new(Limits { max_learners: 1, remove_after, founders });
     (0..60).map(Duration::from_secs).find_map(|now| {
-        steward.decide(&Round { now, id: 1, own: &own, progress: &progress, answers: &answers }).ok()?
+        reconciler.decide(&Round { now, id: 1, own: &own, progress: &progress, answers: &answers }).ok()?
     })
 }
 

@@ -6,7 +6,7 @@ use crate::{
     oracle::Oracle,
     rounds::Survey,
 };
-use oxetcd_autopilot::{Applicant, DEFAULT_TOKEN, Files, Identity, Limits, Record, Scout};
+use oxetcd_autopilot::{DEFAULT_TOKEN, Files, Identity, Joiner, Limits, PeerFinder, Record};
 use oxetcd_consensus::{raftpb::Message, replica::Input};
 use oxetcd_sim::{Random, mix};
 use std::{collections::BTreeMap, fmt::Debug, time::Duration};
@@ -23,7 +23,7 @@ const CALM_MS: u64 = 15_000;
 pub(crate) enum Sabotage {
     SilenceIsEmpty,
     DamagedIsEmpty,
-    FoundersAgree,
+    InitialMembersAgree,
     ReuseId,
     SetAsideAtOnce,
     AllAreHealthy,
@@ -46,7 +46,7 @@ pub(crate) enum Losses {
     /// No data is lost; silent voters are removed instead.
     None,
     Minority,
-    AllButOneFounder,
+    AllButOneInitialMember,
 }
 
 #[derive(Default)]
@@ -59,14 +59,14 @@ pub(crate) struct Disk {
 
 pub(crate) enum Process {
     Down { until_ms: u64 },
-    Waiting(Box<WaitingRoom>),
+    Waiting(Box<PendingMember>),
     Running(Box<Member>),
     Removed,
 }
 
-pub(crate) struct WaitingRoom {
-    pub(crate) applicant: Applicant,
-    pub(crate) scout: Scout,
+pub(crate) struct PendingMember {
+    pub(crate) joiner: Joiner,
+    pub(crate) peer_finder: PeerFinder,
     pub(crate) began_ms: u64,
     /// When each URL's member last dialed this process.
     pub(crate) dialed_at_ms: BTreeMap<String, u64>,
@@ -134,7 +134,7 @@ impl World {
         let mut random = Random::new(seed);
         let founders = random.pick(&[1, 2, 3, 3, 3, 3, 5]).unwrap();
         let size = founders + random.pick(&[0, 0, 1, 2]).unwrap();
-        let losses = [Losses::None, Losses::Minority, Losses::Minority, Losses::AllButOneFounder];
+        let losses = [Losses::None, Losses::Minority, Losses::Minority, Losses::AllButOneInitialMember];
         let losses = random.pick(&losses).unwrap();
         let has_priorities = random.chance(300);
         let spread_ms = random.pick(&[1, 3000, 10_000]).unwrap();
@@ -183,7 +183,7 @@ impl World {
         }
         self.heal();
         self.settle()?;
-        if self.losses == Losses::AllButOneFounder { Ok(()) } else { self.do_routine_job() }
+        if self.losses == Losses::AllButOneInitialMember { Ok(()) } else { self.do_routine_job() }
     }
 
     /// Runs until the cluster is whole, and has been calm for a while.
@@ -193,7 +193,8 @@ impl World {
         while self.now_ms < calm_since_ms + CALM_MS {
             let actions = self.oracle.actions;
             self.step()?;
-            let state = if self.losses == Losses::AllButOneFounder { Ok(()) } else { self.check_whole() };
+            let state =
+                if self.losses == Losses::AllButOneInitialMember { Ok(()) } else { self.check_whole() };
             if state.is_err() || actions != self.oracle.actions {
                 calm_since_ms = self.now_ms;
             }
@@ -319,12 +320,12 @@ impl World {
             founders,
             cluster_id_of,
         };
-        let scout = Scout::new(identity.clone());
-        let applicant = Applicant::new(identity, disk.record.clone(), files, fresh_id);
-        disk.record = applicant.record.clone();
-        host.process = Process::Waiting(Box::new(WaitingRoom {
-            applicant,
-            scout,
+        let peer_finder = PeerFinder::new(identity.clone());
+        let joiner = Joiner::new(identity, disk.record.clone(), files, fresh_id);
+        disk.record = joiner.record.clone();
+        host.process = Process::Waiting(Box::new(PendingMember {
+            joiner,
+            peer_finder,
             began_ms: self.now_ms,
             dialed_at_ms: BTreeMap::new(),
         }));

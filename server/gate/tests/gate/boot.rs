@@ -47,9 +47,9 @@ fn only_an_answer_lifts_the_refusal_of_a_wiped_founder() {
 #[test]
 fn refusals_end_with_the_log_or_the_records_that_they_concern() {
     let left = |has_records, has_log| {
-        let mut stored = Stored { is_founded_empty: true, ..stored(&ALL) };
+        let mut stored = Stored { is_bootstrapped_empty: true, ..stored(&ALL) };
         boot::forget_missing(&mut stored, has_records, has_log);
-        assert_eq!(stored.is_founded_empty, has_log);
+        assert_eq!(stored.is_bootstrapped_empty, has_log);
         Vec::from_iter(stored.refusals.into_keys())
     };
     assert_eq!(left(true, true), ALL[1..]);
@@ -107,7 +107,7 @@ fn refusals_of_the_log_stop_a_start() {
         );
     }
     assert_eq!(start(&stored(&[UnlistedPeer]), 4), Start::Ordinary, "it was restored");
-    let founded = Stored { is_founded_empty: true, ..stored(&[UnlistedPeer]) };
+    let founded = Stored { is_bootstrapped_empty: true, ..stored(&[UnlistedPeer]) };
     assert_eq!(start(&founded, 4), Start::Refused(UnlistedPeer));
 }
 
@@ -192,7 +192,7 @@ fn a_sole_voter_listens_if_it_has_never_led_or_was_addressed_before() {
         node.dialed_by(9);
         (
             Refusal::of_halted(&node) == Some((UnlistedPeer, Some(Subject::Omits { peer: 9 }))),
-            stored.is_founded_empty,
+            stored.is_bootstrapped_empty,
         )
     };
     assert_eq!(listens(stored(&[]), node(1, 1, false), Some(3)), (true, true));

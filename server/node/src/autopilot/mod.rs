@@ -4,25 +4,25 @@
 //! ([`note_failure`]), and is launched again. It then waits like a member without data, until the leader has
 //! replaced it.
 //!
-//! A process without usable data is an *applicant*: it asks a cluster to add it, or agrees with the other
+//! A process without usable data is an *joiner*: it asks a cluster to add it, or agrees with the other
 //! initial members on a new cluster. The result is a *seat*, which consists of a member id, a cluster id and
-//! a member list. The *steward* makes the leader's decisions. A member has *moved* if it advertises other
+//! a member list. The *reconciler* makes the leader's decisions. A member has *moved* if it advertises other
 //! peer URLs than the member list has for it.
 
+mod component;
 mod failure;
 mod files;
 mod joined;
-mod pilot;
 mod running;
 mod survey;
 mod waiting;
 
+pub(crate) use component::Autopilot;
+pub use component::Unreached;
 pub use failure::note_failure;
 pub(crate) use files::MemberFiles;
 pub(crate) use joined::joined;
-pub(crate) use pilot::Pilot;
-pub use pilot::Unreached;
-pub use waiting::WaitingRoom;
+pub use waiting::PendingMember;
 pub(crate) use waiting::{Outcome, joining};
 
 use oxetcd_autopilot::Listed;

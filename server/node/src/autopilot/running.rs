@@ -1,9 +1,9 @@
 //! The autopilot loop of a running member. In each round the member announces its peer URLs if they have
 //! changed. The leader also collects the other processes' reports, and carries out the action that the
-//! [`Steward`] chooses.
+//! [`Reconciler`] chooses.
 
 use super::{
-    Pilot, WaitLog, listed, listed_initial_members, member, record_action, sorted,
+    Autopilot, WaitLog, listed, listed_initial_members, member, record_action, sorted,
     survey::{call, seeds, survey},
 };
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
     log_client::LogClient,
 };
 use futures::future::join_all;
-use oxetcd_autopilot::{Action, Answer, Limits, NoPlace, Progress, Report, Round, Running, Steward};
+use oxetcd_autopilot::{Action, Answer, Limits, NoPlace, Progress, Reconciler, Report, Round, Running};
 use oxetcd_config::{Config, Url};
 use oxetcd_limits::Timer;
 use std::{
@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How often the leader repeats its warning that it would be unable to replace a member.
 const NO_PLACE_INTERVAL: Duration = Duration::from_secs(3600);
 
-impl Pilot {
+impl Autopilot {
     /// This member's report.
     pub(crate) fn report(&self) -> Report {
         Report {
@@ -76,7 +76,7 @@ impl Pilot {
         let limits = Limits { max_learners: self.config.cluster.max_learners, remove_after, founders };
         let mut warned_at = None;
         let mut term = 0;
-        let mut steward = Steward::new(limits);
+        let mut reconciler = Reconciler::new(limits);
         let mut log = WaitLog::default();
         loop {
             tokio::time::sleep(Timer::AutopilotRound.cap(PAUSE)).await;
@@ -88,7 +88,7 @@ impl Pilot {
             let mut no_place = None;
             if seen.leader == self.log.member_id() {
                 if std::mem::replace(&mut term, seen.term) != seen.term {
-                    steward = Steward::new(limits);
+                    reconciler = Reconciler::new(limits);
                 }
                 urls.extend(self.report().urls().cloned());
                 let (answers, _) = survey(self.cluster.peer_client(), &urls).await;
@@ -96,8 +96,8 @@ impl Pilot {
                 let id = self.log.member_id();
                 let progress = progress(&self.log, &self.cluster).await;
                 let round = Round { now, id, own: &own, progress: &progress, answers: &answers };
-                let decided = steward.decide(&round);
-                no_place = steward.warning(&round);
+                let decided = reconciler.decide(&round);
+                no_place = reconciler.warning(&round);
                 warn_of(no_place, &mut warned_at);
                 match decided {
                     Ok(Some(action)) => hold = self.act(term, &own, action).await,

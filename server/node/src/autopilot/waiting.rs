@@ -2,16 +2,15 @@
 
 use super::{
     MemberFiles, WaitLog,
+    autopilot::Callers,
     files::Stamp,
-    initial_members, member,
-    pilot::Callers,
-    record_action, sorted,
+    initial_members, member, record_action, sorted,
     survey::{call, seeds, survey},
 };
 use crate::{
     FatalError, MembershipError, bootstrap::Joining, coordination::versions::check_versions, peer::PeerClient,
 };
-use oxetcd_autopilot::{Applicant, Contacts, Identity, Record, Scout, Step, Stranger, Wait};
+use oxetcd_autopilot::{Contacts, Identity, Joiner, PeerFinder, Record, Step, Stranger, Wait};
 use oxetcd_config::Config;
 use oxetcd_metrics::Metrics;
 use parking_lot::Mutex;
@@ -23,15 +22,15 @@ use std::{
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// A process that waits for a cluster. Its peer listeners must serve [`WaitingRoom::report`] meanwhile.
-pub struct WaitingRoom {
+/// A process that waits for a cluster. Its peer listeners must serve [`PendingMember::report`] meanwhile.
+pub struct PendingMember {
     files: MemberFiles,
-    /// The fingerprint of the directories when they were inspected for the applicant.
+    /// The fingerprint of the directories when they were inspected for the joiner.
     stamp: Stamp,
     /// Why its data is unusable, if it has any.
     fault: Option<String>,
     identity: Identity,
-    applicant: Mutex<Applicant>,
+    joiner: Mutex<Joiner>,
     callers: Mutex<Callers>,
     log: Mutex<WaitLog>,
     metrics: Arc<Metrics>,
@@ -54,12 +53,12 @@ pub(crate) fn joining(config: &Config) -> Result<Option<Joining>, FatalError> {
         member_id: seat.id,
         cluster_id: seat.cluster_id,
         members: seat.members.into_iter().map(member).collect(),
-        is_initial_member: seat.is_founder,
+        is_initial_member: seat.is_initial_member,
     }))
 }
 
-impl WaitingRoom {
-    /// Creates the waiting room; `None` if the member can open its data without waiting.
+impl PendingMember {
+    /// Creates the pending member; `None` if the member can open its data without waiting.
     pub(crate) fn enter(config: &Config, metrics: &Arc<Metrics>) -> Result<Option<Arc<Self>>, FatalError> {
         let files = MemberFiles::of(config);
         let founders = initial_members(config)?;
@@ -85,11 +84,11 @@ impl WaitingRoom {
         let missing =
             || format!("there is a database, but no write-ahead log in {}", files.wal_dir.display());
         let fault = found.has_data.then(|| record.fault.clone().unwrap_or_else(missing));
-        let applicant = Mutex::new(Applicant::new(identity.clone(), record, found, fresh_id()));
+        let joiner = Mutex::new(Joiner::new(identity.clone(), record, found, fresh_id()));
         let callers = Mutex::default();
         let log = Mutex::default();
         let room =
-            WaitingRoom { files, stamp, fault, identity, applicant, callers, log, metrics: metrics.clone() };
+            PendingMember { files, stamp, fault, identity, joiner, callers, log, metrics: metrics.clone() };
         if let Some(error) = &room.fault {
             if !room.files.can_set_aside() {
                 return Err(room.refusal("member/snap is a link or a mount point, and cannot be set aside"));
@@ -104,7 +103,7 @@ impl WaitingRoom {
 
     /// This process's report, as JSON.
     pub fn report(&self) -> String {
-        serde_json::to_string(&self.applicant.lock().report()).unwrap_or_default()
+        serde_json::to_string(&self.joiner.lock().report()).unwrap_or_default()
     }
 
     /// The reason why this process is still waiting.
@@ -126,21 +125,21 @@ impl WaitingRoom {
     /// changes.
     pub(crate) async fn wait(&self, config: &Config, client: &PeerClient) -> Result<Outcome, FatalError> {
         let began = Instant::now();
-        let mut scout = Scout::new(self.identity.clone());
+        let mut peer_finder = PeerFinder::new(self.identity.clone());
         loop {
             let seeds = seeds(config).await;
             let contacts = Contacts { seeds, dialers: self.callers.lock().urls().into_iter().collect() };
             let record = self.record();
-            let urls = scout.urls(&contacts, &record);
+            let urls = peer_finder.urls(&contacts, &record);
             let (answers, failures) = survey(client, &urls).await;
             // Checked right before acting: a step would overwrite the record on a newly mounted volume.
             if self.files.stamp() != self.stamp {
                 tracing::info!("the data dir has changed while autopilot waited; reading it again");
                 return Ok(Outcome::DirectoryChanged);
             }
-            let findings = scout.sift(&contacts, &record, answers);
+            let findings = peer_finder.sift(&contacts, &record, answers);
             let has_peers = !urls.is_empty() || !config.cluster.discovery.srv.is_empty();
-            let step = self.applicant.lock().decide(began.elapsed(), &findings, has_peers, fresh_id());
+            let step = self.joiner.lock().decide(began.elapsed(), &findings, has_peers, fresh_id());
             let wait = match step {
                 Step::Wait(wait) => wait,
                 Step::Apply { url, wait } => {
@@ -174,7 +173,7 @@ impl WaitingRoom {
             record_action(&self.metrics, "set_aside", own.id, &reason);
         }
         self.files.save(&record)?;
-        match record.seat.is_some_and(|seat| seat.is_founder) {
+        match record.seat.is_some_and(|seat| seat.is_initial_member) {
             true => record_action(
                 &self.metrics,
                 "found",
@@ -187,7 +186,7 @@ impl WaitingRoom {
     }
 
     fn record(&self) -> Record {
-        self.applicant.lock().record.clone()
+        self.joiner.lock().record.clone()
     }
 
     fn refusal(&self, reason: &str) -> FatalError {
@@ -206,7 +205,7 @@ fn fresh_id() -> u64 {
 /// Formats `wait`. Appends the ignored answers and the failed requests if they may be its cause.
 fn describe(wait: &Wait, strangers: &[Stranger], failures: &[String]) -> String {
     let mut text = wait.to_string();
-    if matches!(wait, Wait::Founding | Wait::Applied | Wait::Held(_)) {
+    if matches!(wait, Wait::Bootstrap | Wait::Applied | Wait::Held(_)) {
         return text;
     }
     let strangers: Vec<String> = strangers.iter().map(ToString::to_string).collect();

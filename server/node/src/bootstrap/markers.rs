@@ -34,7 +34,7 @@ pub(crate) fn read(snap_dir: &Path) -> Stored {
     let outvoted = Finding::Outvoted.exists(snap_dir).then_some((Refusal::Outvoted, None));
     Stored {
         refusals: MARKERS.into_iter().filter_map(read).chain(outvoted).collect(),
-        is_founded_empty: Marker::FoundedEmpty.exists(snap_dir),
+        is_bootstrapped_empty: Marker::BootstrappedEmpty.exists(snap_dir),
         forced_at: Marker::Forced
             .note(snap_dir)
             .map(|note| note.strip_suffix('\n').unwrap_or_default().to_owned()),
@@ -58,9 +58,10 @@ pub(crate) fn update(snap_dir: &Path, change: impl FnOnce(&mut Stored)) -> Resul
     let forced_at = new.forced_at.map(|address| if address.is_empty() { address } else { address + "\n" });
     // The marker of a forced startup is written last. If the process is killed earlier, the next startup with
     // the flag counts as the first, and forces again.
-    for (marker, note) in
-        [(Marker::FoundedEmpty, new.is_founded_empty.then(String::new)), (Marker::Forced, forced_at)]
-    {
+    for (marker, note) in [
+        (Marker::BootstrappedEmpty, new.is_bootstrapped_empty.then(String::new)),
+        (Marker::Forced, forced_at),
+    ] {
         match note {
             None => marker.clear(snap_dir).map_err(cannot_clear)?,
             Some(note) if marker.note(snap_dir).as_ref() == Some(&note) => {}

@@ -270,7 +270,7 @@ fn release_databases(snapshots: &SnapStore, home: &EngineHome, snapshot_index: u
 /// that it acknowledged, so it listens for a leader before it votes.
 fn start_kind(options: &BootOptions, has_wal: bool) -> Start {
     let is_initial_member = options.joining.as_ref().is_none_or(|joining| joining.is_initial_member);
-    if is_initial_member && !has_wal { Start::Founding } else { Start::Joining }
+    if is_initial_member && !has_wal { Start::Bootstrap } else { Start::Joining }
 }
 
 fn node_config(options: &BootOptions, member_id: u64, applied: u64) -> NodeConfig {

@@ -3,7 +3,7 @@
 use crate::{
     Error, Unreached,
     authz::{Authorizer, Context},
-    autopilot::Pilot,
+    autopilot::Autopilot,
     cluster_view::ClusterView,
     coordination::{membership, version_monitor},
     database::Database,
@@ -20,7 +20,7 @@ use oxetcd_peer::Peers;
 #[derive(Clone, Copy)]
 pub struct Cluster<'a> {
     pub(crate) authorizer: &'a Authorizer,
-    pub(crate) autopilot: Option<&'a Pilot>,
+    pub(crate) autopilot: Option<&'a Autopilot>,
     pub(crate) cluster: &'a ClusterView,
     pub(crate) database: &'a Database,
     pub(crate) health: &'a Health,
@@ -122,21 +122,21 @@ impl<'a> Cluster<'a> {
 
     /// This member's autopilot report as JSON; `None` without autopilot, and an error once the member stops.
     pub fn autopilot_report(self) -> Option<Result<String, Error>> {
-        let pilot = self.autopilot?;
-        let report = || serde_json::to_string(&pilot.report()).unwrap_or_default();
+        let autopilot = self.autopilot?;
+        let report = || serde_json::to_string(&autopilot.report()).unwrap_or_default();
         Some(if self.health.stopping().is_cancelled() { Err(Error::Stopped) } else { Ok(report()) })
     }
 
     /// Makes autopilot fetch the report of the process at these comma-separated peer URLs.
     pub fn autopilot_called_by(self, urls: &str) {
-        if let Some(pilot) = &self.autopilot {
-            pilot.called_by(urls);
+        if let Some(autopilot) = &self.autopilot {
+            autopilot.called_by(urls);
         }
     }
 
     /// Whether the peers reach this member at its listed URLs. Only autopilot checks that.
     pub fn check_reached(self) -> Result<(), Unreached> {
-        self.autopilot.map_or(Ok(()), |pilot| pilot.check_reached())
+        self.autopilot.map_or(Ok(()), |autopilot| autopilot.check_reached())
     }
 
     /// Whether this member runs with autopilot.
@@ -146,7 +146,7 @@ impl<'a> Cluster<'a> {
 
     /// Whether this member is a learner that autopilot is going to promote.
     pub fn awaits_promotion(self) -> bool {
-        self.autopilot.is_some_and(|pilot| pilot.awaits_promotion())
+        self.autopilot.is_some_and(|autopilot| autopilot.awaits_promotion())
     }
 
     /// The transport that serves the `/raft` routes of the peer listener.

@@ -1,7 +1,7 @@
 //! Starting and stopping a member, in phases between which the caller manages its listeners.
 //!
 //! 1. [`PreparedNode::new`] finds the cluster. Peers must not reach this member yet, or initial members wait
-//!    for each other. With autopilot, the caller instead serves [`PreparedNode::waiting_room`] during
+//!    for each other. With autopilot, the caller instead serves [`PreparedNode::pending_member`] during
 //!    [`PreparedNode::wait_for_cluster`].
 //! 2. The caller binds its sockets, so that an address in use is reported before any data is written.
 //! 3. [`PreparedNode::open`] opens the data directory, and [`OpenedNode::run`] starts the threads.

@@ -3,7 +3,7 @@
 use super::{RunningNode, checks::check_no_raft_data};
 use crate::{
     FatalError, SettingError,
-    autopilot::{self, MemberFiles, Outcome, WaitingRoom},
+    autopilot::{self, MemberFiles, Outcome, PendingMember},
     bootstrap::{
         Address, BootOptions, Booted, Forcing, Joining, boot,
         datastore::{self, Loaded},
@@ -28,7 +28,7 @@ pub struct PreparedNode {
     client: PeerClient,
     is_restart: bool,
     joining: Option<Joining>,
-    waiting_room: Option<Arc<WaitingRoom>>,
+    pending_member: Option<Arc<PendingMember>>,
     metrics: Arc<Metrics>,
 }
 
@@ -54,30 +54,30 @@ impl PreparedNode {
         metrics.by_prefix(&config.observe.metrics_prefixes);
         count_reloads(&metrics);
         count_refusals(&metrics);
-        let waiting_room = if has_autopilot { WaitingRoom::enter(&config, &metrics)? } else { None };
-        let is_restart = waiting_room.is_none() && join::has_log(&config);
+        let pending_member = if has_autopilot { PendingMember::enter(&config, &metrics)? } else { None };
+        let is_restart = pending_member.is_none() && join::has_log(&config);
         let is_placed = has_datastore || has_autopilot && !is_restart;
         let joining = if is_placed { None } else { join::prepare(&config, &client).await? };
-        Ok(PreparedNode { config, tls, client, is_restart, joining, waiting_room, metrics })
+        Ok(PreparedNode { config, tls, client, is_restart, joining, pending_member, metrics })
     }
 
     /// Present if autopilot must find a cluster for this member first.
-    pub fn waiting_room(&self) -> Option<Arc<WaitingRoom>> {
-        self.waiting_room.clone()
+    pub fn pending_member(&self) -> Option<Arc<PendingMember>> {
+        self.pending_member.clone()
     }
 
     /// Waits until autopilot has bootstrapped or joined a cluster, if it must. If the data directory changes
-    /// meanwhile, there may be another [`PreparedNode::waiting_room`] afterwards.
+    /// meanwhile, there may be another [`PreparedNode::pending_member`] afterwards.
     ///
     /// # Errors
     /// When the member's data is unusable, and it cannot be replaced.
     pub async fn wait_for_cluster(&mut self) -> Result<(), FatalError> {
-        let Some(room) = &self.waiting_room else { return Ok(()) };
-        self.waiting_room = match room.wait(&self.config, &self.client).await? {
+        let Some(room) = &self.pending_member else { return Ok(()) };
+        self.pending_member = match room.wait(&self.config, &self.client).await? {
             Outcome::Open => None,
             Outcome::DirectoryChanged => {
                 oxetcd_datadir::ensure_complete(&self.config.member.data_dir)?;
-                WaitingRoom::enter(&self.config, &self.metrics)?
+                PendingMember::enter(&self.config, &self.metrics)?
             }
         };
         self.metrics.autopilot.waiting.set(0);
@@ -116,7 +116,7 @@ impl PreparedNode {
     /// # Errors
     /// When the directory is in use or damaged, or the peers show that its data are stale or a copy.
     pub async fn open(mut self, factory: Option<Arc<dyn EngineFactory>>) -> Result<OpenedNode, FatalError> {
-        while self.waiting_room.is_some() {
+        while self.pending_member.is_some() {
             self.wait_for_cluster().await?;
         }
         let config = &self.config;

@@ -9,7 +9,7 @@ use crate::{
     FatalError,
     authn::Logins,
     authz::Authorizer,
-    autopilot::Pilot,
+    autopilot::Autopilot,
     clock::Clock,
     cluster_view::ClusterView,
     database::Database,
@@ -45,7 +45,7 @@ pub(crate) struct Components {
     pub(crate) leases: Arc<LeaseManager>,
     pub(crate) integrity: Arc<Integrity>,
     /// Present with `--autopilot`.
-    pub(crate) autopilot: Option<Arc<Pilot>>,
+    pub(crate) autopilot: Option<Arc<Autopilot>>,
     pub(crate) reads: Arc<ReadPath>,
     pub(crate) writes: WritePath,
     /// The watch hub, which its threads own. New watch streams fail once those have ended.
@@ -151,7 +151,7 @@ impl Components {
                 tasks.clone(),
                 metrics.clone(),
             )),
-            autopilot: Pilot::new(config, &database, &log, &cluster, &health, &metrics).map(Arc::new),
+            autopilot: Autopilot::new(config, &database, &log, &cluster, &health, &metrics).map(Arc::new),
             reads: Arc::new(ReadPath::new(
                 database.clone(),
                 log.clone(),

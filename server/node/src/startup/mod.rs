@@ -208,8 +208,8 @@ fn spawn_monitors(config: &Config, member: &Components) {
             check_self(&log, &cluster, &health, &metrics, may_redirect)
         );
     }
-    if let Some(pilot) = &member.autopilot {
-        monitor!(tasks, "autopilot", [pilot], pilot.run());
+    if let Some(autopilot) = &member.autopilot {
+        monitor!(tasks, "autopilot", [autopilot], autopilot.run());
     }
     let integrity = &member.integrity;
     let interval = config.storage.corrupt_check_time;

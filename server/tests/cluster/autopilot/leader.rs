@@ -61,7 +61,7 @@ async fn a_decision_on_an_outdated_member_list_is_dropped() {
     let gone = cluster.launch_newcomer().await;
     failpoints.reached(DECIDED).await;
 
-    // Only the stopped decision could still add this applicant.
+    // Only the stopped decision could still add this joiner.
     cluster.kill(gone);
     let gone_url = cluster.member(gone).peer_url();
     cluster.register(&program(), true).await;

@@ -190,7 +190,7 @@ impl World {
     }
 
     pub(super) fn start(&mut self, id: u64) -> Option<Process> {
-        let is_founding = self.disk(id).log.is_none() && self.founders.contains(&id);
+        let is_bootstrapping = self.disk(id).log.is_none() && self.founders.contains(&id);
         if self.machine(id).is_forced {
             self.machine(id).replays_until = self.now + 3 * TICK;
         }
@@ -198,7 +198,7 @@ impl World {
         let life = self.next_id();
         let config = ReplicaConfig {
             tick: TICK,
-            start: if is_founding { replica::Start::Founding } else { replica::Start::Joining },
+            start: if is_bootstrapping { replica::Start::Bootstrap } else { replica::Start::Joining },
             early_election: Some(10),
             read_timeout: REQUEST_TIMEOUT,
             first_read_id: life << 24,

@@ -1,16 +1,16 @@
-//! The decisions of an *applicant*, which is a process without usable data: to bootstrap a cluster, to join
+//! The decisions of an *joiner*, which is a process without usable data: to bootstrap a cluster, to join
 //! one, or to wait.
 //!
 //! The host works in rounds. It fetches the other processes' reports, passes those of this cluster to
-//! [`Applicant::decide`], and carries out the resulting [`Step`]. If any running member answers, a cluster
+//! [`Joiner::decide`], and carries out the resulting [`Step`]. If any running member answers, a cluster
 //! exists, and [`joining`] decides. Otherwise [`bootstrap`] does, in which only the *founders* take part: the
 //! initial members that the flags name. Both wait when in doubt, and both end in a [`Seat`]: the id and the
 //! member list with which the host creates a log.
 //!
 //! **No id ever runs without the log that it has written.** It would have forgotten its votes and
-//! acknowledged entries, and could elect a leader that lacks committed writes. So an applicant deals with two
+//! acknowledged entries, and could elect a leader that lacks committed writes. So a joiner deals with two
 //! member ids. Its *own* id is the one that it offers or applies for, and has never voted. Its *former* id
-//! belongs to the data that it has lost or cannot open, and must leave the member list before the applicant
+//! belongs to the data that it has lost or cannot open, and must leave the member list before the joiner
 //! starts.
 
 mod bootstrap;
@@ -59,15 +59,15 @@ pub enum Step {
 
 /// A process without usable data.
 #[derive(Debug)]
-pub struct Applicant {
+pub struct Joiner {
     identity: Identity,
     files: Files,
     /// The member id that this process offers as a founder, or requests when joining.
     id: u64,
     /// The id of the first founder, if the last round allows this process to consent to a bootstrap by that
     /// id.
-    first_founder: Option<u64>,
-    /// When a leader last answered; at first, the applicant's start.
+    first_initial_member: Option<u64>,
+    /// When a leader last answered; at first, the joiner's start.
     leader_seen_at: Duration,
     /// Whether the data failed to open, but may be tried again.
     is_damaged: bool,
@@ -75,29 +75,29 @@ pub struct Applicant {
     pub record: Record,
 }
 
-impl Applicant {
-    /// Creates an applicant from what the data directory holds. `fresh_id` is a random member id other
+impl Joiner {
+    /// Creates a joiner from what the data directory holds. `fresh_id` is a random member id other
     /// than 0.
-    pub fn new(identity: Identity, mut record: Record, files: Files, fresh_id: u64) -> Applicant {
+    pub fn new(identity: Identity, mut record: Record, files: Files, fresh_id: u64) -> Joiner {
         // Damaged data may get repaired, so the next start tries it again. Rolled-back data must never vote
         // again.
         let is_repairable = record.fault.is_some() && !record.is_lost;
         if is_repairable {
             record.fault = None;
         }
-        let mut applicant = Applicant {
+        let mut joiner = Joiner {
             identity,
             files,
             id: fresh_id,
-            first_founder: None,
+            first_initial_member: None,
             leader_seen_at: Duration::ZERO,
             is_damaged: is_repairable && files.has_data,
             record,
         };
-        if applicant.is_empty() && applicant.is_founder() {
-            applicant.offer_id();
+        if joiner.is_empty() && joiner.is_initial_member() {
+            joiner.offer_id();
         }
-        applicant
+        joiner
     }
 
     /// The report that this process serves to the others.
@@ -106,15 +106,15 @@ impl Applicant {
         let waiting = Waiting {
             is_empty: self.is_empty(),
             founders,
-            first_founder: self.first_founder.unwrap_or(0),
+            first_initial_member: self.first_initial_member.unwrap_or(0),
             former_id: self.former_id().unwrap_or(0),
             applies_to: if self.record.has_applied { self.record.cluster_id } else { 0 },
         };
         Report { id: self.id, name, peer_urls, token, waiting: Some(waiting), running: None }
     }
 
-    /// Decides on one round's findings. `now` counts from [`Applicant::new`]; `has_peers` is whether any
-    /// other URL is known. The random `fresh_id` replaces the applicant's id if that turns out to be used up.
+    /// Decides on one round's findings. `now` counts from [`Joiner::new`]; `has_peers` is whether any
+    /// other URL is known. The random `fresh_id` replaces the joiner's id if that turns out to be used up.
     pub fn decide(&mut self, now: Duration, findings: &Findings, has_peers: bool, fresh_id: u64) -> Step {
         let peers: Vec<RunningPeer<'_>> =
             findings.answers.iter().filter_map(RunningPeer::from_answer).collect();
@@ -127,7 +127,7 @@ impl Applicant {
             self.leader_seen_at = now;
         }
         // Consent to a bootstrap lasts for one round, so it ends as soon as a process with data is seen.
-        self.first_founder = None;
+        self.first_initial_member = None;
 
         let step = if peers.is_empty() {
             match self.try_bootstrap(now, findings) {
@@ -153,7 +153,7 @@ impl Applicant {
         !self.files.has_data && self.files.copies == 0 && self.record.cluster().is_none()
     }
 
-    fn is_founder(&self) -> bool {
+    fn is_initial_member(&self) -> bool {
         self.identity.founders.contains(&self.identity.name)
     }
 

@@ -1,18 +1,18 @@
-//! Which processes an applicant asks, and whose answers it believes.
+//! Which processes a joiner asks, and whose answers it believes.
 //!
-//! Addresses are reused, so the process that answers at one may belong to another cluster. The scout groups a
+//! Addresses are reused, so the process that answers at one may belong to another cluster. The peer finder groups a
 //! round's answers into *parties*: all members of one cluster, or one waiting process. It judges each party
 //! as a whole, by the best [`Proof`] among its answers.
 //!
 //! A party is judged only if it has the recorded cluster id or includes a *contact*: a seed, a URL in the
-//! record, or a member that has dialed the applicant and lists its name. URLs learned from other answers are
+//! record, or a member that has dialed the joiner and lists its name. URLs learned from other answers are
 //! asked too, but prove nothing alone. No verdict outlasts its round: once a dialer is gone, so is all that
 //! was learned through it.
 
 use crate::{Answer, Identity, Record, Report, Stranger};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Where an applicant begins to ask, beside the URLs in its record.
+/// Where a joiner begins to ask, beside the URLs in its record.
 #[derive(Clone, Debug, Default)]
 pub struct Contacts {
     /// The peer URLs in `--initial-cluster` with their names, or those in SRV records, which give none.
@@ -24,16 +24,16 @@ pub struct Contacts {
 /// One round's answers, sorted by whether they count.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    /// The answers from the applicant's own cluster.
+    /// The answers from the joiner's own cluster.
     pub answers: Vec<Answer>,
-    /// Why other answers from the applicant's contacts were ignored.
+    /// Why other answers from the joiner's contacts were ignored.
     pub strangers: Vec<Stranger>,
-    /// The URL of a stranger that has data, and might still be of the applicant's cluster. It forbids a
+    /// The URL of a stranger that has data, and might still be of the joiner's cluster. It forbids a
     /// bootstrap.
     pub doubt: Option<String>,
 }
 
-/// The evidence that a cluster, or a waiting process, belongs with the applicant; the weakest first.
+/// The evidence that a cluster, or a waiting process, belongs with the joiner; the weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Proof {
     /// The party has another token.
@@ -42,11 +42,11 @@ enum Proof {
     Lacking,
     /// As `Lacking`, but a seed answers under the name that `--initial-cluster` gives its URL.
     SeedName,
-    /// As `SeedName`, and the party lists the applicant's name at the applicant's URL.
+    /// As `SeedName`, and the party lists the joiner's name at the joiner's URL.
     Listed,
-    /// The party has the applicant's token, which is not the default.
+    /// The party has the joiner's token, which is not the default.
     Token,
-    /// The party has the id in the applicant's record. That outranks the token, which an operator may be
+    /// The party has the id in the joiner's record. That outranks the token, which an operator may be
     /// changing.
     ClusterId,
 }
@@ -62,7 +62,7 @@ impl Party {
         self.answers[0].report.running.is_some()
     }
 
-    /// Whether the applicant acts on these answers. It belongs to one cluster only, so a cluster must also
+    /// Whether the joiner acts on these answers. It belongs to one cluster only, so a cluster must also
     /// have the best proof of all clusters. Waiting processes do not compete: each may be a fellow founder.
     fn is_believed(&self, best_cluster_proof: Option<Proof>) -> bool {
         let is_outranked = self.is_cluster() && Some(self.proof) != best_cluster_proof;
@@ -78,31 +78,31 @@ impl Findings {
             Proof::Lacking => {
                 // The contact may hold this cluster's data after all. A bootstrap would then make a second
                 // cluster.
-                if !report.is_empty_applicant() {
+                if !report.is_empty_joiner() {
                     self.doubt.get_or_insert_with(|| url.clone());
                 }
                 if let Some(Some(name)) = contacts.seeds.get(url) {
                     self.strangers.push(Stranger::OtherName(url.clone(), name.clone()));
                 }
             }
-            // Another cluster has a better proof, and the applicant turns to that one.
+            // Another cluster has a better proof, and the joiner turns to that one.
             Proof::SeedName | Proof::Listed | Proof::Token | Proof::ClusterId => {}
         }
     }
 }
 
-/// Finds an applicant's cluster.
+/// Finds a joiner's cluster.
 #[derive(Debug)]
-pub struct Scout {
+pub struct PeerFinder {
     identity: Identity,
     /// The URLs that the last round's answers named. The leader may be at one of them only.
     leads: BTreeSet<String>,
 }
 
-impl Scout {
-    /// Creates the scout of the applicant with this identity.
-    pub fn new(identity: Identity) -> Scout {
-        Scout { identity, leads: BTreeSet::new() }
+impl PeerFinder {
+    /// Creates the peer finder of the joiner with this identity.
+    pub fn new(identity: Identity) -> PeerFinder {
+        PeerFinder { identity, leads: BTreeSet::new() }
     }
 
     /// The URLs to ask in the next round.
@@ -111,7 +111,7 @@ impl Scout {
         all.filter(|url| !self.identity.peer_urls.contains(url)).cloned().collect()
     }
 
-    /// Judges the answers from [`Scout::urls`].
+    /// Judges the answers from [`PeerFinder::urls`].
     pub fn sift(&mut self, contacts: &Contacts, record: &Record, answers: Vec<Answer>) -> Findings {
         let parties = self.parties(contacts, record, answers);
         let best_cluster_proof =
@@ -137,7 +137,7 @@ impl Scout {
         findings
     }
 
-    /// Groups the answers into parties, and drops the parties that have no connection to the applicant.
+    /// Groups the answers into parties, and drops the parties that have no connection to the joiner.
     fn parties(&self, contacts: &Contacts, record: &Record, answers: Vec<Answer>) -> Vec<Party> {
         let mut groups = BTreeMap::<u64, Vec<Answer>>::new();
         for answer in answers {
@@ -180,22 +180,22 @@ impl Scout {
         if !party.iter().any(|answer| self.is_expected_seed(contacts, answer)) {
             return Some(Proof::Lacking);
         }
-        let lists_applicant = reports()
+        let lists_joiner = reports()
             .flat_map(Report::members)
             .any(|member| member.name == own.name && member.is_at(&own.peer_urls));
-        Some(if lists_applicant { Proof::Listed } else { Proof::SeedName })
+        Some(if lists_joiner { Proof::Listed } else { Proof::SeedName })
     }
 
-    /// Whether the answer is from a seed, a recorded URL, or a dialer that lists the applicant's name. Any
-    /// other dialer is looking for a former owner of the applicant's address.
+    /// Whether the answer is from a seed, a recorded URL, or a dialer that lists the joiner's name. Any
+    /// other dialer is looking for a former owner of the joiner's address.
     fn is_contact(&self, contacts: &Contacts, record: &Record, Answer { url, report }: &Answer) -> bool {
-        let knows_applicant = report.members().iter().any(|member| member.name == self.identity.name);
+        let knows_joiner = report.members().iter().any(|member| member.name == self.identity.name);
         contacts.seeds.contains_key(url)
             || record.peer_urls.contains(url)
-            || (contacts.dialers.contains(url) && knows_applicant)
+            || (contacts.dialers.contains(url) && knows_joiner)
     }
 
-    /// Whether the answer is from a seed's URL, and from the process that the applicant's settings expect
+    /// Whether the answer is from a seed's URL, and from the process that the joiner's settings expect
     /// there.
     fn is_expected_seed(&self, contacts: &Contacts, answer: &Answer) -> bool {
         let Answer { url, report } = answer;

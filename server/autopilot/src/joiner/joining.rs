@@ -1,14 +1,14 @@
 //! Joins a cluster whose members answer.
 //!
-//! An *applicant* is a process without usable data. It changes no membership itself. In each round it looks
+//! An *joiner* is a process without usable data. It changes no membership itself. In each round it looks
 //! for its [`Seat`] in the members' lists: an entry under which it may start with a new log. If there is
-//! none, it applies to the leader, whose [`Steward`](crate::Steward) adds one. An applicant that was a member
+//! none, it applies to the leader, whose [`Reconciler`](crate::Reconciler) adds one. A joiner that was a member
 //! before has a *former id*, which the leader removes first.
 //!
 //! Two steps cannot be undone: an application gets the former id removed, and a start moves the old data
 //! aside. The checks here come before those steps.
 
-use super::{Applicant, Step, WAL_BYTES};
+use super::{Joiner, Step, WAL_BYTES};
 use crate::{Answer, Listed, Record, Refusal, Report, Running, Seat, Wait, reason::UNPROTECTED};
 
 /// How many copies of its data a member sets aside before it gives up. Repeated damage points to a bad disk.
@@ -40,7 +40,7 @@ impl<'a> RunningPeer<'a> {
     }
 }
 
-impl Applicant {
+impl Joiner {
     /// Decides on a round in which at least one running member has answered.
     pub(super) fn try_joining(&mut self, peers: &[RunningPeer<'_>]) -> Step {
         let peers = match self.choose_cluster(peers) {
@@ -64,7 +64,7 @@ impl Applicant {
 
     /// Returns the peers of the cluster to join: the recorded cluster, or else the only one that answers.
     fn choose_cluster<'a>(&self, peers: &[RunningPeer<'a>]) -> Result<Vec<RunningPeer<'a>>, Wait> {
-        assert!(!peers.is_empty(), "an applicant joins only when a running member has answered");
+        assert!(!peers.is_empty(), "a joiner joins only when a running member has answered");
         let is_recorded = |peer: &RunningPeer<'_>| peer.state.cluster_id == self.record.cluster_id;
         if peers.iter().any(is_recorded) {
             return Ok(peers.iter().copied().filter(is_recorded).collect());
@@ -122,8 +122,14 @@ impl Applicant {
         // without data. A restored cluster looks like a new one, except that its id does not derive from
         // member ids that include this process's own. In any other case the log starts empty, and the leader
         // fills it.
-        let is_founder = entry.id == self.id && self.cluster_id_for(&state.members) == state.cluster_id;
-        Some(Seat { id: entry.id, cluster_id: state.cluster_id, members: state.members.clone(), is_founder })
+        let is_initial_member =
+            entry.id == self.id && self.cluster_id_for(&state.members) == state.cluster_id;
+        Some(Seat {
+            id: entry.id,
+            cluster_id: state.cluster_id,
+            members: state.members.clone(),
+            is_initial_member,
+        })
     }
 
     /// Whether `entry` was made for this process without autopilot: by an operator's `member add`, or by
@@ -132,7 +138,7 @@ impl Applicant {
     fn is_reserved_for_self(&self, entry: &Listed, peers: &[RunningPeer<'_>]) -> bool {
         let is_mixed_cluster = peers.iter().any(|peer| !peer.report.has_autopilot());
         let is_added_by_operator = entry.name.is_empty();
-        let may_be_static_founder = is_mixed_cluster && !entry.is_learner;
+        let may_be_static_initial_member = is_mixed_cluster && !entry.is_learner;
         // A stale list could show a used id as unused, so the leader must be among the peers. Members without
         // autopilot do not report who leads, and their lists have to be trusted.
         let has_current_list = is_mixed_cluster || peers.iter().any(|peer| peer.state.is_leader);
@@ -140,7 +146,7 @@ impl Applicant {
             peers.iter().all(|peer| peer.state.members.is_empty() || peer.lists_as_unused(entry.id));
 
         entry.peer_urls == self.identity.peer_urls
-            && (is_added_by_operator || may_be_static_founder)
+            && (is_added_by_operator || may_be_static_initial_member)
             && has_current_list
             && is_unused
     }

@@ -14,7 +14,7 @@
 //! and needs everybody's consent again. A founder that is about to start in the earlier cluster does not give
 //! it.
 
-use super::Applicant;
+use super::Joiner;
 use crate::{Answer, Findings, Listed, Report, Seat, Wait};
 use std::{iter, time::Duration};
 
@@ -24,14 +24,14 @@ const LISTEN: Duration = Duration::from_millis(1500);
 
 /// The founders in one round, each list in the order of their names.
 #[derive(Default)]
-struct Founders<'a> {
+struct InitialMembers<'a> {
     /// This process, and the founders that have answered at their advertised URLs.
     present: Vec<&'a Report>,
     /// The names of the rest.
     silent: Vec<String>,
 }
 
-impl Applicant {
+impl Joiner {
     /// Records the id that this founder offers. An earlier offer stands, because a bootstrap may already
     /// count on it. An offer under another name does not: the disk is then a clone of another founder's.
     pub(super) fn offer_id(&mut self) {
@@ -48,37 +48,41 @@ impl Applicant {
     pub(super) fn try_bootstrap(&mut self, now: Duration, findings: &Findings) -> Result<Seat, Wait> {
         let own = self.report();
         check_no_data_exists(&own, findings)?;
-        if !self.is_founder() {
-            return Err(Wait::NotAFounder);
+        if !self.is_initial_member() {
+            return Err(Wait::NotAnInitialMember);
         }
-        let Founders { present, silent } = self.find_founders(&own, &findings.answers)?;
+        let InitialMembers { present, silent } = self.find_initial_members(&own, &findings.answers)?;
         // Step 2: consent. It is safe to give while others are silent, since step 3 needs everybody's.
         if let Some(first) = present.first()
             && first.name == self.identity.founders[0]
             && now >= LISTEN
         {
-            self.first_founder = Some(first.id);
+            self.first_initial_member = Some(first.id);
         }
         // A majority is not enough: a silent founder may hold the data of an existing cluster.
         if !silent.is_empty() {
-            return Err(Wait::SilentFounders(silent));
+            return Err(Wait::SilentInitialMembers(silent));
         }
         if !self.has_consent_of_all(&present) {
-            return Err(Wait::Founding);
+            return Err(Wait::Bootstrap);
         }
         Ok(self.bootstrap_seat(&present))
     }
 
     /// Looks for each founder among the answers.
-    fn find_founders<'a>(&self, own: &'a Report, answers: &'a [Answer]) -> Result<Founders<'a>, Wait> {
-        let mut founders = Founders::default();
+    fn find_initial_members<'a>(
+        &self,
+        own: &'a Report,
+        answers: &'a [Answer],
+    ) -> Result<InitialMembers<'a>, Wait> {
+        let mut founders = InitialMembers::default();
         for name in &self.identity.founders {
             let claimants: Vec<&Report> =
                 all_reports(own, answers).filter(|report| report.name == *name).collect();
             // Two processes with one name, or two different lists of founders, could each make two processes
             // take themselves for the first founder.
             let is_name_shared = claimants.iter().any(|report| report.id != claimants[0].id);
-            if is_name_shared || !claimants.iter().all(|report| self.has_same_founders(report)) {
+            if is_name_shared || !claimants.iter().all(|report| self.has_same_initial_members(report)) {
                 return Err(Wait::OtherSettings(name.clone()));
             }
             // The advertised URLs go into the member list, so a founder must be reachable there.
@@ -91,15 +95,16 @@ impl Applicant {
         Ok(founders)
     }
 
-    fn has_same_founders(&self, report: &Report) -> bool {
+    fn has_same_initial_members(&self, report: &Report) -> bool {
         report.waiting.as_ref().is_none_or(|waiting| waiting.founders == self.identity.founders)
     }
 
     /// Whether this process is the first of the `founders`, and all others have consented to its current id.
     fn has_consent_of_all(&self, founders: &[&Report]) -> bool {
-        let consents =
-            |report: &&Report| report.waiting.as_ref().is_none_or(|waiting| waiting.first_founder == self.id);
-        self.first_founder == Some(self.id) && founders[1..].iter().all(consents)
+        let consents = |report: &&Report| {
+            report.waiting.as_ref().is_none_or(|waiting| waiting.first_initial_member == self.id)
+        };
+        self.first_initial_member == Some(self.id) && founders[1..].iter().all(consents)
     }
 
     /// This process's seat in a new cluster whose voters are the `founders`.
@@ -111,7 +116,7 @@ impl Applicant {
             ..Listed::default()
         };
         let members: Vec<Listed> = founders.iter().map(voter).collect();
-        Seat { id: self.id, cluster_id: self.cluster_id_for(&members), members, is_founder: true }
+        Seat { id: self.id, cluster_id: self.cluster_id_for(&members), members, is_initial_member: true }
     }
 
     /// The id that a cluster gets if exactly these members bootstrap it.
@@ -124,7 +129,7 @@ impl Applicant {
 /// Forbids a bootstrap if any process that may be of this cluster holds or has held data. The cluster may
 /// only be down, and a new, empty one would take its place.
 fn check_no_data_exists(own: &Report, findings: &Findings) -> Result<(), Wait> {
-    if let Some(report) = all_reports(own, &findings.answers).find(|report| !report.is_empty_applicant()) {
+    if let Some(report) = all_reports(own, &findings.answers).find(|report| !report.is_empty_joiner()) {
         return Err(Wait::NotEmpty(report.name.clone()));
     }
     match &findings.doubt {

@@ -1,10 +1,10 @@
 //! The leader's decisions: at most one membership change or leadership transfer a round.
 //!
 //! A round has three stages. [`health`] updates each member's timers from the answers. [`membership`] then
-//! lists the changes that are due, and the steward takes the first that is allowed. Only if there is none
+//! lists the changes that are due, and the reconciler takes the first that is allowed. Only if there is none
 //! does it consider a [`handover`].
 //!
-//! The steward remembers nothing but timers. A replacement takes three changes (remove, add, promote), but
+//! The reconciler remembers nothing but timers. A replacement takes three changes (remove, add, promote), but
 //! each follows from the member list and the round's answers, so a new leader continues where the last one
 //! stopped.
 
@@ -63,7 +63,7 @@ pub struct Round<'a> {
 /// list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Adds an applicant as a learner.
+    /// Adds a joiner as a learner.
     Add(Listed),
     /// Promotes a learner that has kept up.
     Promote(u64),
@@ -78,7 +78,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// The `etcdctl` command for this action. Admissions have none here, because the applicant logs their
+    /// The `etcdctl` command for this action. Admissions have none here, because the joiner logs their
     /// commands itself.
     fn command(&self) -> Option<String> {
         match self {
@@ -94,17 +94,17 @@ impl Action {
 
 /// Makes the leader's decisions during one term of leadership.
 #[derive(Debug)]
-pub struct Steward {
+pub struct Reconciler {
     limits: Limits,
     health: Health,
-    /// When a transfer was last attempted. A successful one ends the term, and with it this steward.
+    /// When a transfer was last attempted. A successful one ends the term, and with it this reconciler.
     transferred_at: Option<Duration>,
 }
 
-impl Steward {
-    /// Creates the steward of a member that has just become the leader.
-    pub fn new(limits: Limits) -> Steward {
-        Steward { limits, health: Health::default(), transferred_at: None }
+impl Reconciler {
+    /// Creates the reconciler of a member that has just become the leader.
+    pub fn new(limits: Limits) -> Reconciler {
+        Reconciler { limits, health: Health::default(), transferred_at: None }
     }
 
     /// The next action, if one is due.
@@ -133,7 +133,7 @@ impl Steward {
     }
 
     /// Warns if a member that lost its data now would find no place as a learner. Call it after
-    /// [`Steward::decide`].
+    /// [`Reconciler::decide`].
     pub fn warning(&self, round: &Round<'_>) -> Option<NoPlace> {
         let planner = self.planner(round);
         let standing = round.learners().filter(|learner| planner.is_standing_learner(learner)).count();

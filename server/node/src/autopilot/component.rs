@@ -21,7 +21,7 @@ const CALLER_LIFETIME: Duration = Duration::from_secs(15);
 const MAX_CALLERS: usize = 64;
 
 /// The state of a running member's autopilot.
-pub(crate) struct Pilot {
+pub(crate) struct Autopilot {
     pub(super) config: Config,
     pub(super) began: Instant,
     pub(super) callers: Mutex<Callers>,
@@ -46,7 +46,7 @@ pub struct Unreached {
     advertised: String,
 }
 
-impl Pilot {
+impl Autopilot {
     /// `None` without `--autopilot`.
     pub(crate) fn new(
         config: &Config,
@@ -55,8 +55,8 @@ impl Pilot {
         cluster: &Arc<ClusterView>,
         health: &Arc<Health>,
         metrics: &Arc<Metrics>,
-    ) -> Option<Pilot> {
-        config.autopilot.as_ref().map(|_| Pilot {
+    ) -> Option<Autopilot> {
+        config.autopilot.as_ref().map(|_| Autopilot {
             config: config.clone(),
             began: Instant::now(),
             callers: Mutex::default(),

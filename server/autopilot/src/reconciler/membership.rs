@@ -3,9 +3,9 @@
 //! 1. **Relocate** a member that runs at other peer URLs than it is listed at.
 //! 2. **Promote** a learner that keeps up, or first remove the silent voter that it replaces.
 //! 3. **Retire** a silent voter that the cluster no longer needs.
-//! 4. **Admit** an applicant as a learner, or first remove a member that it replaces.
+//! 4. **Admit** a joiner as a learner, or first remove a member that it replaces.
 //!
-//! An *applicant* is a process without usable data that asks to join. A member is *healthy* if it answers at
+//! An *joiner* is a process without usable data that asks to join. A member is *healthy* if it answers at
 //! its listed URL and keeps up with the log, *absent* if it does not answer there, and *silent* if it gives
 //! no sign of life at all. [`health`](super::health) measures these.
 //!
@@ -30,7 +30,7 @@ const MIN_VOTERS: usize = 3;
 /// The result of one rule: a change, nothing to do, or the reason why a due change cannot be made.
 type RuleResult = Result<Option<Action>, Hold>;
 
-/// An applicant's request to join the leader's cluster.
+/// A joiner's request to join the leader's cluster.
 struct Application<'a> {
     report: &'a Report,
     former_id: Option<u64>,
@@ -41,22 +41,22 @@ impl Application<'_> {
         self.former_id == Some(member.id)
     }
 
-    /// Whether `member` has the applicant's former id, address or name, and so must leave before the
-    /// applicant joins.
+    /// Whether `member` has the joiner's former id, address or name, and so must leave before the
+    /// joiner joins.
     fn conflicts_with(&self, member: &Listed) -> bool {
         self.is_former_member(member)
             || member.is_at(&self.report.peer_urls)
             || member.name == self.report.name
     }
 
-    /// Whether the applicant is evidently `member` after a loss of data: it answers at that member's address,
+    /// Whether the joiner is evidently `member` after a loss of data: it answers at that member's address,
     /// and has its name or its id too.
     fn is_restart_of(&self, member: &Listed) -> bool {
         member.is_at(&self.report.peer_urls)
             && (member.name == self.report.name || self.is_former_member(member))
     }
 
-    /// Whether an operator has added `member` for this applicant, which will then start under that member's
+    /// Whether an operator has added `member` for this joiner, which will then start under that member's
     /// id.
     fn has_reservation(&self, member: &Listed) -> bool {
         member.name.is_empty() && member.peer_urls == self.report.peer_urls
@@ -172,9 +172,9 @@ impl<'a> Planner<'a> {
         is_valid.then_some(Application { report, former_id: waiting.former_member() })
     }
 
-    /// Removes one of the members that conflict with an applicant, the applicant's former id first.
+    /// Removes one of the members that conflict with a joiner, the joiner's former id first.
     ///
-    /// A removal cannot be undone, so none is made unless the applicant can be added afterwards: all
+    /// A removal cannot be undone, so none is made unless the joiner can be added afterwards: all
     /// conflicting members must be gone, and a learner's place must be free.
     fn replace(&self, application: &Application<'_>, conflicts: &[&Listed]) -> RuleResult {
         let former = conflicts.iter().copied().find(|member| application.is_former_member(member));
@@ -189,7 +189,7 @@ impl<'a> Planner<'a> {
                     return Ok(None);
                 }
             } else if !silent.has_held_for(PRESUMED_GONE, self.round.now) {
-                // A partial match may be a mistake in the applicant's flags, and the member may be alive.
+                // A partial match may be a mistake in the joiner's flags, and the member may be alive.
                 return Err(Hold::Taken(member.id));
             }
         }
