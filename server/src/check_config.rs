@@ -14,7 +14,7 @@ use crate::{
     self_check,
 };
 use oxetcd_config::{ClusterState, Config, Exit, Locate, UNKNOWN_KEY};
-use oxetcd_datadir::{EngineHome, EngineOptions};
+use oxetcd_datadir::{EngineDir, EngineOptions};
 use oxetcd_logging::{Level, Notice, Output};
 use oxetcd_node::{
     DataCheck, DataError, FatalError, check_archive, check_auth_tokens, check_data, check_datastore,
@@ -197,10 +197,10 @@ impl Findings {
         }
         let snap_dir = config.member.data_dir.join("member").join("snap");
         let home =
-            EngineHome::for_engine(&config.member.backend, &snap_dir, EngineOptions { max_bytes: None });
+            EngineDir::for_engine(&config.member.backend, &snap_dir, EngineOptions { max_bytes: None });
         if config.datastore.endpoint.is_none() {
-            let is_in_place = home.as_ref().is_ok_and(EngineHome::is_in_place);
-            self.try_permissions(config, is_in_place && EngineHome::found_in(&snap_dir).is_none());
+            let is_in_place = home.as_ref().is_ok_and(EngineDir::is_in_place);
+            self.try_permissions(config, is_in_place && EngineDir::found_in(&snap_dir).is_none());
         }
         // An unknown engine was already reported.
         if oxetcd_datadir::validate_engine(&config.member.backend).is_ok() {

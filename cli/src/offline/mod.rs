@@ -62,7 +62,7 @@ pub(crate) enum ReadError {
 /// database could no longer be checked against its index cache.
 pub(crate) fn refuse_corrupt(snap_dir: &Path) -> Result<(), ReadError> {
     refuse_cache_mismatch(snap_dir)?;
-    let finding = Finding::Outvoted.path(snap_dir);
+    let finding = Finding::DiffersFromMajority.path(snap_dir);
     if finding.exists() { Err(ReadError::Diverged { finding }) } else { Ok(()) }
 }
 

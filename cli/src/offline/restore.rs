@@ -8,7 +8,7 @@ use crate::{
     progress,
 };
 use oxetcd_config::{ClusterError, Url, bootstrap_members, parse_urls};
-use oxetcd_datadir::{EngineHome, Member, Offline, Restore, member_id, members::stored_members};
+use oxetcd_datadir::{EngineDir, Member, Offline, Restore, member_id, members::stored_members};
 use std::{
     fs,
     path::{self, Path, PathBuf},
@@ -150,7 +150,7 @@ fn check_member_database(snapshot: &Path) -> Result<(), Failure> {
     let database = path::absolute(snapshot).ok().filter(|path| path.ends_with("db"));
     let Some(snap_dir) = database.as_deref().and_then(Path::parent) else { return Ok(()) };
     refuse_corrupt(snap_dir).map_err(failed)?;
-    if let Some(engine) = EngineHome::found_in(snap_dir) {
+    if let Some(engine) = EngineDir::found_in(snap_dir) {
         tracing::warn!(
             engine,
             "this member's db is current only after a clean stop; otherwise run `etcdutl convert --backend bolt` first"

@@ -59,7 +59,7 @@ impl MemberState {
     fn has_diverged(&self) -> bool {
         let dir = self.snap_dir();
         let markers = [Marker::Disputed, Marker::Diverged, Marker::ConflictingLog];
-        Finding::Outvoted.exists(&dir) || markers.iter().any(|marker| marker.exists(&dir))
+        Finding::DiffersFromMajority.exists(&dir) || markers.iter().any(|marker| marker.exists(&dir))
     }
 }
 
@@ -137,7 +137,7 @@ fn show_histories(out: &Output, members: Vec<MemberState>) -> Result<(), Failure
         for (one, loss) in side.iter().zip(&assess(&side)?.losses) {
             show(out, one, loss, &format!("   <- {name}"));
             out.line(format_args!("    lost: any writes that only {opposite} has"));
-            let finding = Finding::Outvoted.path(&one.snap_dir());
+            let finding = Finding::DiffersFromMajority.path(&one.snap_dir());
             if finding.exists() {
                 out.line(format_args!("    first delete {}", finding.display()));
             }

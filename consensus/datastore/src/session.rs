@@ -4,7 +4,7 @@
 //! running when it was made. But a session that starts on the copy is never in the original. So two members
 //! belong together only if each has read the other's session in its own database.
 
-/// The high bits of every new session, which show that its member sends a `Seal` with each message. Earlier
+/// The high bits of every new session, which show that its member sends a `SessionIds` with each message. Earlier
 /// releases drew all bits at random.
 const MARK: u64 = 0x5e_a1ed;
 const RANDOM_BITS: u32 = 40;
@@ -29,7 +29,7 @@ impl Registration {
 
 /// The sessions that accompany a message. Both are 0 in a message of an earlier release.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seal {
+pub struct SessionIds {
     /// The sender's session.
     pub from: u64,
     /// The recipient's session, if the sender has read it in its own database; otherwise 0.
@@ -38,7 +38,7 @@ pub struct Seal {
     pub is_detached: bool,
 }
 
-impl Seal {
+impl SessionIds {
     /// Whether the sender's session is among the `registered` ones. A message without a session is accepted
     /// only while a member of an earlier release is registered.
     pub fn is_from(&self, mut registered: impl Iterator<Item = u64>) -> bool {

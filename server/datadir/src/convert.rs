@@ -12,7 +12,7 @@
 //! all its data.
 
 use crate::{
-    Altered, DatadirError, EngineHome, Export, Offline,
+    Altered, DatadirError, EngineDir, Export, Offline,
     engine::{AUTO, BOLT, MEMORY, record_footprint, reserve_bytes},
     import::in_use_bytes,
     offline::open_waiting,
@@ -58,9 +58,9 @@ pub fn convert_engine(
         return Err(DatadirError::NotPersistent { name: target.to_owned() });
     }
     let snap_dir = data_dir.join("member/snap");
-    let current = || EngineHome::found_in(&snap_dir).unwrap_or(BOLT);
+    let current = || EngineDir::found_in(&snap_dir).unwrap_or(BOLT);
     if ![BOLT, target].contains(&current())
-        && let Some(path) = EngineHome::beside_others(current(), &snap_dir).linked_directory()?
+        && let Some(path) = EngineDir::beside_others(current(), &snap_dir).linked_directory()?
     {
         return Err(DatadirError::LinkedEngineDir { path, snap_dir });
     }
@@ -86,7 +86,7 @@ impl Conversion<'_> {
     fn run(&mut self, data: Offline) -> Result<(u64, u64), DatadirError> {
         let path = self.snap_dir.join("db");
         let locked = data.open_engine(self.wait)?;
-        EngineHome::beside_others(self.source, self.snap_dir).remove_unfinished()?;
+        EngineDir::beside_others(self.source, self.snap_dir).remove_unfinished()?;
         let target_bytes = self.target_bytes(&*locked)?;
         drop(locked);
         let engine_bytes = match &data {
@@ -109,7 +109,7 @@ impl Conversion<'_> {
         let database = open_waiting(&path, self.wait, |path| Reader::open_alone(path))?;
         let report = database.check().map_err(DatadirError::in_database(&path))?;
         let file_bytes = in_use_bytes(&database, &report);
-        let old = EngineHome::beside_others(self.source, self.snap_dir);
+        let old = EngineDir::beside_others(self.source, self.snap_dir);
         let mut set_aside = None;
         // Closes the old engine and renames its directory out of use. That is the first of the two renames,
         // and runs only when the new data is complete.
@@ -192,7 +192,7 @@ impl Conversion<'_> {
             done += bytes;
             (self.progress)(done, total_bytes);
         };
-        let home = EngineHome::beside_others(self.target, self.snap_dir);
+        let home = EngineDir::beside_others(self.target, self.snap_dir);
         let opened =
             home.build_then(notes.applied.index, |engine| altered.copy_into(engine, progress), retire)?;
         // The conversion has succeeded, so a failure to measure the size is ignored.

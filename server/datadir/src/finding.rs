@@ -15,19 +15,19 @@ use std::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
     /// The member has diverged from the majority of the voters.
-    Outvoted,
+    DiffersFromMajority,
     /// The records are not those that the index cache lists.
     CacheMismatch,
 }
 
 impl Finding {
     /// All kinds of findings.
-    pub const ALL: [Finding; 2] = [Finding::Outvoted, Finding::CacheMismatch];
+    pub const ALL: [Finding; 2] = [Finding::DiffersFromMajority, Finding::CacheMismatch];
 
     /// The name of its file.
     pub fn file_name(self) -> &'static str {
         match self {
-            Finding::Outvoted => "corrupt.outvoted",
+            Finding::DiffersFromMajority => "corrupt.outvoted",
             Finding::CacheMismatch => "corrupt.cache-mismatch",
         }
     }

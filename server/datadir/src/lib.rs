@@ -5,7 +5,7 @@
 //!   member/wal/                     the write-ahead log
 //!   member/index-cache              the key index of a large store; safe to delete
 //!   member/snap/db                  the data in etcd's own file, on which the bolt engine works in place
-//!   member/snap/<engine>[.<index>]  the data in another engine's files: see EngineHome
+//!   member/snap/<engine>[.<index>]  the data in another engine's files: see EngineDir
 //!   member/snap/<term>-<index>.snap the membership, as etcd 3.6 and older read it
 //! ```
 //!
@@ -25,7 +25,7 @@ mod conf_state;
 mod convert;
 mod dirs;
 mod engine;
-mod engine_home;
+mod engine_dir;
 mod error;
 mod export;
 mod file_engine;
@@ -59,7 +59,7 @@ pub use convert::{Converted, convert_engine};
 pub use dirs::{make_dir, sync_name};
 pub use engine::{EngineOptions, validate_engine};
 pub use engine::{record_footprint, reserve_bytes};
-pub use engine_home::{EngineHome, Opened, remove};
+pub use engine_dir::{EngineDir, Opened, remove};
 pub use error::{DatadirError, MigrateError, OwnershipError, ReplaceError};
 pub use export::SnapshotFile;
 pub use export::{Export, ExportFailure};

@@ -3,4 +3,4 @@
 //! etcd 3.6 and older read it at start-up; 3.7 only writes it. oxetcd reads it when it takes a database
 //! over. It also holds the v2 keys of clients, if any: see [`oxetcd_v2::Tree`].
 
-pub use crate::v2_membership::{attributes, encode_store, roster};
+pub use crate::v2_membership::{attributes, encode_store, member_set};

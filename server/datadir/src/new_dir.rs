@@ -173,7 +173,7 @@ impl Drop for NewDir {
         let is_inside = |dir: &&PathBuf| dir.starts_with(&member_dir) && **dir != member_dir;
         let mut inside = self.made.iter().rev().chain(&self.wal_parents).filter(is_inside);
         // If anything cannot be removed, the marker stays, and flags the directory as incomplete.
-        if inside.all(|dir| crate::engine_home::remove(dir).is_ok()) && self.mark.is_some() {
+        if inside.all(|dir| crate::engine_dir::remove(dir).is_ok()) && self.mark.is_some() {
             let _ = fs::remove_file(member_dir.join(MARK));
         }
         // Other processes may have put files into the other directories, so those are removed only if empty.

@@ -1,7 +1,7 @@
 //! Locates and locks the data of a stopped member.
 
 use crate::{
-    Database, DatadirError, EngineHome, EngineOptions, FileEngine, Opened, altered::Altered,
+    Database, DatadirError, EngineDir, EngineOptions, FileEngine, Opened, altered::Altered,
     altered::Progress, ensure_complete, old_export::has_content,
 };
 use oxetcd_machine::meta;
@@ -32,10 +32,10 @@ impl Offline {
     /// # Errors
     /// When the data is missing, locked or damaged.
     pub fn locate(data_dir: &Path, wait: Duration) -> Result<Self, DatadirError> {
-        let data = Offline::locate_with(data_dir, wait, EngineHome::open_latest)?;
+        let data = Offline::locate_with(data_dir, wait, EngineDir::open_latest)?;
         let snap_dir = data_dir.join("member/snap");
         // Rewriting an engine that has lost data would destroy what is left of it.
-        if EngineHome::found_in(&snap_dir).is_some() {
+        if EngineDir::found_in(&snap_dir).is_some() {
             let applied = meta::applied_in(&*data.open_engine(wait)?)?.index;
             Offline::check_reaches(&snap_dir, applied, newest_snapshot(&snap_dir)?)?;
         }
@@ -50,7 +50,7 @@ impl Offline {
         if applied >= index || snap_dir.join(format!("{index:016x}.snap.db")).exists() {
             return Ok(());
         }
-        let engine = EngineHome::found_in(snap_dir).unwrap_or(crate::engine::BOLT);
+        let engine = EngineDir::found_in(snap_dir).unwrap_or(crate::engine::BOLT);
         Err(DatadirError::BehindSnapshot { engine, snap_dir: snap_dir.to_owned(), applied, index })
     }
 
@@ -60,13 +60,13 @@ impl Offline {
     /// # Errors
     /// As [`Offline::locate`], and when there is no space for the copy.
     pub fn find_read_only(data_dir: &Path, wait: Duration) -> Result<Self, DatadirError> {
-        Offline::locate_with(data_dir, wait, EngineHome::open_copy)
+        Offline::locate_with(data_dir, wait, EngineDir::open_copy)
     }
 
     fn locate_with(
         data_dir: &Path,
         wait: Duration,
-        open: fn(&EngineHome) -> Result<Opened, DatadirError>,
+        open: fn(&EngineDir) -> Result<Opened, DatadirError>,
     ) -> Result<Self, DatadirError> {
         ensure_complete(data_dir)?;
         let snap_dir = data_dir.join("member/snap");
@@ -75,13 +75,13 @@ impl Offline {
         if file.is_symlink() && !file.exists() {
             return Err(DatadirError::DanglingLink { path: file });
         }
-        let Some(name) = EngineHome::found_in(&snap_dir) else {
+        let Some(name) = EngineDir::found_in(&snap_dir) else {
             return match file.metadata() {
                 Ok(_) => Ok(Offline::File(file)),
                 Err(source) => Err(DatadirError::Stat { path: file, source }),
             };
         };
-        let opened = open(&EngineHome::for_engine(name, &snap_dir, EngineOptions { max_bytes: None })?)?;
+        let opened = open(&EngineDir::for_engine(name, &snap_dir, EngineOptions { max_bytes: None })?)?;
         if has_content(&file) {
             let in_file =
                 open_reader(&file, wait).and_then(|reader| Database::from_reader(reader, &file).read_notes());

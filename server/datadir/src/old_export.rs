@@ -6,7 +6,7 @@
 //! The file stays unless it is proven to be redundant: if it is damaged or locked, for example, or ahead of
 //! the engine.
 
-use crate::{Database, DatadirError, EngineHome, FileAccess, dirs::is_mount_point, replace_file, sync_name};
+use crate::{Database, DatadirError, EngineDir, FileAccess, dirs::is_mount_point, replace_file, sync_name};
 use oxetcd_machine::meta;
 use oxetcd_storage::Engine;
 use std::{
@@ -29,7 +29,7 @@ impl OldExport {
     ///
     /// # Errors
     /// When the engine cannot be read or synced.
-    pub fn find(home: &EngineHome, engine: &dyn Engine) -> Result<Option<Self>, DatadirError> {
+    pub fn find(home: &EngineDir, engine: &dyn Engine) -> Result<Option<Self>, DatadirError> {
         if home.is_in_place() || home.is_volatile() {
             return Ok(None);
         }

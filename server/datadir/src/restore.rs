@@ -6,7 +6,7 @@
 //! both open, or directly into the chosen engine.
 
 use crate::{
-    Altered, DatadirError, EngineHome, EngineOptions,
+    Altered, DatadirError, EngineDir, EngineOptions,
     altered::Progress,
     checksum::check_hash,
     ensure_complete,
@@ -101,7 +101,7 @@ impl Restore {
         match self.backend.as_deref().filter(|name| *name != crate::engine::BOLT) {
             None => altered.write_to(&snap_dir.join("db"), progress)?,
             Some(name) => {
-                let home = EngineHome::for_engine(name, snap_dir, EngineOptions { max_bytes: None })?;
+                let home = EngineDir::for_engine(name, snap_dir, EngineOptions { max_bytes: None })?;
                 if home.is_volatile() {
                     return Err(DatadirError::VolatileRestore);
                 }

@@ -1,7 +1,7 @@
 //! Encodes and decodes the membership part of a v2 store, exported as `membership_json`.
 
 use crate::DatadirError;
-use oxetcd_machine::{Member, Members, Roster};
+use oxetcd_machine::{Member, MemberSet, Members};
 use oxetcd_v2::Tree;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,9 +74,9 @@ pub fn attributes(saved: &[u8]) -> Vec<(u64, String, Vec<String>)> {
 }
 
 /// The membership in a serialised v2 store, for validating membership changes.
-pub fn roster(saved: &[u8]) -> Roster {
+pub fn member_set(saved: &[u8]) -> MemberSet {
     let saved = Saved::decode(saved);
-    Roster::new(saved.members().values(), saved.removed())
+    MemberSet::new(saved.members().values(), saved.removed())
 }
 
 /// Serialises the members and the cluster version as a v2 store without client keys.

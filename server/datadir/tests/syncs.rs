@@ -18,9 +18,9 @@ fn directories_markers_and_replaced_files_are_synced() {
         step("clear marker");
         Marker::Diverged.clear(&snap)?;
         step("store finding");
-        Finding::Outvoted.store(&snap)?;
+        Finding::DiffersFromMajority.store(&snap)?;
         step("clear finding");
-        Finding::Outvoted.clear(&snap)?;
+        Finding::DiffersFromMajority.clear(&snap)?;
         step("replace");
         Ok(replace_file(&snap.join("db"), |mut file| Ok(file.write_all(b"content")?))?)
     });
@@ -42,14 +42,14 @@ fn directories_markers_and_replaced_files_are_synced() {
 #[test]
 #[cfg(feature = "lmdb")]
 fn an_engine_is_synced_before_it_gets_its_name_and_before_an_old_export_is_removed() {
-    use oxetcd_datadir::{DatadirError, EngineHome, EngineOptions, OldExport};
+    use oxetcd_datadir::{DatadirError, EngineDir, EngineOptions, OldExport};
     use oxetcd_storage::{Batch, Durability, Engine, Table};
 
     let put =
         |engine: &dyn Engine| engine.commit(Batch::new().put(Table::Meta, "key", ""), Durability::Buffered);
     let trace = Trace::of(|root| {
         put(&oxetcd_storage_bolt::Bolt::open(root.join("db"))?)?;
-        let home = EngineHome::for_engine("lmdb", root, EngineOptions { max_bytes: None })?;
+        let home = EngineDir::for_engine("lmdb", root, EngineOptions { max_bytes: None })?;
         step("build");
         let opened = home.build(1, |engine| put(engine).map_err(DatadirError::Storage))?;
         step("remove export");
@@ -71,12 +71,12 @@ fn an_engine_is_synced_before_it_gets_its_name_and_before_an_old_export_is_remov
 #[test]
 #[cfg(feature = "lmdb")]
 fn an_old_export_that_is_a_mount_point_is_emptied_durably() {
-    use oxetcd_datadir::{EngineHome, EngineOptions, OldExport};
+    use oxetcd_datadir::{EngineDir, EngineOptions, OldExport};
 
     let trace = Trace::with_mounted_file("db", |root| {
         oxetcd_storage_bolt::Bolt::open(root.join("export"))?;
         std::fs::copy(root.join("export"), root.join("db"))?;
-        let home = EngineHome::for_engine("lmdb", root, EngineOptions { max_bytes: None })?;
+        let home = EngineDir::for_engine("lmdb", root, EngineOptions { max_bytes: None })?;
         let export = OldExport::find(&home, &*home.open_latest()?.engine)?.expect("the file has no keys");
         step("remove");
         export.remove();

@@ -9,13 +9,13 @@
 //! exits, and some later start would find no witness. There are two kinds:
 //!
 //! * A *refusal of the log* (`LostEntries`, `ConflictingLog`, `UnlistedPeer`) prevents the start, here.
-//! * A *refusal of the data* (`Disputed`, `OtherHistory`, `Outvoted`) lets the process start, but the
+//! * A *refusal of the data* (`Disputed`, `OtherHistory`, `DiffersFromMajority`) lets the process start, but the
 //!   [`Gate`](crate::Gate) keeps it out of raft until a majority has the same hash.
 //!
 //! The remaining refusal, `Wiped`, concerns a member that has no log at all; see [`may_found`].
 //!
 //! In a refusal of the data, `Disputed` means that a voter differs and no majority has decided.
-//! `OtherHistory` means that the majority lacks writes which this member has. `Outvoted` means that the
+//! `OtherHistory` means that the majority lacks writes which this member has. `DiffersFromMajority` means that the
 //! majority has other records, so that this member's may be damaged.
 //!
 //! A member *has served* if the member list holds its client URLs. It publishes them through the log before
@@ -70,7 +70,7 @@ pub fn forget_missing(stored: &mut Stored, has_records: bool, has_log: bool) {
         // By that precondition the member has its log again, or was just allowed to start without one.
         Refusal::Wiped => false,
         // Damage is in the database, so deleting only the log must not lift this refusal.
-        Refusal::Outvoted => has_records,
+        Refusal::DiffersFromMajority => has_records,
         _ => has_log,
     });
     stored.is_bootstrapped_empty &= has_log;
@@ -97,7 +97,7 @@ pub struct Log<'a> {
 /// merely changed proves nothing, because etcd ignores refusals and may have appended to it.
 pub fn forget_replaced(stored: &mut Stored, log: &Log<'_>) {
     stored.refusals.retain(|_, subject| match *subject {
-        // No log can contradict a refusal without a subject. `Outvoted` never has one, because it concerns
+        // No log can contradict a refusal without a subject. `DiffersFromMajority` never has one, because it concerns
         // the database. Another refusal may lack one because its file was torn, or an earlier release wrote
         // it.
         None => true,
@@ -148,7 +148,7 @@ pub struct ForceFlag<'a> {
 /// repeated flag.
 ///
 /// **The first forced start is an operator's decision.** It consults no peer, and overrules every refusal but
-/// [`Refusal::Outvoted`].
+/// [`Refusal::DiffersFromMajority`].
 ///
 /// **A repeated flag is presumed forgotten** in a systemd unit or a manifest. If it were obeyed after the
 /// cluster has grown again, an ordinary restart would split this member off. So it overrules no refusal, and
@@ -166,7 +166,11 @@ pub fn decide(
     let Some(forced_at) = &stored.forced_at else {
         // This is the first forced start. Records that differ from the majority's may be damaged, and once
         // this member is alone, no majority could ever detect that.
-        return if stored.has(Refusal::Outvoted) { Start::Refused(Refusal::Outvoted) } else { Start::Forced };
+        return if stored.has(Refusal::DiffersFromMajority) {
+            Start::Refused(Refusal::DiffersFromMajority)
+        } else {
+            Start::Forced
+        };
     };
     // From here on the flag is repeated: the previous start had it too.
     if let Some(refusal) = refusal_of_log(stored, log) {

@@ -14,13 +14,13 @@
 //!   it holds nothing beyond the backup, if there is one.
 //! * An *official member* runs etcd, which serves no writes while it hashes its store.
 //! * An [`Admission`] names the highest role in which a peer's messages pass without a new comparison. So
-//!   `AsLeader` is the widest admission, and does not say that the peer leads now.
+//!   `Full` is the widest admission, and does not say that the peer leads now.
 //! * A [`Refusal`] is a stored reason to stay out. While this member has one, the gate is *closed*, and drops
 //!   new raft messages in both directions. From weakest to strongest, the reasons here are `Disputed`,
-//!   `OtherHistory` and `Outvoted`.
+//!   `OtherHistory` and `DiffersFromMajority`.
 //! * A peer *differs* if it has other data or another history. It *agrees* if it has this member's hash, or
 //!   only its revision when no hashes are compared. An inconclusive comparison is neither.
-//! * A round's [`Verdict`] is `Confirmed` if a majority of the voters agrees, `Outvoted` if a majority
+//! * A round's [`Verdict`] is `Confirmed` if a majority of the voters agrees, `DiffersFromMajority` if a majority
 //!   differs, and `Unconfirmed` if there is no majority and no voter differs. Otherwise it is `Tied` if all
 //!   voters were compared, and `Disputed` if not. A round is *fully confirmed* if its majority needs no voter
 //!   that lags behind this member's revision.
@@ -128,13 +128,13 @@ impl Gate {
     /// Whether this member answers a request for its hash. The request is from a peer's integrity gate if
     /// `is_for_gate`, and otherwise from a leader's corruption check.
     ///
-    /// * A member that may be damaged ([`Refusal::Outvoted`]) answers nobody. Its hash could dispute a
+    /// * A member that may be damaged ([`Refusal::DiffersFromMajority`]) answers nobody. Its hash could dispute a
     ///   healthy member, or confirm one with the same damage.
     /// * Any other refused member does not answer a leader, which would raise the CORRUPT alarm and stop its
     ///   writes because of a member that takes no part. It does answer a gate, so that two refused members
     ///   with the real data can confirm each other.
-    pub fn tells_hash(&self, is_for_gate: bool) -> bool {
-        self.refusal().is_none_or(|refusal| is_for_gate && refusal != Refusal::Outvoted)
+    pub fn serves_hash(&self, is_for_gate: bool) -> bool {
+        self.refusal().is_none_or(|refusal| is_for_gate && refusal != Refusal::DiffersFromMajority)
     }
 
     /// Delivers, holds or drops `message`. `is_listed` says whether an id is in the applied member list.
@@ -200,7 +200,7 @@ impl Gate {
     /// Chooses the admission of `sender`, which this member has not removed.
     async fn admission(&self, host: &dyn Host, sender: Sender) -> Result<Admission, Stop> {
         if !self.settings.is_enabled {
-            return Ok(Admission::AsLeader);
+            return Ok(Admission::Full);
         }
         // If the applied position cannot be read, the data count as not fresh, so that they stay protected.
         let is_fresh = host.applied().is_some_and(|applied| boot::is_fresh(applied.term));
@@ -211,7 +211,7 @@ impl Gate {
             // not protected. A member that was restored beside its old cluster exits before raft runs, if a
             // peer answers then and lists it as having served. If no peer answers, the old members are
             // admitted here, and can undo the restore. It must then be repeated from the backup.
-            Some(_) if is_fresh => Ok(Admission::AsLeader),
+            Some(_) if is_fresh => Ok(Admission::Full),
             Some(peer) => self.admission_of_member(host, peer, sender).await,
             // Fresh data have no write to lose, and raft itself guards a sole voter against unlisted peers.
             // This member will not stay fresh or alone, so the admission is for the held messages only. A
@@ -236,20 +236,20 @@ impl Gate {
         // A newcomer that campaigns is compared: a restore lists all members as newcomers, so it may be an
         // old member that was never restored.
         if !leads && !sender.is_campaigning && (peer.is_learner || !peer.has_served) {
-            return Ok(Admission::AsFollower);
+            return Ok(Admission::UntilItCampaigns);
         }
         let was_damaged = self.held.lock().is_damaged(peer.id);
         // An official leader is spared its scan if possible, with two exceptions. A leader that was damaged
         // must show that it was repaired. And a leader that is listed as a newcomer may be from before a
         // restore; the restored members would confirm each other, which says nothing about that leader.
         if leads && !was_damaged && peer.has_served && self.can_skip_official_leader(host, peer).await {
-            return Ok(Admission::AsLeader);
+            return Ok(Admission::Full);
         }
         let outcome = self.compare_with_sender(host, peer, sender.role).await;
         if !outcome.differs() {
             // An inconclusive comparison does not clear known damage, since the leader may only have
             // compacted the evidence. Clearing it takes the same hash as this member's or as a majority's.
-            // Until then, `HeldMessages` drops that peer's snapshots under any admission, even `AsLeader`.
+            // Until then, `HeldMessages` drops that peer's snapshots under any admission, even `Full`.
             if was_damaged && (outcome == Outcome::SameHash || (leads && self.is_repaired(host, peer).await))
             {
                 self.held.lock().clear_damage(peer.id);
@@ -297,14 +297,14 @@ impl Gate {
             return Ok(admission_without_difference(outcome, sender.role));
         }
         let verdict = self.check(self.comparison(host, Stage::Admitting)).await?;
-        // The verdict is `Confirmed`, `Unconfirmed` or `Tied`, and a tie rejects the sender. `Outvoted` has
+        // The verdict is `Confirmed`, `Unconfirmed` or `Tied`, and a tie rejects the sender. `DiffersFromMajority` has
         // ended this member, and `Disputed` has either ended it or turned into `Confirmed`.
         //
         // A silent leader is admitted if the voters do not dispute this member. A leader that differs stays
         // out even then, unlike a listed one: its quorum need not include any of these voters, so their
         // agreement with this member does not show that they follow its log.
         let is_admitted = is_silent_leader && matches!(verdict, Verdict::Confirmed | Verdict::Unconfirmed);
-        Ok(if is_admitted { Admission::AsLeader } else { Admission::Rejected })
+        Ok(if is_admitted { Admission::Full } else { Admission::Rejected })
     }
 
     /// Compares with `peer` alone. That usually settles the admission, so another voter that hangs delays
@@ -393,12 +393,12 @@ impl Gate {
     /// | `Unconfirmed` | go on | go on | go on | wait or exit |
     /// | `Disputed` | retry, then store and exit | retry, then alarm | store and ask again | wait or exit |
     /// | `Tied` | exit | alarm | go on | exit |
-    /// | `Outvoted` | store and exit | store and exit | store and exit | exit |
+    /// | `DiffersFromMajority` | store and exit | store and exit | store and exit | exit |
     ///
     /// * A dispute is stored as a refusal because the other voters may have a quorum, and may compact the
     ///   evidence away. A tie is not stored, because neither half of the voters has a quorum.
     /// * A refused member waits only while some voter gives no answer. A sole voter cannot confirm itself.
-    /// * When a majority differs and any voter has other data, the refusal is `Outvoted`. This member may
+    /// * When a majority differs and any voter has other data, the refusal is `DiffersFromMajority`. This member may
     ///   then be damaged, so `--force-new-cluster` is refused. If the majority only has another history, the
     ///   refusal is `OtherHistory`, and an operator may recover the cluster from this member. Either refusal
     ///   is also stored for a member that so far has only `Disputed`.
@@ -515,5 +515,5 @@ async fn report_damaged_leader(host: &dyn Host, leader: u64) {
 /// The admission of a peer that was not shown to differ. A peer that agrees needs no further comparison, and
 /// a leader has just had the strictest one. Any other peer is compared again if it comes to lead.
 fn admission_without_difference(outcome: Outcome, role: Role) -> Admission {
-    if outcome.agrees() || role != Role::Voter { Admission::AsLeader } else { Admission::AsVoter }
+    if outcome.agrees() || role != Role::Voter { Admission::Full } else { Admission::UntilItLeads }
 }

@@ -53,13 +53,13 @@ pub enum Admission {
     Rejected,
     /// The peer was not compared, because it is a learner or a new member, and is expected to lack data. It
     /// is compared once it campaigns or leads, unless the contact covers those messages.
-    AsFollower,
+    UntilItCampaigns,
     /// The comparison was inconclusive, and the peer's messages pass until it leads. A peer without a leader
     /// may merely lag. Once it leads it must have all committed writes, so a second comparison can be
     /// conclusive.
-    AsVoter,
+    UntilItLeads,
     /// All of the peer's messages pass.
-    AsLeader,
+    Full,
     /// The peer leads with damaged records. Its log is sound, so all messages but snapshots pass.
     WithoutSnapshots,
     /// The held messages pass, and the admission expires at once. An unlisted peer gets this while this
@@ -107,7 +107,7 @@ impl Contact {
         // A candidate that needed a comparison must not escape the rest of it by winning the election.
         let is_unproven = matches!(
             state,
-            Some(PeerState::Comparing | PeerState::Decided { admission: Admission::AsVoter, .. })
+            Some(PeerState::Comparing | PeerState::Decided { admission: Admission::UntilItLeads, .. })
         );
         // A leader that has asked this member for no vote may have been elected before a restore, and hung
         // since. Its heartbeat would name entries that this member lacks, which counts as a lost disk.
@@ -169,7 +169,7 @@ impl HeldMessages {
         is_listed: &dyn Fn(u64) -> bool,
         deliver: &dyn Fn(Message),
     ) -> Option<Sender> {
-        use Admission::{AsFollower, AsVoter};
+        use Admission::{UntilItCampaigns, UntilItLeads};
         self.peers.retain(|_, state| !matches!(state, PeerState::Decided { until, .. } if *until <= now));
         let id = message.from();
         let state = self.peers.get(&id).copied();
@@ -188,10 +188,12 @@ impl HeldMessages {
         let role = match self.peers.get_mut(&id) {
             None => Some(if leads { Role::Leader } else { Role::Voter }),
             Some(PeerState::Comparing) => None,
-            Some(PeerState::Decided { admission: AsFollower | AsVoter, .. }) if leads => {
+            Some(PeerState::Decided { admission: UntilItCampaigns | UntilItLeads, .. }) if leads => {
                 Some(Role::NewLeader)
             }
-            Some(PeerState::Decided { admission: AsFollower, .. }) if is_campaigning => Some(Role::Voter),
+            Some(PeerState::Decided { admission: UntilItCampaigns, .. }) if is_campaigning => {
+                Some(Role::Voter)
+            }
             Some(PeerState::Decided { until, .. }) => {
                 *until = now + self.silence;
                 None
@@ -217,9 +219,9 @@ impl HeldMessages {
             Admission::Rejected => false,
             // The peer may have campaigned or won while it was being compared. Messages beyond its admission
             // are dropped. Raft repeats them, and the repetition starts the stricter comparison.
-            Admission::AsFollower => !is_from_leader(message) && !is_vote_request(message),
-            Admission::AsVoter => !is_from_leader(message),
-            Admission::AsLeader | Admission::WithoutSnapshots | Admission::Once => true,
+            Admission::UntilItCampaigns => !is_from_leader(message) && !is_vote_request(message),
+            Admission::UntilItLeads => !is_from_leader(message),
+            Admission::Full | Admission::WithoutSnapshots | Admission::Once => true,
         });
         self.release(now, deliver);
     }

@@ -183,7 +183,7 @@ pub trait Host: Sync {
     /// As [`Host::catches_up`], but waits through elections, without a time limit.
     fn gets_leader<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, bool>;
 
-    /// Stores `refusal` durably. Except for [`Refusal::Outvoted`], which concerns the database, it gets a
+    /// Stores `refusal` durably. Except for [`Refusal::DiffersFromMajority`], which concerns the database, it gets a
     /// [`Subject`](crate::Subject) that identifies the present log.
     ///
     /// A failure is only logged. The gate stays closed in this process, but a restart does not know of the

@@ -30,12 +30,13 @@ pub enum Refusal {
     OtherHistory,
     /// The member has diverged from the majority, whose records differ. Its own may be damaged, so even
     /// `--force-new-cluster` is refused.
-    Outvoted,
+    DiffersFromMajority,
 }
 
 impl Refusal {
     /// The refusals that end when a majority has the same hash, weakest first.
-    pub const OF_DATA: [Refusal; 3] = [Refusal::Disputed, Refusal::OtherHistory, Refusal::Outvoted];
+    pub const OF_DATA: [Refusal; 3] =
+        [Refusal::Disputed, Refusal::OtherHistory, Refusal::DiffersFromMajority];
 
     /// The refusal to store after raft has halted `node`. Returns `None` if the node has not halted, or if
     /// the next start may try again.

@@ -59,7 +59,7 @@ pub enum Verdict {
     /// learner whose records differ from a sole voter's, since either copy may be the damaged one.
     Tied,
     /// A majority has other data.
-    Outvoted,
+    DiffersFromMajority,
 }
 
 impl Verdict {
@@ -69,7 +69,7 @@ impl Verdict {
         if same > voters / 2 {
             Verdict::Confirmed
         } else if different > voters / 2 {
-            Verdict::Outvoted
+            Verdict::DiffersFromMajority
         } else if different == 0 {
             Verdict::Unconfirmed
         } else if same + different < voters {
@@ -129,15 +129,19 @@ pub(crate) fn action(stage: Stage, verdict: Verdict, outcomes: &[Outcome], is_ov
         (Refused(_), Confirmed) if !outcomes.is_empty() => Action::Lift,
         // A majority differs, which also settles an earlier dispute. If it only lacks writes, this member's
         // data are not suspect, and the weaker refusal lets an operator recover the cluster from them.
-        (Starting | Joined | Admitting | Refused(Refusal::Disputed), Outvoted) => {
+        (Starting | Joined | Admitting | Refused(Refusal::Disputed), DiffersFromMajority) => {
             let may_be_damaged = outcomes.contains(&Outcome::OtherData);
-            Action::Stop(Some(if may_be_damaged { Refusal::Outvoted } else { Refusal::OtherHistory }))
+            Action::Stop(Some(if may_be_damaged {
+                Refusal::DiffersFromMajority
+            } else {
+                Refusal::OtherHistory
+            }))
         }
         // A silent voter may still complete a majority for this member, so it waits for that voter.
         (Refused(_), Unconfirmed | Disputed) if outcomes.contains(&Outcome::NoAnswer) => Action::Repeat,
         // Asking again would change nothing. The refusal is already stored. `OtherHistory` stays as it is
         // even if the records now differ: the majority's later writes reuse the revisions that it has lost,
-        // so the difference is no sign of damage, and `Outvoted` would forbid a recovery from this member.
+        // so the difference is no sign of damage, and `DiffersFromMajority` would forbid a recovery from this member.
         (Refused(_), _) => Action::Stop(None),
         // A member without a refusal needs no proof that it is right.
         (_, Confirmed | Unconfirmed) => Action::Proceed,

@@ -1,6 +1,6 @@
 //! Applies committed log entries to the state machine, in batches.
 //!
-//! A [`ApplyBatch`] is one batch. It holds one *step* of the write buffer, which is a group of changes that reaches
+//! An [`ApplyBatch`] is one batch. It holds one *step* of the write buffer, which is a group of changes that reaches
 //! the storage engine in a single commit. The *applied index*, the index of the last completely applied
 //! entry, is written in the same step as the records, leases, alarms and members. After a crash the member
 //! replays its log from the stored applied index, so no entry is lost or applied twice.

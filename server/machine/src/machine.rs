@@ -1,4 +1,4 @@
-//! The replicated state and its accessors. Entries are applied by a [`ApplyBatch`](crate::ApplyBatch).
+//! The replicated state and its accessors. Entries are applied by an [`ApplyBatch`](crate::ApplyBatch).
 
 use crate::{
     Alarms, Failure, Members,

@@ -3,7 +3,7 @@
 //! A member is added by a configuration change with its id and peer URLs, and publishes its name and client
 //! URLs once it serves. Both are stored as in etcd: JSON in table `members` under the id in hex.
 
-use crate::{Downgrade, Member, MemberChange, Roster, meta};
+use crate::{Downgrade, Member, MemberChange, MemberSet, meta};
 use oxetcd_storage::{Buffer, Result, Step, Table};
 use parking_lot::RwLock;
 use std::{
@@ -86,9 +86,9 @@ impl Members {
     }
 
     /// The subset needed to validate membership changes.
-    pub fn roster(&self) -> Roster {
+    pub fn member_set(&self) -> MemberSet {
         let state = self.state.read();
-        Roster::new(state.members.values(), state.removed.iter().copied())
+        MemberSet::new(state.members.values(), state.removed.iter().copied())
     }
 
     /// Ids of the members that were removed.
@@ -96,7 +96,7 @@ impl Members {
         self.state.read().removed.iter().copied().collect()
     }
 
-    /// Applies a change that has passed [`Roster::check`]. Published names and client URLs are kept.
+    /// Applies a change that has passed [`MemberSet::check`]. Published names and client URLs are kept.
     pub fn make(&self, step: &Step<'_>, change: MemberChange) {
         let mut state = self.state.write();
         match change {
@@ -222,7 +222,7 @@ mod tests {
         reopened.make(&buffer.begin(), MemberChange::Remove(0xab));
         let again = Members::open(&buffer)?;
         assert!(again.list().is_empty() && again.is_removed(0xab));
-        assert_eq!(again.roster(), Roster::new([], [0xab]));
+        assert_eq!(again.member_set(), MemberSet::new([], [0xab]));
         Ok(())
     }
 }

@@ -20,7 +20,9 @@ pub(crate) fn replace_member(id: u64) -> String {
 /// check find it again.
 pub(crate) fn overrule(finding: Finding, snap_dir: &Path) -> String {
     let skip_check = match finding {
-        Finding::Outvoted => "start it once with --force-new-cluster, after stopping the others".to_owned(),
+        Finding::DiffersFromMajority => {
+            "start it once with --force-new-cluster, after stopping the others".to_owned()
+        }
         Finding::CacheMismatch => IndexCache::path_beside(snap_dir).display().to_string(),
     };
     format!(

@@ -7,7 +7,7 @@ use crate::{
     Error,
     database::Database,
     log_client::LogClient,
-    peer::{AskError, PeerClient, PeerRequest, PeerResponse},
+    peer::{PeerClient, PeerRequest, PeerRequestError, PeerResponse},
     tasks::Shutdown,
 };
 use futures::{FutureExt, future::BoxFuture};
@@ -127,7 +127,7 @@ impl ClusterView {
         &self,
         member_id: u64,
         question: PeerRequest,
-    ) -> BoxFuture<'static, Result<PeerResponse, AskError>> {
+    ) -> BoxFuture<'static, Result<PeerResponse, PeerRequestError>> {
         let member = self.member(member_id);
         let client = self.peer_client.clone();
         let urls = member.unwrap_or_default().peer_urls;

@@ -14,7 +14,7 @@ use crate::{
     log_client::LogClient,
     overload::{Admission, ClientId, background},
     peer::{
-        AskError, PeerRequest, PeerResponse,
+        PeerRequest, PeerRequestError, PeerResponse,
         routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE, PROTOBUF},
     },
     protocol::leases::{LeaseHost, Lessor},
@@ -215,7 +215,7 @@ impl LeaseManager {
             }
             Ok(PeerResponse { status: StatusCode::NOT_FOUND, .. }) => Err(LessorError::NotFound),
             Ok(_) => Err(LessorError::Retry("refused")),
-            Err(AskError::TooLong(_)) => Err(LessorError::Failed(Error::Timeout)),
+            Err(PeerRequestError::TooLong(_)) => Err(LessorError::Failed(Error::Timeout)),
             Err(_) => Err(LessorError::Retry("is unreachable")),
         }
     }

@@ -11,7 +11,7 @@ use super::{
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
 use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalError, internal::WalEntries};
-use oxetcd_datadir::{EngineHome, Offline, read_applied_index};
+use oxetcd_datadir::{EngineDir, Offline, read_applied_index};
 use oxetcd_pace::SyncPace;
 use oxetcd_storage_bolt::internal::checksum::{self, Verdict, Verifier};
 use prost::Message as _;
@@ -76,7 +76,7 @@ impl MemberDirs {
     }
 
     fn check_engine(&self) -> Result<(), Obstacle> {
-        EngineHome::found_in(&self.snap_dir).map_or(Ok(()), |engine| Err(Obstacle::OtherEngine(engine)))
+        EngineDir::found_in(&self.snap_dir).map_or(Ok(()), |engine| Err(Obstacle::OtherEngine(engine)))
     }
 
     /// Copies the files of a stopped member. They are not locked, so that the member can start at any time.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::check_config::is_segment;
 use oxetcd_config::Config;
-use oxetcd_datadir::EngineHome;
+use oxetcd_datadir::EngineDir;
 use std::{
     fs::{self, File},
     os::fd::AsRawFd as _,
@@ -56,7 +56,7 @@ pub(super) fn examine(member: &MemberDirs, config: &Config, process: Option<&Pro
 fn missing_database(member: &MemberDirs, config: &Config) -> Option<PathBuf> {
     let is_needed = member.is_in_use()
         && config.member.backend != "memory"
-        && EngineHome::found_in(&member.snap_dir).is_none();
+        && EngineDir::found_in(&member.snap_dir).is_none();
     Some(member.database()).filter(|path| is_needed && matches!(path.try_exists(), Ok(false)))
 }
 

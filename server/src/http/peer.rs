@@ -104,7 +104,7 @@ async fn hash_kv(member: &Node, request: Request<Drained>) -> Result<Text, Text>
     {
         return Err(Text::error(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"));
     }
-    if !member.maintenance().tells_hash(request.headers().contains_key(GATE_HEADER)) {
+    if !member.maintenance().serves_hash(request.headers().contains_key(GATE_HEADER)) {
         return Err(bad(Error::Corrupt.to_string().trim_start_matches("etcdserver: ")));
     }
     // Our members send no User-Agent, and they may lack the bump marker or leave it out of their hash.

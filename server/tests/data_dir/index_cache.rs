@@ -5,7 +5,7 @@ use crate::{
     support::{Server, engines, start_limited},
 };
 use oxetcd_api::{Revision, etcdserverpb::RangeRequest};
-use oxetcd_datadir::{EngineHome, EngineOptions};
+use oxetcd_datadir::{EngineDir, EngineOptions};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use oxetcd_storage::{Batch, Durability, Table};
 
@@ -43,7 +43,7 @@ async fn engines_start_from_the_cache_after_a_stop_or_a_kill_but_not_after_anoth
         assert!(server.terminate().success());
 
         // Removes a record that the cache lists, and leaves no other trace, such as a compaction's.
-        let home = EngineHome::for_engine(engine, &snap(dir.path()), EngineOptions { max_bytes: None });
+        let home = EngineDir::for_engine(engine, &snap(dir.path()), EngineOptions { max_bytes: None });
         let opened = home.and_then(|home| home.open_latest()).expect("it opens");
         let mut batch = Batch::new();
         batch.delete(Table::Key, Revision::new(2, 0).to_bytes().to_vec());

@@ -6,6 +6,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod dry_run;
 mod engine_damage;
 mod engines;
 mod file_faults;
@@ -19,6 +20,5 @@ mod old_export;
 mod older;
 mod past;
 mod received;
-mod rehearsal;
 mod small_disk;
 mod state;

@@ -5,7 +5,7 @@ use crate::{
     state::{State, connect, go_data_dir, snap, state_of, write},
     support::{Server, engines},
 };
-use oxetcd_datadir::{EngineHome, EngineOptions, OldExport, convert_engine};
+use oxetcd_datadir::{EngineDir, EngineOptions, OldExport, convert_engine};
 use oxetcd_storage::{Batch, Durability, Engine, Table};
 use oxetcd_storage_bolt::Bolt;
 use oxetcd_testkit::{beside, skip};
@@ -101,8 +101,7 @@ fn a_database_is_redundant_only_if_the_engine_has_its_entries() {
     for name in folder_engines() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("db");
-        let home =
-            EngineHome::for_engine(name, dir.path(), EngineOptions { max_bytes: None }).expect("known");
+        let home = EngineDir::for_engine(name, dir.path(), EngineOptions { max_bytes: None }).expect("known");
         let engine = home.open_latest().expect("created").engine;
         fill(&*engine, 7, true);
         let is_redundant = || OldExport::find(&home, &*engine).expect("a sound engine").is_some();

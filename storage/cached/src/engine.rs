@@ -77,7 +77,7 @@ impl CachedEngine {
     }
 
     /// The number of heartbeats so far, and the registrations at the last one, by their readers' ids.
-    pub fn roster(&self) -> (u64, Vec<(u64, Registration)>) {
+    pub fn registrations(&self) -> (u64, Vec<(u64, Registration)>) {
         let control = self.shared.control.lock();
         let registration = |reader: &Reader| {
             let session = reader.session;

@@ -99,6 +99,6 @@ impl<R> Replica<R> {
     /// If the peers are learners or dead, a leader that resigns is elected again. Waiting for this condition
     /// doubles the time between such futile resignations.
     fn has_led_for_half_of_outage(&self) -> bool {
-        2 * (self.now - self.roster.term_began_at) >= self.attachment.outage
+        2 * (self.now - self.registrations.term_began_at) >= self.attachment.outage
     }
 }

@@ -115,7 +115,7 @@ impl<R> Replica<R> {
         if term > self.term {
             self.enter_term(term);
         }
-        self.roster.yields = 0;
+        self.registrations.yields = 0;
         self.following.heard = optional_id(from).map(|leader| Heard { leader, at: self.now });
         self.following.is_unreachable = false;
         self.following.next_poll = self.now + self.poll_interval();

@@ -170,7 +170,7 @@ impl<R> Replica<R> {
             return;
         }
         self.term = head.term;
-        self.roster.begin_term(self.now);
+        self.registrations.begin_term(self.now);
         self.leading = Some(Leading {
             last: head.last,
             beat: head.beat,
@@ -305,7 +305,7 @@ impl<R> Replica<R> {
         self.broadcast(&heartbeat, Recipients::All);
     }
 
-    /// Plans a resignation if this leader is cut off from most members (see `roster`) or from the records
+    /// Plans a resignation if this leader is cut off from most members (see `registrations`) or from the records
     /// (see `attachment`).
     fn consider_giving_way(&mut self) {
         let Some(leading) = &self.leading else { return };

@@ -34,7 +34,7 @@
 //! | `proposals`, `reads` | how long requests wait, and where they go |
 //! | `pace` | how long a write may take before the database counts as down |
 //! | `recovery` | whether a server is merely stale, or the database has lost commits |
-//! | `roster`, `attachment` | whose messages count, and when a leader gives way to a better connected member |
+//! | `registrations`, `attachment` | whose messages count, and when a leader gives way to a better connected member |
 
 mod attachment;
 mod delivery;
@@ -45,7 +45,7 @@ mod pace;
 mod proposals;
 mod reads;
 mod recovery;
-mod roster;
+mod registrations;
 
 pub use interface::{Call, Config, FollowerStatus, Lane, Output, Response, Stop};
 pub use recovery::Recovery;
@@ -59,7 +59,7 @@ use pace::Pace;
 use proposals::Proposals;
 use reads::{Reader, Reads};
 use recovery::Recovering;
-use roster::Roster;
+use registrations::Registrations;
 use std::time::Duration;
 
 /// The polling interval while delivery waits for the state machine, whose progress does not wake the host.
@@ -85,7 +85,7 @@ pub struct Replica<R> {
     delivery: Delivery,
     proposals: Proposals,
     reads: Reads<R>,
-    roster: Roster,
+    registrations: Registrations,
     attachment: Attachment,
     pace: Pace,
     recovering: Recovering,
@@ -179,7 +179,7 @@ impl<R> Replica<R> {
             delivery: Delivery::new(config.applied),
             proposals: Proposals::default(),
             reads: Reads::new(config.seed),
-            roster: Roster::default(),
+            registrations: Registrations::default(),
             attachment: Attachment::default(),
             pace: Pace::default(),
             recovering: Recovering::default(),
@@ -193,11 +193,12 @@ impl<R> Replica<R> {
     }
 
     /// A replica that takes part in failovers. Besides its outputs, the host carries out
-    /// [`Replica::take_recovery`], passes it the [roster](Replica::set_roster), and [seals](Replica::seal)
+    /// [`Replica::take_recovery`], passes it the [registrations](Replica::set_registrations), and adds
+    /// [session ids](Replica::sessions) to
     /// its messages. `session` is not 0.
     pub fn with_session(config: Config, session: u64) -> Self {
         let mut replica = Replica::new(config);
-        replica.roster.own_session = optional_id(session);
+        replica.registrations.own_session = optional_id(session);
         replica
     }
 

@@ -90,7 +90,7 @@ impl<R> Replica<R> {
     /// Raises a doubt, because a server or a leader has contradicted `evidence`. A replica without a session
     /// stops at once, since its host carries out no [`Recovery`].
     pub(super) fn raise_doubt(&mut self, evidence: Evidence, stop: Stop) {
-        if self.roster.own_session.is_none() {
+        if self.registrations.own_session.is_none() {
             self.emit(Output::Stop(stop));
         } else if !self.is_in_doubt() {
             self.recovering.doubt = Some(Doubt { evidence, stop });
@@ -105,7 +105,8 @@ impl<R> Replica<R> {
             self.recovering.progress_at = self.now;
             self.recovering.searched_at = None;
         }
-        if self.roster.own_session.is_some() && self.now >= self.recovering.next_search(self.election_timeout)
+        if self.registrations.own_session.is_some()
+            && self.now >= self.recovering.next_search(self.election_timeout)
         {
             self.recovering.searched_at = Some(self.now);
             self.recovering.work.push(Recovery::Reconnect);

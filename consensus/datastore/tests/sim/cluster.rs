@@ -8,7 +8,7 @@ use crate::{
 use bytes::Bytes;
 use fastrand::Rng;
 use oxetcd_datastore::{
-    Call, Entry, Evidence, Lane, Message, Output, Recovery, Registration, Response, Seal,
+    Call, Entry, Evidence, Lane, Message, Output, Recovery, Registration, Response, SessionIds,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -31,8 +31,8 @@ enum Event {
     Renew,
     /// A renewal that took so many milliseconds has committed.
     Renewed(u64),
-    Roster(Vec<Registration>),
-    Message(u64, Seal, Message),
+    Registrations(Vec<Registration>),
+    Message(u64, SessionIds, Message),
     Undelivered(Message),
     /// A request reaches the database. Unless it is awaited, its caller has timed out.
     Execute {
@@ -118,8 +118,8 @@ impl Cluster {
             Some(old) => *old = member,
             None => self.members.push(member),
         }
-        let roster = self.side(at).0.register(id, registration);
-        self.schedule(0, at, Event::Roster(roster));
+        let registrations = self.side(at).0.register(id, registration);
+        self.schedule(0, at, Event::Registrations(registrations));
         self.schedule(RENEWAL_MS, at, Event::Renew);
     }
 
@@ -204,14 +204,16 @@ impl Cluster {
             return Ok(());
         }
         match event {
-            Event::Message(from, _, message) if self.sabotage == Some(Sabotage::SealsAreIgnored) => {
+            Event::Message(from, _, message) if self.sabotage == Some(Sabotage::SessionsAreIgnored) => {
                 member.replica.step(now, from, message);
             }
-            Event::Message(from, seal, message) => _ = member.replica.step_sealed(now, from, seal, message),
+            Event::Message(from, sessions, message) => {
+                _ = member.replica.step_in_session(now, from, sessions, message)
+            }
             Event::Undelivered(message) => member.replica.undelivered(now, message),
             Event::Response(response) => member.replica.completed(now, response),
             Event::Verified(halted) => member.replica.verified(now, halted),
-            Event::Roster(roster) => member.replica.set_roster(now, &roster),
+            Event::Registrations(registrations) => member.replica.set_registrations(now, &registrations),
             Event::Renew => self.renew(at),
             Event::Renewed(took_ms) => self.renewed(at, took_ms),
             Event::Wake | Event::Execute { .. } => {}
@@ -275,13 +277,13 @@ impl Cluster {
             }
             let Member { id, registration, .. } = &mut self.members[at];
             registration.beat += 1;
-            // Without seals the leader would consider all members stranded.
+            // Without session ids the leader would consider all members stranded.
             registration.is_following =
-                !matches!(self.sabotage, Some(Sabotage::NobodyIsStranded | Sabotage::SealsAreIgnored));
+                !matches!(self.sabotage, Some(Sabotage::NobodyIsStranded | Sabotage::SessionsAreIgnored));
             let id = *id;
             let registration = *registration;
-            let roster = self.side(at).0.register(id, registration);
-            self.schedule(1, at, Event::Roster(roster));
+            let registrations = self.side(at).0.register(id, registration);
+            self.schedule(1, at, Event::Registrations(registrations));
         }
     }
 
@@ -366,13 +368,13 @@ impl Cluster {
         let (header, payload) = message.encode();
         let message = Message::decode(header, payload).map_err(|error| error.to_string())?;
         let sender = self.members[from].id;
-        let seal = self.members[from].replica.seal(to);
+        let sessions = self.members[from].replica.sessions(to);
         let delay_ms = self.delay_ms();
         let mut is_sent = false;
         for at in 0..self.members.len() {
             let is_cut = self.members[from].is_mute || self.members[at].is_deaf;
             if self.members[at].id == to && !is_cut && !self.is_faulty() {
-                self.schedule(delay_ms, at, Event::Message(sender, seal, message.clone()));
+                self.schedule(delay_ms, at, Event::Message(sender, sessions, message.clone()));
                 is_sent = true;
             }
         }

@@ -11,7 +11,7 @@ pub(crate) enum Sabotage {
     ClaimIgnoresBeat,
     /// A member stops at a contradiction, whether or not its mark commits.
     DoubtIsProof,
-    SealsAreIgnored,
+    SessionsAreIgnored,
     NoReconnect,
     /// The leader does not learn who else reaches the database.
     NobodyIsStranded,

@@ -244,8 +244,8 @@ fn a_stop_without_a_committed_mark_is_caught() {
 }
 
 #[test]
-fn ignoring_message_seals_is_caught() {
-    assert_caught(Sabotage::SealsAreIgnored, "is both");
+fn ignoring_session_ids_is_caught() {
+    assert_caught(Sabotage::SessionsAreIgnored, "is both");
 }
 
 #[test]

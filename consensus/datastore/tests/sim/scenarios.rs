@@ -7,7 +7,7 @@ use crate::{
     member::TIMEOUT_MS,
 };
 use bytes::Bytes;
-use oxetcd_datastore::{Batch, Entry, Lane, Message, Position, Registration, Seal, Stop};
+use oxetcd_datastore::{Batch, Entry, Lane, Message, Position, Registration, SessionIds, Stop};
 use proptest::prelude::*;
 
 /// Two members with a leader, and the leader's number.
@@ -281,11 +281,11 @@ fn resignations_back_off_when_the_only_successor_is_dead() -> Verdict {
 }
 
 #[test]
-fn unsealed_messages_are_accepted_only_with_an_older_release_registered() {
+fn messages_without_sessions_are_accepted_only_with_an_older_release_registered() {
     let ours = Registration::new_session(7);
     let earlier = 0x1234_5678_9abc_def0;
-    assert!(Seal::default().is_from([ours, earlier].into_iter()));
-    assert!(!Seal::default().is_from([ours].into_iter()));
+    assert!(SessionIds::default().is_from([ours, earlier].into_iter()));
+    assert!(!SessionIds::default().is_from([ours].into_iter()));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::EstablishError;
 use crate::decode_conf_state;
 use oxetcd_consensus::raftpb::ConfState;
-use oxetcd_machine::{Member, MemberChange, Members, Roster, meta};
+use oxetcd_machine::{Member, MemberChange, MemberSet, Members, meta};
 use oxetcd_storage::Buffer;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -124,7 +124,7 @@ impl Membership {
     /// Returns whether it was applied.
     pub fn apply(&mut self, change: &MemberChange, max_learners: usize) -> bool {
         let id = change.id();
-        if Roster::new(self.members.values(), self.removed.iter().copied())
+        if MemberSet::new(self.members.values(), self.removed.iter().copied())
             .check(change, max_learners)
             .is_err()
         {

@@ -161,7 +161,7 @@ fn a_slow_comparison_admits_and_an_official_peer_gets_longer() {
 
 #[test]
 fn a_dispute_closes_the_gate_until_the_silent_voter_decides() {
-    let outvoted = Err(Stop::Refused(Refusal::Outvoted));
+    let outvoted = Err(Stop::Refused(Refusal::DiffersFromMajority));
     for (third, result, effects) in
         [(SAME, Ok(()), "Disputed lift alarm for 2"), (DAMAGED, outvoted, "Disputed Outvoted")]
     {
@@ -204,7 +204,10 @@ fn a_refusal_ends_only_with_a_majority_and_waits_only_for_silent_voters() {
 #[test]
 fn a_waiting_member_asks_ever_more_rarely_up_to_a_limit() {
     let host = Scripted::beside(&[FROZEN; 2]);
-    assert_eq!(host.run_for(1000 * SECOND, pin!(host.gate(Some(Refusal::Outvoted)).open(&host))), None);
+    assert_eq!(
+        host.run_for(1000 * SECOND, pin!(host.gate(Some(Refusal::DiffersFromMajority)).open(&host))),
+        None
+    );
     // A round takes 31 s, and the longest pause 5.
     assert_eq!(host.requests.lock().len() / 2, 29);
 }
@@ -212,7 +215,7 @@ fn a_waiting_member_asks_ever_more_rarely_up_to_a_limit() {
 #[test]
 fn a_refused_member_tells_its_hash_only_to_a_gate_and_an_outvoted_one_to_nobody() {
     let tells = |refusal| {
-        [false, true].map(|is_for_gate| Scripted::beside(&[]).gate(refusal).tells_hash(is_for_gate))
+        [false, true].map(|is_for_gate| Scripted::beside(&[]).gate(refusal).serves_hash(is_for_gate))
     };
     assert_eq!(tells(None), [true, true]);
     assert_eq!(Refusal::OF_DATA.map(Some).map(tells), [[false, true], [false, true], [false, false]]);
@@ -227,7 +230,7 @@ fn a_later_dispute_does_not_weaken_a_refusal() {
     assert!(host.run(gate.admit(&host, first)).unwrap().is_err());
     host.members.lock().insert(2, FROZEN);
     assert_eq!(host.run(gate.admit(&host, second)), None);
-    assert_eq!(gate.refusal(), Some(Refusal::Outvoted));
+    assert_eq!(gate.refusal(), Some(Refusal::DiffersFromMajority));
 }
 
 #[test]
@@ -263,7 +266,7 @@ fn a_majority_with_a_higher_revision_and_an_earlier_log_is_refused() {
 fn a_voter_that_lacks_only_entries_confirms_the_records_without_a_leader() {
     let behind = Script { position: Position { index: 19, term: 2 }, ..leaderless(SAME) };
     let host = Scripted::beside(&[behind; 2]);
-    assert_eq!(host.run(host.gate(Some(Refusal::Outvoted)).open(&host)), Some(Ok(())));
+    assert_eq!(host.run(host.gate(Some(Refusal::DiffersFromMajority)).open(&host)), Some(Ok(())));
 }
 
 #[test]
@@ -343,7 +346,7 @@ fn a_newcomer_or_learner_is_compared_once_it_campaigns() {
 
 #[test]
 fn a_lagging_voter_does_not_prove_the_leader_damaged_and_is_asked_again() {
-    let outvoted = Err(Stop::Refused(Refusal::Outvoted));
+    let outvoted = Err(Stop::Refused(Refusal::DiffersFromMajority));
     for (caught_up, result) in [(DAMAGED, outvoted), (SAME, Ok(()))] {
         let host = Scripted::beside(&[has(DAMAGED), leaderless(LAGGING)]);
         let gate = host.gate(None);

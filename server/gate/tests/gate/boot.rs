@@ -13,7 +13,7 @@ use oxetcd_gate::{
 };
 
 const ALL: [Refusal; 7] =
-    [Wiped, LostEntries, ConflictingLog, UnlistedPeer, Disputed, OtherHistory, Outvoted];
+    [Wiped, LostEntries, ConflictingLog, UnlistedPeer, Disputed, OtherHistory, DiffersFromMajority];
 
 fn stored(refusals: &[Refusal]) -> Stored {
     Stored { refusals: refusals.iter().map(|refusal| (*refusal, None)).collect(), ..Stored::default() }
@@ -54,7 +54,7 @@ fn refusals_end_with_the_log_or_the_records_that_they_concern() {
     };
     assert_eq!(left(true, true), ALL[1..]);
     assert_eq!(left(false, true), ALL[1..6]);
-    assert_eq!(left(true, false), [Outvoted]);
+    assert_eq!(left(true, false), [DiffersFromMajority]);
 }
 
 #[test]
@@ -116,11 +116,14 @@ fn a_first_forced_start_overrules_all_but_damage() {
     for refusal in ALL {
         let mut stored = stored(&[refusal]);
         let start = boot::decide(&stored, &log(0, &[]), flag("a"), || unreachable!());
-        assert_eq!(start, if refusal == Outvoted { Start::Refused(refusal) } else { Start::Forced });
+        assert_eq!(
+            start,
+            if refusal == DiffersFromMajority { Start::Refused(refusal) } else { Start::Forced }
+        );
         boot::note_start(&mut stored, flag("a"), start);
         assert_eq!(
             (stored.has(refusal), stored.forced_at.is_none()),
-            (refusal == Outvoted, refusal == Outvoted)
+            (refusal == DiffersFromMajority, refusal == DiffersFromMajority)
         );
     }
 }

@@ -33,9 +33,9 @@ fn messages_wait_for_all_comparisons_and_heartbeats_go_first() {
     assert_eq!(member.compares(MsgPreVote, 1, 0), Some(Role::Voter));
     assert_eq!(member.compares(MsgApp, 2, 0), Some(Role::Leader));
     assert_eq!(member.compares(MsgHeartbeat, 2, 0), None);
-    member.decide(1, Admission::AsVoter);
+    member.decide(1, Admission::UntilItLeads);
     assert_eq!(member.1.take(), []);
-    member.decide(2, Admission::AsLeader);
+    member.decide(2, Admission::Full);
     assert_eq!(member.1.take(), [MsgHeartbeat, MsgPreVote, MsgApp]);
 }
 
@@ -44,7 +44,7 @@ fn only_a_silence_starts_another_comparison() {
     for kind in [MsgHeartbeat, MsgHeartbeatResp] {
         let mut member = Member::new();
         assert!(member.compares(kind, 1, 0).is_some());
-        member.decide(1, Admission::AsLeader);
+        member.decide(1, Admission::Full);
         assert_eq!(member.compares(MsgVote, 2, 2999), None);
         assert_eq!(member.compares(kind, 2, 2999), None);
         assert_eq!(member.compares(MsgPreVote, 3, 5998), None);
@@ -58,7 +58,7 @@ fn a_rejected_peer_is_compared_again_and_an_admitted_candidate_is_not() {
     let mut member = Member::new();
     assert!(member.compares(MsgSnap, 1, 0).is_some() && member.compares(MsgPreVote, 2, 0).is_some());
     member.decide(1, Admission::Rejected);
-    member.decide(2, Admission::AsVoter);
+    member.decide(2, Admission::UntilItLeads);
     assert!(member.compares(MsgSnap, 1, 2999).is_none() && member.compares(MsgPreVote, 2, 2999).is_none());
     assert!(member.compares(MsgPreVote, 2, 3000).is_none() && member.compares(MsgSnap, 1, 3000).is_some());
     assert_eq!(member.1.take(), [MsgPreVote; 3]);
@@ -68,7 +68,7 @@ fn a_rejected_peer_is_compared_again_and_an_admitted_candidate_is_not() {
 fn a_candidate_is_compared_again_when_it_leads() {
     let mut member = Member::new();
     assert_eq!([MsgPreVote, MsgSnap].map(|kind| member.compares(kind, 1, 0)), [Some(Role::Voter), None]);
-    member.decide(1, Admission::AsVoter);
+    member.decide(1, Admission::UntilItLeads);
     assert_eq!(member.compares(MsgHeartbeat, 1, 1), Some(Role::NewLeader));
     assert_eq!(member.1.take(), [MsgPreVote]);
 }
@@ -86,7 +86,7 @@ fn contact_covers_neither_unlisted_peers_nor_candidates_with_a_later_log() {
         };
         let mut held = HeldMessages::new(Duration::from_secs(3));
         held.receive(message(MsgHeartbeat, 1), Duration::ZERO, &|_| true, &drop);
-        held.decide(1, Admission::AsLeader, Duration::ZERO, &drop);
+        held.decide(1, Admission::Full, Duration::ZERO, &drop);
         if kind == MsgHeartbeat {
             held.receive(message(MsgVote, from), Duration::ZERO, &|_| true, &drop);
         }
@@ -101,12 +101,12 @@ fn contact_covers_neither_unlisted_peers_nor_candidates_with_a_later_log() {
 fn contact_does_not_cover_a_new_leader_whose_comparison_is_unfinished() {
     for (admission, role, delivered) in [
         (None, None, 0),
-        (Some(Admission::AsVoter), Some(Role::NewLeader), 0),
-        (Some(Admission::AsLeader), None, 1),
+        (Some(Admission::UntilItLeads), Some(Role::NewLeader), 0),
+        (Some(Admission::Full), None, 1),
     ] {
         let mut member = Member::new();
         member.compares(MsgHeartbeat, 1, 0);
-        member.decide(1, Admission::AsLeader);
+        member.decide(1, Admission::Full);
         let vote = Message {
             r#type: Some(MsgPreVote.into()),
             from: Some(2),
@@ -129,7 +129,7 @@ fn contact_covers_only_a_leader_that_has_asked_for_a_vote_in_its_term() {
     {
         let mut member = Member::new();
         member.compares(MsgHeartbeat, 1, 0);
-        member.decide(1, Admission::AsLeader);
+        member.decide(1, Admission::Full);
         let mut receive = |(kind, term): (MessageType, u64)| {
             let message =
                 Message { r#type: Some(kind.into()), from: Some(2), term: Some(term), ..Message::default() };

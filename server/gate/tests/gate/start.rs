@@ -4,7 +4,7 @@ use crate::scripted::*;
 use oxetcd_gate::{CURRENT, Host, NO_RECORDS, Rank, Refusal, Sample, StartCheck, Stop};
 use std::pin::pin;
 
-const OUTVOTED: Stop = Stop::Refused(Refusal::Outvoted);
+const OUTVOTED: Stop = Stop::Refused(Refusal::DiffersFromMajority);
 
 fn start(host: &Scripted) -> Result<StartCheck, Stop> {
     host.run(host.gate(None).check_start(host)).unwrap()
@@ -39,7 +39,7 @@ fn a_start_compares_nothing_if_it_is_turned_off_empty_or_refused() {
     let [mut off, empty, refused] = [(); 3].map(|()| Scripted::beside(&[has(DAMAGED); 2]));
     off.settings.is_enabled = false;
     empty.members.lock().insert(1, has(Sample { revision: 1, ..SAME }));
-    for (host, refusal) in [(off, None), (empty, None), (refused, Some(Refusal::Outvoted))] {
+    for (host, refusal) in [(off, None), (empty, None), (refused, Some(Refusal::DiffersFromMajority))] {
         assert_eq!(host.run(host.gate(refusal).check_start(&host)), Some(Ok(StartCheck::Finished)));
         assert_eq!(joined(&host, StartCheck::Finished), Ok(StartCheck::Finished));
         assert_eq!(*host.requests.lock(), []);

@@ -1,6 +1,6 @@
-//! The rules for changing the members, against a small model, and the list beside the roster.
+//! The rules for changing the members, against a small model, and the list beside the member set.
 
-use oxetcd_machine::{Machine, Member, MemberChange, MemberRefusal, Roster, meta::Applied};
+use oxetcd_machine::{Machine, Member, MemberChange, MemberRefusal, MemberSet, meta::Applied};
 use oxetcd_storage::{Buffer, Memory};
 use proptest::prelude::*;
 use std::{collections::BTreeSet, sync::Arc};
@@ -84,22 +84,22 @@ proptest! {
     fn member_changes_match_model(changes in proptest::collection::vec(change(), 0..40)) {
         let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
         let machine = Machine::open(buffer.clone(), Default::default(), oxetcd_mvcc::Store::open).expect("memory can be read").0;
-        let mut roster = Roster::default();
+        let mut member_set = MemberSet::default();
 let mut model = Model::default();
         for (index, change) in (1..).zip(changes) {
-            let verdict = roster.check(&change, MAX_LEARNERS);
+            let verdict = member_set.check(&change, MAX_LEARNERS);
             prop_assert_eq!(verdict, model.make(&change), "{:?}", change);
             if verdict.is_ok() {
-                roster.make(&change);
+                member_set.make(&change);
             }
             let change = verdict.ok().map(|()| change);
             machine.begin(1).apply_conf_change(Applied { index, term: 1 }, change, b"{}".to_vec());
             prop_assert_eq!(machine.members().list(), model.members.clone());
-            prop_assert_eq!(machine.members().roster(), roster.clone());
+            prop_assert_eq!(machine.members().member_set(), member_set.clone());
         }
         let reopened = Machine::open(buffer, Default::default(), oxetcd_mvcc::Store::open).expect("memory can be read").0;
         prop_assert_eq!(reopened.members().list(), model.members);
-        prop_assert_eq!(reopened.members().roster(), roster);
+        prop_assert_eq!(reopened.members().member_set(), member_set);
         prop_assert_eq!(reopened.members().removed(), model.removed.into_iter().collect::<Vec<_>>());
     }
 }

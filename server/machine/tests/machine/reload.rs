@@ -84,7 +84,7 @@ fn apply(machine: &Machine, index: u64, entry: &Entry) {
         Entry::Request(request) => request.encode_to_vec(),
         Entry::V2(request) => request.encode_to_vec(),
         Entry::Change(change) => {
-            let accepted = machine.members().roster().check(change, 1).is_ok().then(|| change.clone());
+            let accepted = machine.members().member_set().check(change, 1).is_ok().then(|| change.clone());
             return machine.begin(1).apply_conf_change(at, accepted, b"{}".to_vec());
         }
     };

@@ -2,7 +2,7 @@
 
 use super::{
     MemberFiles, WaitLog,
-    autopilot::Callers,
+    component::Callers,
     files::Stamp,
     initial_members, member, record_action, sorted,
     survey::{call, seeds, survey},

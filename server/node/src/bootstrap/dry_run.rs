@@ -13,7 +13,7 @@ use crate::{DataError, FatalError};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
 use oxetcd_consensus::{OsDisk, RestoredLog, Wal, internal::WalEntries};
-use oxetcd_datadir::{Database, EngineHome, Offline};
+use oxetcd_datadir::{Database, EngineDir, Offline};
 use oxetcd_machine::{Member, meta};
 use oxetcd_storage::{Buffer, Memory, Table};
 use prost::Message;
@@ -52,7 +52,7 @@ impl DryRun {
     /// Whether etcd wrote the files last.
     pub(crate) fn is_takeover(&self) -> bool {
         let file = install::etcd_db_path(&self.start.snap_dir);
-        file.exists() && EngineHome::found_in(&self.start.snap_dir).is_none() && !Database::is_ours(&file)
+        file.exists() && EngineDir::found_in(&self.start.snap_dir).is_none() && !Database::is_ours(&file)
     }
 
     /// Runs the dry run ahead of a real start, if that is a takeover. Returns the members if it passed.
@@ -74,7 +74,7 @@ impl DryRun {
     /// Whatever would stop a start up to there.
     pub(crate) fn run(&self) -> Result<DryRunOutcome, FatalError> {
         let MemberStart { snap_dir, wal_dir, .. } = &self.start;
-        if EngineHome::found_in(snap_dir).is_some() {
+        if EngineDir::found_in(snap_dir).is_some() {
             return Ok(DryRunOutcome::NeedsWrites);
         }
         let path = install::etcd_db_path(snap_dir);

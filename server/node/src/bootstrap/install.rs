@@ -16,7 +16,7 @@
 
 use crate::{DataError, FatalError};
 use oxetcd_consensus::RestoredLog;
-use oxetcd_datadir::{Database, DatadirError, EngineHome, OldExport, Opened};
+use oxetcd_datadir::{Database, DatadirError, EngineDir, OldExport, Opened};
 use oxetcd_machine::meta::{self, Applied, Notes};
 use oxetcd_mvcc::internal::IndexBuilder;
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Table};
@@ -82,7 +82,7 @@ pub(crate) fn etcd_db_path(snap_dir: &Path) -> PathBuf {
 /// # Errors
 /// When the file is missing, damaged, or not the snapshot's.
 pub(crate) fn install_snapshot(
-    home: &EngineHome,
+    home: &EngineDir,
     index: u64,
     keys: Option<&mut IndexBuilder>,
 ) -> Result<Opened, FatalError> {
@@ -106,9 +106,9 @@ pub(crate) fn install_snapshot(
 ///
 /// # Errors
 /// When the engine cannot be opened, the file is in use, or it is damaged and the engine has no data.
-pub(crate) fn open(home: &EngineHome, log: Option<&RestoredLog>) -> Result<State, FatalError> {
+pub(crate) fn open(home: &EngineDir, log: Option<&RestoredLog>) -> Result<State, FatalError> {
     let path = etcd_db_path(home.snap_dir());
-    // An `EngineHome` is refused for a directory with a generation of another built-in engine. So bolt cannot
+    // An `EngineDir` is refused for a directory with a generation of another built-in engine. So bolt cannot
     // mistake that engine's outdated export for the data.
     if home.is_in_place() {
         open_in_place(home, &path)
@@ -120,7 +120,7 @@ pub(crate) fn open(home: &EngineHome, log: Option<&RestoredLog>) -> Result<State
 }
 
 /// Opens the database at `path` as the engine, and marks it for a takeover if etcd wrote it last.
-fn open_in_place(home: &EngineHome, path: &Path) -> Result<State, FatalError> {
+fn open_in_place(home: &EngineDir, path: &Path) -> Result<State, FatalError> {
     let is_foreign = path.exists() && !Database::is_ours(path);
     let state = State::from(home.open_latest()?);
     if is_foreign {
@@ -138,7 +138,7 @@ fn open_in_place(home: &EngineHome, path: &Path) -> Result<State, FatalError> {
 ///
 /// No empty engine is created before the import. If the import failed, that generation would remain on disk,
 /// and later starts would select its engine.
-fn open_first_generation(home: &EngineHome, path: &Path) -> Result<State, FatalError> {
+fn open_first_generation(home: &EngineDir, path: &Path) -> Result<State, FatalError> {
     match import_from(home, path, 1)? {
         Some(installed) => Ok(installed.into()),
         None => Ok(home.open_latest()?.into()),
@@ -148,7 +148,7 @@ fn open_first_generation(home: &EngineHome, path: &Path) -> Result<State, FatalE
 /// Opens the newest generation. The database at `path` replaces it only if that database is ahead, and `log`
 /// continues it.
 fn open_existing_generation(
-    home: &EngineHome,
+    home: &EngineDir,
     path: &Path,
     log: Option<&RestoredLog>,
 ) -> Result<State, FatalError> {
@@ -173,12 +173,12 @@ fn open_existing_generation(
 
 /// The index that the data must have applied for `log` to continue it. While the database of the log's
 /// snapshot is still there, any index will do, because [`catch_up`] installs that database.
-fn needed_index(home: &EngineHome, log: &RestoredLog) -> u64 {
+fn needed_index(home: &EngineDir, log: &RestoredLog) -> u64 {
     if snapshot_path(home.snap_dir(), log.snapshot_index).exists() { 0 } else { log.snapshot_index }
 }
 
 /// Imports the database at `path`, if it has reached `index`.
-fn import_from(home: &EngineHome, path: &Path, index: u64) -> Result<Option<Opened>, FatalError> {
+fn import_from(home: &EngineDir, path: &Path, index: u64) -> Result<Option<Opened>, FatalError> {
     // An empty file remains if the official etcd was stopped while creating it.
     if path.metadata().map_or(0, |file| file.len()) == 0 {
         return Ok(None);
@@ -211,7 +211,7 @@ enum LastWriter {
 /// remove the file afterwards. The notes are the file's applied index and term, its raft configuration and
 /// its storage version.
 fn install(
-    home: &EngineHome,
+    home: &EngineDir,
     database: Database,
     notes: &Notes,
     path: &Path,
@@ -254,7 +254,7 @@ fn install(
 /// # Errors
 /// As [`install_snapshot`].
 pub(crate) fn catch_up(
-    home: &EngineHome,
+    home: &EngineDir,
     state: State,
     log: &RestoredLog,
     path: &Path,
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn the_takeover_mark_of_an_installed_snapshot_is_synced() {
         let trace = Trace::of(|root| {
-            let home = EngineHome::for_engine("bolt", root, EngineOptions { max_bytes: None })?;
+            let home = EngineDir::for_engine("bolt", root, EngineOptions { max_bytes: None })?;
             home.open_latest()?;
             std::fs::copy(etcd_db_path(root), snapshot_path(root, 0))?;
             step("install");

@@ -10,7 +10,7 @@ use oxetcd_datadir::{Finding, Marker};
 use oxetcd_gate::{Refusal, Stored, Subject};
 use std::{io, path::Path};
 
-/// The marker file of each refusal. [`Refusal::Outvoted`] is stored as a [`Finding`] instead, which `etcdutl`
+/// The marker file of each refusal. [`Refusal::DiffersFromMajority`] is stored as a [`Finding`] instead, which `etcdutl`
 /// respects too.
 const MARKERS: [(Refusal, Marker); 6] = [
     (Refusal::Wiped, Marker::Wiped),
@@ -31,7 +31,8 @@ pub(crate) fn marker(refusal: Refusal) -> Option<Marker> {
 pub(crate) fn read(snap_dir: &Path) -> Stored {
     let read =
         |(refusal, marker): (Refusal, Marker)| Some((refusal, Subject::parse(&marker.note(snap_dir)?)));
-    let outvoted = Finding::Outvoted.exists(snap_dir).then_some((Refusal::Outvoted, None));
+    let outvoted =
+        Finding::DiffersFromMajority.exists(snap_dir).then_some((Refusal::DiffersFromMajority, None));
     Stored {
         refusals: MARKERS.into_iter().filter_map(read).chain(outvoted).collect(),
         is_bootstrapped_empty: Marker::BootstrappedEmpty.exists(snap_dir),
@@ -75,7 +76,8 @@ pub(crate) fn update(snap_dir: &Path, change: impl FnOnce(&mut Stored)) -> Resul
 }
 
 pub(crate) fn clear(refusal: Refusal, snap_dir: &Path) -> io::Result<()> {
-    marker(refusal).map_or_else(|| Finding::Outvoted.clear(snap_dir), |marker| marker.clear(snap_dir))
+    marker(refusal)
+        .map_or_else(|| Finding::DiffersFromMajority.clear(snap_dir), |marker| marker.clear(snap_dir))
 }
 
 /// The error with which member `id` exits while `refusal` is stored.
@@ -88,7 +90,7 @@ pub(crate) fn error(id: u64, refusal: Refusal) -> MembershipError {
         Refusal::ConflictingLog => diverged(Divergence::EntryEarlier),
         Refusal::Disputed => diverged(Divergence::Disputed),
         Refusal::OtherHistory => diverged(Divergence::OtherHistory),
-        Refusal::Outvoted => diverged(Divergence::Outvoted),
+        Refusal::DiffersFromMajority => diverged(Divergence::DiffersFromMajority),
     }
 }
 

@@ -33,7 +33,7 @@ use oxetcd_consensus::{
     Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, internal::WalEntries, replica::Start,
 };
 use oxetcd_datadir::{
-    DatadirError, EngineHome, EngineOptions, Finding, index_cache::IndexCache, members::Established,
+    DatadirError, EngineDir, EngineOptions, Finding, index_cache::IndexCache, members::Established,
 };
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::{Failure, Machine, Member, meta};
@@ -110,7 +110,7 @@ pub(crate) struct Booted {
     pub(crate) machine: Machine,
     pub(crate) index_cache: IndexCache,
     /// The engine's kind and location, and its current directory.
-    pub(crate) home: EngineHome,
+    pub(crate) home: EngineDir,
     pub(crate) engine_dir: Option<PathBuf>,
     pub(crate) stop_export: StopExport,
     /// A compaction that was interrupted.
@@ -161,7 +161,7 @@ pub(crate) fn boot(
         WalOptions { fsync: options.fsync, keeps_entries_on_disk: true, ..WalOptions::default() };
     let has_wal = exists(&*disk, &wal_dir, &options.data_dir)?;
     let mut index_cache = IndexCache::of(&options.data_dir);
-    let home = engine_home(options, &snap_dir, cache_limit_bytes)?.with_index_cache(&index_cache);
+    let home = engine_dir(options, &snap_dir, cache_limit_bytes)?.with_index_cache(&index_cache);
     // Variables are dropped in reverse order. After a failure the engine must close before the rollback runs,
     // and the WAL must stay locked until then. So `log` is declared here, ahead of its value.
     let reopened = if has_wal { Some(reopen(&disk, &wal_dir, wal_options, options)?) } else { None };
@@ -258,7 +258,7 @@ fn prepare_dirs(options: &BootOptions) -> Result<(PathBuf, PathBuf), FatalError>
 
 /// Removes the received databases that are installed. An installation syncs the engine, so a database at or
 /// below `applied` is not needed after a crash either. A failure costs only disk space.
-fn release_databases(snapshots: &SnapStore, home: &EngineHome, snapshot_index: u64, applied: u64) {
+fn release_databases(snapshots: &SnapStore, home: &EngineDir, snapshot_index: u64, applied: u64) {
     // A volatile engine needs the snapshot's database again at the next start.
     let oldest_needed = if home.is_volatile() { snapshot_index } else { applied + 1 };
     if let Err(error) = snapshots.release_databases(oldest_needed) {
@@ -348,14 +348,14 @@ fn is_unreadable_data(error: &FatalError) -> bool {
     }
 }
 
-fn engine_home(
+fn engine_dir(
     options: &BootOptions,
     snap_dir: &Path,
     cache_limit_bytes: usize,
-) -> Result<EngineHome, FatalError> {
+) -> Result<EngineDir, FatalError> {
     let home = match &options.factory {
-        Some(factory) => EngineHome::for_factory(factory.clone(), snap_dir),
-        None => EngineHome::for_engine(&options.backend, snap_dir, options.engine),
+        Some(factory) => EngineDir::for_factory(factory.clone(), snap_dir),
+        None => EngineDir::for_engine(&options.backend, snap_dir, options.engine),
     }?;
     // Two engines are open while a snapshot is installed.
     let extra_files = oxetcd_transport::server::extra_engine_files() / 2;

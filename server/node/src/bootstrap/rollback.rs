@@ -5,7 +5,7 @@
 //! it is the newest. So a failed startup removes the generations that it created, and only a successful
 //! startup removes the generation that they replace.
 
-use oxetcd_datadir::EngineHome;
+use oxetcd_datadir::EngineDir;
 use std::path::{Path, PathBuf};
 
 /// A guard that removes the start's new generations when it is dropped, unless it was committed.
@@ -13,14 +13,14 @@ use std::path::{Path, PathBuf};
 /// Drop it after the engine, which has those files open, and before the WAL, whose lock keeps other processes
 /// out.
 pub(super) struct Rollback {
-    home: EngineHome,
+    home: EngineDir,
     /// The generations that the start found; `None` while another process may own the directory, and after
     /// the commit.
     found: Option<Vec<PathBuf>>,
 }
 
 impl Rollback {
-    pub(super) fn new(home: &EngineHome) -> Self {
+    pub(super) fn new(home: &EngineDir) -> Self {
         Rollback { home: home.clone(), found: None }
     }
 

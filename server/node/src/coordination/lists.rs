@@ -5,7 +5,7 @@
 
 use crate::{
     DataLoss, MembershipError,
-    peer::{AskError, PeerClient, PeerRequest, PeerResponse, mention_proxy},
+    peer::{PeerClient, PeerRequest, PeerRequestError, PeerResponse, mention_proxy},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use http::StatusCode;
@@ -128,7 +128,7 @@ fn format_members<'a>(members: impl Iterator<Item = (&'a String, &'a Vec<String>
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ListError {
     #[error(transparent)]
-    Request(AskError),
+    Request(PeerRequestError),
     #[error("{status}: {body}")]
     Status { status: StatusCode, body: String },
     #[error("the response has no cluster id")]

@@ -1,7 +1,7 @@
 //! Membership changes: the checks made before an operator's change is proposed.
 //!
 //! These checks protect availability. Validity is decided when the change is committed (see
-//! [`oxetcd_machine::Roster`]), but a valid change can still leave the cluster without a live quorum, and
+//! [`oxetcd_machine::MemberSet`]), but a valid change can still leave the cluster without a live quorum, and
 //! then it cannot be undone. So members that have never started or were recently disconnected do not count
 //! towards the quorum (`--strict-reconfig-check`), and a learner is promoted only once it has nearly all of
 //! the log.

@@ -4,7 +4,7 @@ use super::lists::{ask_for_lists, has_served, of_cluster};
 use crate::{
     bootstrap::Ids,
     health::MemberReport,
-    peer::{AskError, PeerClient, PeerRequest, PeerResponse, routes::MEMBER_REPORT},
+    peer::{PeerClient, PeerRequest, PeerRequestError, PeerResponse, routes::MEMBER_REPORT},
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use http::StatusCode;
@@ -19,7 +19,7 @@ use tokio::{
 const PAUSE: Duration = Duration::from_millis(100);
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
-async fn read(client: &PeerClient, urls: &[String]) -> Result<PeerResponse, AskError> {
+async fn read(client: &PeerClient, urls: &[String]) -> Result<PeerResponse, PeerRequestError> {
     // The only route of etcd's peer port that reads linearizably.
     client.ask_any(urls, &PeerRequest::get("/downgrade/enabled")).await
 }
@@ -40,7 +40,7 @@ pub(crate) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id
                     .get("x-etcd-cluster-id")
                     .is_some_and(|id| *id == format!("{cluster_id:x}"));
             }
-            Err(error) if !matches!(error, crate::peer::AskError::TimedOut(_)) => return false,
+            Err(error) if !matches!(error, crate::peer::PeerRequestError::TimedOut(_)) => return false,
             Ok(_) | Err(_) => sleep(PAUSE).await,
         }
     }

@@ -7,7 +7,7 @@
 use crate::{
     FatalError, MembershipError,
     cluster_view::ClusterView,
-    peer::{AskError, PeerClient, PeerRequest, PeerResponse},
+    peer::{PeerClient, PeerRequest, PeerRequestError, PeerResponse},
 };
 use futures::future::join_all;
 use http::StatusCode;
@@ -49,7 +49,7 @@ impl Versions {
     }
 
     /// Parses the response of member `id`. Logs a failure and returns `None`.
-    pub(crate) fn told(id: u64, answer: Result<PeerResponse, AskError>) -> Option<Versions> {
+    pub(crate) fn told(id: u64, answer: Result<PeerResponse, PeerRequestError>) -> Option<Versions> {
         let failed =
             |error: String| tracing::warn!(member = format!("{id:x}"), error, "failed to get version");
         match answer {

@@ -89,7 +89,7 @@ impl Database {
     /// Stores `refusal`. A failure is only logged, since the member is stopping with a more useful error.
     pub(crate) fn store_refusal(&self, refusal: Refusal, subject: Option<Subject>) {
         let Some(marker) = markers::marker(refusal) else {
-            return drop(self.store_finding(Finding::Outvoted));
+            return drop(self.store_finding(Finding::DiffersFromMajority));
         };
         let Some(dir) = &self.dir else { return };
         let path = marker.path(dir.path());

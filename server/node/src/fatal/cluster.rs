@@ -132,8 +132,11 @@ pub enum Divergence {
     Entry { index: u64 },
     #[error("no majority of the voters has the same data (if some are down, start them and try again)")]
     NoMajority,
-    #[error("a majority of the voters had different data (recorded as {})", finding_path(Finding::Outvoted))]
-    Outvoted,
+    #[error(
+        "a majority of the voters had different data (recorded as {})",
+        finding_path(Finding::DiffersFromMajority)
+    )]
+    DiffersFromMajority,
     #[error(
         "a majority of the voters had a different history (recorded as {})",
         marker_path(Marker::Diverged)

@@ -187,13 +187,13 @@ impl Maintenance<'_> {
 
     /// Whether this member answers a request for its hash. The request is from a peer's integrity gate if
     /// `is_for_gate`, and otherwise from a leader's periodic check.
-    pub fn tells_hash(&self, is_for_gate: bool) -> bool {
-        self.integrity.tells_hash(is_for_gate)
+    pub fn serves_hash(&self, is_for_gate: bool) -> bool {
+        self.integrity.serves_hash(is_for_gate)
     }
 
     /// The hashes that members compare, up to `revision`, and the current revision.
     pub async fn peer_hash(self, revision: i64) -> Result<(HashPair, i64), Error> {
-        if !self.tells_hash(true) {
+        if !self.serves_hash(true) {
             return Err(Error::Corrupt);
         }
         self.integrity.note_hash_request(revision);

@@ -63,8 +63,8 @@ impl Integrity {
         Integrity { gate, hashing: Hashing::new(config), database, log, cluster, tasks, metrics }
     }
 
-    /// See [`oxetcd_gate::Gate::tells_hash`].
-    pub(crate) fn tells_hash(&self, is_for_gate: bool) -> bool {
-        self.gate.as_ref().is_none_or(|gate| gate.core.tells_hash(is_for_gate))
+    /// See [`oxetcd_gate::Gate::serves_hash`].
+    pub(crate) fn serves_hash(&self, is_for_gate: bool) -> bool {
+        self.gate.as_ref().is_none_or(|gate| gate.core.serves_hash(is_for_gate))
     }
 }

@@ -6,7 +6,7 @@
 
 use super::Integrity;
 use crate::peer::{
-    AskError, PeerClient, PeerRequest,
+    PeerClient, PeerRequest, PeerRequestError,
     routes::{GATE_HEADER, LEASE_RENEW, PROTOBUF, V2_SUPPORTED},
 };
 use futures::FutureExt;
@@ -68,7 +68,7 @@ fn limit_of(wait: Wait) -> Duration {
     }
 }
 
-fn unreachable(error: AskError) -> NoSample {
+fn unreachable(error: PeerRequestError) -> NoSample {
     NoSample::Failed(error.to_string())
 }
 
@@ -115,7 +115,7 @@ pub(super) async fn yielding_to_compaction<T>(
 }
 
 /// Whether `peer` runs etcd, which lacks a route that oxetcd serves.
-async fn is_official(client: &PeerClient, peer: &Peer, timeout: Duration) -> Result<bool, AskError> {
+async fn is_official(client: &PeerClient, peer: &Peer, timeout: Duration) -> Result<bool, PeerRequestError> {
     let reply = client.ask_any(&peer.urls, &PeerRequest::get(V2_SUPPORTED).within(timeout)).await?;
     Ok(reply.status == StatusCode::NOT_FOUND)
 }
@@ -207,7 +207,7 @@ async fn ask_with_permit(
     wait: Wait,
     limit: Duration,
 ) -> Result<Sample, NoSample> {
-    let timed_out = || unreachable(AskError::TimedOut(format!("no response within {limit:?}")));
+    let timed_out = || unreachable(PeerRequestError::TimedOut(format!("no response within {limit:?}")));
     // An urgent request goes ahead without the permit after half of its time.
     let permit = match wait {
         Wait::Urgent(patience) => {
@@ -242,7 +242,7 @@ async fn while_alive(
 }
 
 /// Returns when `peer` no longer answers.
-async fn falls_silent(client: &PeerClient, peer: &Peer) -> AskError {
+async fn falls_silent(client: &PeerClient, peer: &Peer) -> PeerRequestError {
     let mut failures = 0;
     loop {
         sleep(POLL_INTERVAL).await;

@@ -59,7 +59,7 @@ pub(crate) struct PeerResponse {
 
 /// Why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum AskError {
+pub(crate) enum PeerRequestError {
     /// The member's URL is missing or invalid.
     #[error("invalid peer URL: {0:?}")]
     Url(String),
@@ -74,16 +74,16 @@ pub(crate) enum AskError {
     TooLong(usize),
 }
 
-impl AskError {
+impl PeerRequestError {
     /// The error of a request to `base` that got no response within `limit`.
     fn timed_out(base: &str, limit: Duration) -> Self {
-        AskError::TimedOut(mention_proxy(base, format_args!("no response within {limit:?}")))
+        PeerRequestError::TimedOut(mention_proxy(base, format_args!("no response within {limit:?}")))
     }
 
     /// The error of a connection to `base`.
     fn failed(base: &str, error: &(dyn std::error::Error + 'static)) -> Self {
         let message = with_causes(error);
-        AskError::Failed(if oxetcd_dns::is_proxy_error(error) {
+        PeerRequestError::Failed(if oxetcd_dns::is_proxy_error(error) {
             message
         } else {
             mention_proxy(base, message)
@@ -148,15 +148,15 @@ impl PeerRequest {
         PeerRequest { limit_bytes, ..self }
     }
 
-    fn to_http(&self, base: &str) -> Result<http::Request<Full<Bytes>>, AskError> {
+    fn to_http(&self, base: &str) -> Result<http::Request<Full<Bytes>>, PeerRequestError> {
         let url = format!("{}{}", base.trim_end_matches('/'), self.path);
         let built =
             http::Request::builder().method(&self.method).uri(&url).body(Full::new(self.body.clone()));
-        let mut request = built.map_err(|_| AskError::Url(url.clone()))?;
+        let mut request = built.map_err(|_| PeerRequestError::Url(url.clone()))?;
         request.headers_mut().clone_from(&self.headers);
         if let Some(address) = base.strip_prefix("http://") {
             let prepared = Proxies::of_environment().prepare(address.trim_end_matches('/'), &mut request);
-            prepared.map_err(|_| AskError::Url(url))?;
+            prepared.map_err(|_| PeerRequestError::Url(url))?;
         }
         Ok(request)
     }
@@ -185,12 +185,12 @@ impl PeerClient {
         &self,
         base: &str,
         request: &PeerRequest,
-    ) -> Result<PeerResponse, AskError> {
+    ) -> Result<PeerResponse, PeerRequestError> {
         if let Ok(url) = base.parse::<PeerUrl>()
             && let Some(address) = url.address()
         {
             let resolved = Proxies::of_environment().resolve(address, url.traffic()).await;
-            resolved.map_err(|error| AskError::failed(base, &error))?;
+            resolved.map_err(|error| PeerRequestError::failed(base, &error))?;
         }
         self.ask(base, request).await
     }
@@ -199,11 +199,15 @@ impl PeerClient {
     ///
     /// # Errors
     /// If there is no response. An error status is not an error here.
-    pub(crate) async fn ask(&self, base: &str, request: &PeerRequest) -> Result<PeerResponse, AskError> {
+    pub(crate) async fn ask(
+        &self,
+        base: &str,
+        request: &PeerRequest,
+    ) -> Result<PeerResponse, PeerRequestError> {
         let http_request = request.to_http(base)?;
         let asked =
             tokio::time::timeout(request.timeout, self.exchange(base, http_request, request.limit_bytes));
-        asked.await.unwrap_or_else(|_| Err(AskError::timed_out(base, request.timeout)))
+        asked.await.unwrap_or_else(|_| Err(PeerRequestError::timed_out(base, request.timeout)))
     }
 
     /// Tries each of a member's URLs in order, until one responds.
@@ -214,8 +218,8 @@ impl PeerClient {
         &self,
         bases: &[String],
         request: &PeerRequest,
-    ) -> Result<PeerResponse, AskError> {
-        let mut last = AskError::Url(String::new());
+    ) -> Result<PeerResponse, PeerRequestError> {
+        let mut last = PeerRequestError::Url(String::new());
         for base in bases {
             match self.ask(base, request).await {
                 Ok(reply) => return Ok(reply),
@@ -230,13 +234,15 @@ impl PeerClient {
         base: &str,
         request: http::Request<Full<Bytes>>,
         limit_bytes: usize,
-    ) -> Result<PeerResponse, AskError> {
-        let failed = |error: &(dyn std::error::Error + 'static)| AskError::failed(base, error);
+    ) -> Result<PeerResponse, PeerRequestError> {
+        let failed = |error: &(dyn std::error::Error + 'static)| PeerRequestError::failed(base, error);
         let response = self.0.request(request).await.map_err(|error| failed(&error))?;
         let (head, body) = response.into_parts();
         let body = match Limited::new(body, limit_bytes).collect().await {
             Ok(body) => body.to_bytes(),
-            Err(error) if error.is::<LengthLimitError>() => return Err(AskError::TooLong(limit_bytes)),
+            Err(error) if error.is::<LengthLimitError>() => {
+                return Err(PeerRequestError::TooLong(limit_bytes));
+            }
             Err(error) => return Err(failed(&*error)),
         };
         Ok(PeerResponse { status: head.status, headers: head.headers, body })
@@ -322,7 +328,7 @@ mod tests {
         let (url, _served) = member(Some("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n123456789")).await;
         let request = PeerRequest::post("/leases", "application/protobuf", "end").at_most(8);
         let refused = PeerClient::new(Dialer::default()).ask(&url, &request).await.map(|reply| reply.text());
-        assert_eq!(refused, Err(AskError::TooLong(8)));
+        assert_eq!(refused, Err(PeerRequestError::TooLong(8)));
     }
 
     #[tokio::test]
@@ -331,7 +337,7 @@ mod tests {
         let limit = Duration::from_millis(20);
         let request = PeerRequest::post("/leases", "application/protobuf", "end").within(limit);
         let refused = PeerClient::new(Dialer::default()).ask(&url, &request).await.map(|reply| reply.text());
-        assert_eq!(refused, Err(AskError::TimedOut(format!("no response within {limit:?}"))));
+        assert_eq!(refused, Err(PeerRequestError::TimedOut(format!("no response within {limit:?}"))));
     }
 
     #[tokio::test]
@@ -345,7 +351,7 @@ mod tests {
         let client = PeerClient::new(Dialer::default());
         let urls = [String::from("not a url"), gone.clone(), url];
         assert_eq!(client.ask_any(&urls, &request).await.map(|reply| reply.text()), Ok("ok".to_owned()));
-        assert!(matches!(client.ask(&gone, &request).await, Err(AskError::Failed(_))));
-        assert!(matches!(client.ask_any(&[], &request).await, Err(AskError::Url(_))));
+        assert!(matches!(client.ask(&gone, &request).await, Err(PeerRequestError::Failed(_))));
+        assert!(matches!(client.ask_any(&[], &request).await, Err(PeerRequestError::Url(_))));
     }
 }

@@ -5,5 +5,5 @@ mod dial;
 pub mod routes;
 
 pub(crate) use client::mention_proxy;
-pub(crate) use client::{AskError, PeerClient, PeerRequest, PeerResponse};
+pub(crate) use client::{PeerClient, PeerRequest, PeerRequestError, PeerResponse};
 pub(crate) use dial::Dialer;

@@ -193,7 +193,7 @@ impl ApplyLoop {
     /// Applies one batch from the front of `entries`.
     fn apply_batch(&mut self, entries: &mut impl ExactSizeIterator<Item = Entry>) -> Result<(), FatalError> {
         let machine = self.database.machine();
-        apply::turn(self, &machine, entries, || Observer {
+        apply::batch(self, &machine, entries, || Observer {
             cluster: &self.cluster,
             machine: &machine,
             archived: self.archiver.as_ref().map(|archiver| archiver.batch(&machine)),

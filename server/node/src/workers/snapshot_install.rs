@@ -20,7 +20,7 @@ use crate::{
     log::Snapshot,
 };
 use oxetcd_consensus::raftpb::SnapshotMetadata;
-use oxetcd_datadir::EngineHome;
+use oxetcd_datadir::EngineDir;
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{Compaction, internal::IndexBuilder};
@@ -37,7 +37,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Builds a new state machine from a received snapshot.
 pub(crate) struct SnapshotInstall {
-    pub(crate) home: EngineHome,
+    pub(crate) home: EngineDir,
     /// The directory of the current engine.
     pub(crate) dir: Option<PathBuf>,
     pub(crate) leases: LeaseConfig,

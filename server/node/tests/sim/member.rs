@@ -56,7 +56,7 @@ impl Member {
             // The machine does not learn that there was such a leader.
             entry.term -= 1;
         }
-        Ok(apply::turn(&self.shared, &self.shared.machine.load(), &mut [entry].into_iter(), || ())?)
+        Ok(apply::batch(&self.shared, &self.shared.machine.load(), &mut [entry].into_iter(), || ())?)
     }
 
     fn check_keys(&self) -> Check {
@@ -189,7 +189,7 @@ impl oxetcd_sim::Machine for Member {
             }),
         });
         if let Some(change) = &change {
-            machine.members().roster().check(change, usize::MAX)?;
+            machine.members().member_set().check(change, usize::MAX)?;
         }
         let verdict = change.ok_or(oxetcd_machine::MemberRefusal::NotFound);
         let change = DecidedChange { id: 0, verdict, conf_state: oxetcd_datadir::encode_state(members) };

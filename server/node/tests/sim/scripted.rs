@@ -46,7 +46,7 @@ impl Primary {
     }
 
     fn turn(&self, entries: Vec<Entry>) -> Result<(), FatalError> {
-        apply::turn(&self.shared, &self.shared.machine.load(), &mut entries.into_iter(), || ())
+        apply::batch(&self.shared, &self.shared.machine.load(), &mut entries.into_iter(), || ())
     }
 
     fn commit(&self, request: InternalRaftRequest, term: u64) {

@@ -104,14 +104,14 @@ async fn queued_writes_are_dropped_when_their_clients_leave() {
 async fn linearizable_read_times_out_while_the_disk_hangs() {
     let (mut cluster, controls) = start_controlled(&["--feature-gates=RedirectClients=false"]).await;
     let [healthy, sick, _] = super::roles(&mut cluster).await;
-    let [healthy_url, sick_url] = [healthy, sick].map(|index| cluster.member(index).url());
+    let [healthy_url, degraded_url] = [healthy, sick].map(|index| cluster.member(index).url());
     controls[sick].pause(SYNC);
     ask_until(|| ask::put(&healthy_url, "key", "")).await;
     controls[sick].reached(SYNC).await;
-    let mut keys = KvClient::new(ask::connect(&sick_url).await.unwrap());
+    let mut keys = KvClient::new(ask::connect(&degraded_url).await.unwrap());
     let status = answered(keys.range(RangeRequest::key("key"))).await.unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::Unavailable, TIMED_OUT));
     assert_eq!(cluster.member(sick).metric("oxetcd_redirecting_clients", ""), 0.0, "the gate is off");
     controls[sick].resume(SYNC);
-    assert_eq!(ask_until(|| ask::get(&sick_url, "key")).await.count, 1);
+    assert_eq!(ask_until(|| ask::get(&degraded_url, "key")).await.count, 1);
 }

@@ -149,13 +149,13 @@ async fn a_hung_leader_redirects_only_the_writes_that_it_has_not_appended() {
 async fn a_hung_follower_redirects_logins_and_new_tokens_but_forwards_renewals() {
     let (mut cluster, controls) = start_controlled(&["--bcrypt-cost=4"]).await;
     let [healthy, sick, _] = roles(&mut cluster).await;
-    let [url, sick_url] = [healthy, sick].map(|index| cluster.member(index).url());
+    let [url, degraded_url] = [healthy, sick].map(|index| cluster.member(index).url());
     let caller = Caller::retrying(cluster.member(sick)).await;
     let lease = caller.grant().await;
     ask::add_root(&url, "password").await;
     let mut auth = AuthClient::new(caller.0.clone());
     auth.auth_enable(AuthEnableRequest {}).await.unwrap();
-    let known = caller.with("token", &ask_until(|| ask::log_in_as_root(&sick_url, "password")).await);
+    let known = caller.with("token", &ask_until(|| ask::log_in_as_root(&degraded_url, "password")).await);
     controls[sick].pause(SYNC);
     let unknown = caller.with("token", &ask_until(|| ask::log_in_as_root(&url, "password")).await);
     until_redirecting(cluster.member(sick), true).await;

@@ -9,7 +9,7 @@ use super::{
     state::{DATA, DATABASE, LIMITS, SNAP, engines, member, read_log, stopped_member},
 };
 use crate::support::{Server, http_get};
-use oxetcd_datadir::EngineHome;
+use oxetcd_datadir::EngineDir;
 use std::{fs, path::Path, process::Command};
 
 /// `program args... path`.
@@ -131,7 +131,7 @@ fn conversion() {
                 &format!("{source} to {target}"),
                 source,
                 &["convert", "--backend", target],
-                |root| EngineHome::found_in(&root.join(SNAP)),
+                |root| EngineDir::found_in(&root.join(SNAP)),
             );
         }
     }

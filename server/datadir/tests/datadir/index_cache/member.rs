@@ -3,7 +3,7 @@
 
 use oxetcd_api::{LeaseId, etcdserverpb::RangeRequest};
 use oxetcd_datadir::{
-    EngineHome, EngineOptions, Export,
+    EngineDir, EngineOptions, Export,
     index_cache::{IndexCache, run_check},
 };
 use oxetcd_mvcc::{Compaction, NoLeases, Progress, Store};
@@ -31,7 +31,7 @@ impl Member {
         let snap_dir = dir.join("member/snap");
         fs::create_dir_all(&snap_dir).unwrap();
         let mut cache = IndexCache::of(dir);
-        let home = EngineHome::for_engine("auto", &snap_dir, EngineOptions { max_bytes: None }).unwrap();
+        let home = EngineDir::for_engine("auto", &snap_dir, EngineOptions { max_bytes: None }).unwrap();
         let home = if uses_cache { home.with_index_cache(&cache) } else { home };
         let buffer = Arc::new(Buffer::new(home.open_latest().unwrap().engine));
         let mut leases = Vec::new();

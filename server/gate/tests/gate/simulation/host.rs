@@ -175,7 +175,7 @@ impl Host for SimHost {
     fn hash_of<'a>(&'a self, peer: &'a Peer, at: i64, wait: Wait) -> BoxFuture<'a, Result<Sample, NoSample>> {
         let limit = if let Wait::AtMost(limit) | Wait::Urgent(limit) = wait { limit } else { ALIVE_TIMEOUT };
         let answer = move |world: &mut World| {
-            let tells = world.process(peer.id)?.gate.tells_hash(true);
+            let tells = world.process(peer.id)?.gate.serves_hash(true);
             Some(if tells { hash(world, peer.id, at) } else { Err(NoSample::Failed("corrupt".into())) })
         };
         self.ask(peer.id, limit, answer)
@@ -234,7 +234,7 @@ impl Host for SimHost {
     fn store(&self, refusal: Refusal) {
         let world = &mut *self.world.lock();
         let (index, term) = world.store(self.id).applied;
-        let subject = (refusal != Refusal::Outvoted).then_some(Subject::Holds { index, term });
+        let subject = (refusal != Refusal::DiffersFromMajority).then_some(Subject::Holds { index, term });
         world.disk(self.id).stored.refusals.entry(refusal).or_insert(subject);
         world.refuses(self.id, refusal);
     }

@@ -5,7 +5,7 @@
 
 use super::{
     Calls, Inbox, Mail, Membership, calls::Outcome, halt, membership, peer_host::wrap, reader_id,
-    roster::Roster,
+    registrations::RegistrationReader,
 };
 use crate::{
     DatastoreError, FatalError,
@@ -48,7 +48,7 @@ struct Worker {
     /// When a leader was last known.
     led_at: Instant,
     is_available: bool,
-    roster: Roster,
+    registrations: RegistrationReader,
     next_eviction: Instant,
     /// The deadline for resigning; set once the member begins to stop.
     stop_by: Option<Instant>,
@@ -67,7 +67,7 @@ impl LogLoop {
             discovered: Leader::default(),
             led_at: now,
             is_available: true,
-            roster: Roster::new(now),
+            registrations: RegistrationReader::new(now),
             next_eviction: now,
             stop_by: None,
         };
@@ -111,9 +111,9 @@ impl Worker {
         match mail {
             Mail::Propose { id, entry, term } => replica.propose(now, id, entry, term),
             Mail::Read(read) => replica.read(now, read),
-            Mail::Step { from, seal, message } => {
-                if !replica.step_sealed(now, from, seal, message) {
-                    self.roster.refused(from, seal.from);
+            Mail::Step { from, sessions, message } => {
+                if !replica.step_in_session(now, from, sessions, message) {
+                    self.registrations.refused(from, sessions.from);
                 }
             }
             Mail::Undelivered(message) => replica.undelivered(now, message),
@@ -134,7 +134,7 @@ impl Worker {
             self.next_eviction = now + EVICTION_INTERVAL;
             self.evict();
         }
-        self.roster.refresh(&mut self.parts, now, now - self.started);
+        self.registrations.refresh(&mut self.parts, now, now - self.started);
         let LogLoop { replica, sink, calls, .. } = &mut self.parts;
         replica.applied(sink.applied());
         let mut messages = Vec::new();
@@ -146,7 +146,7 @@ impl Worker {
             match output {
                 Output::Call(call) => self.parts.calls.start(call),
                 Output::Send(to, message) => {
-                    messages.push(wrap(self.parts.id, to, self.parts.replica.seal(to), &message))
+                    messages.push(wrap(self.parts.id, to, self.parts.replica.sessions(to), &message))
                 }
                 Output::Discovered(leader) => self.discover(leader),
                 Output::Deliver { first_index, term, entries } => {

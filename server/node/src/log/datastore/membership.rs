@@ -10,7 +10,7 @@ use crate::{
 use bytes::{Buf, BufMut, Bytes};
 use oxetcd_consensus::raftpb::{self, ConfState};
 use oxetcd_datastore::Entry;
-use oxetcd_machine::{Member, MemberChange, MemberRefusal, Members, Roster};
+use oxetcd_machine::{Member, MemberChange, MemberRefusal, MemberSet, Members};
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,7 @@ impl Membership {
         let entry = raftpb::Entry { index: Some(index), data: Some(data), ..Default::default() };
         let (encoded, change) = conf_change::decode(&entry)?;
         let mut verdict =
-            Roster::new(self.members.values(), self.removed.iter().copied()).check(&change, max_learners);
+            MemberSet::new(self.members.values(), self.removed.iter().copied()).check(&change, max_learners);
         if verdict.is_ok() && matches!(change, MemberChange::Remove(id) if self.voters() == [id]) {
             verdict = Err(MemberRefusal::LastVoter);
         }

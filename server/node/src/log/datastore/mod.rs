@@ -9,7 +9,7 @@ mod halt;
 mod log_loop;
 mod membership;
 mod peer_host;
-mod roster;
+mod registrations;
 
 pub(crate) use calls::Calls;
 pub(crate) use forced::RecordingFlag;
@@ -20,7 +20,7 @@ pub(crate) use peer_host::DatastoreHost;
 use super::{Log, Read, ReadWaiter, Replication, Sink, Stopped};
 use crate::FatalError;
 use bytes::Bytes;
-use oxetcd_datastore::{Entry, Message, Seal};
+use oxetcd_datastore::{Entry, Message, SessionIds};
 use oxetcd_machine::MemberChange;
 use std::sync::{
     Arc,
@@ -38,7 +38,7 @@ enum Mail {
     Read(Read),
     Step {
         from: u64,
-        seal: Seal,
+        sessions: SessionIds,
         message: Message,
     },
     Undelivered(Message),

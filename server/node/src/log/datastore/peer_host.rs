@@ -1,18 +1,18 @@
 //! Carries the protocol's messages over etcd's peer transport, as raft messages of two types. The fields
-//! `log_term`, `index` and `reject` hold the [`Seal`]: the sessions under which the sender and the recipient
-//! are registered in the database. The seal exposes a peer that runs on a copy of the database.
+//! `log_term`, `index` and `reject` hold the [`SessionIds`]: the sessions under which the sender and the recipient
+//! are registered in the database. The session ids expose a peer that runs on a copy of the database.
 
 use super::{Mail, Mailbox};
 use crate::log::raft::MemberHost;
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_consensus::raftpb::{self, MessageType};
-use oxetcd_datastore::{Message, Seal};
+use oxetcd_datastore::{Message, SessionIds};
 use oxetcd_peer::{OutgoingSnapshot, PeerHost, PeerObserver};
 use oxetcd_storage_cached::CachedEngine;
 use std::{io, path::PathBuf, sync::Arc};
 
 /// Wraps a message. The transport returns those of type `MsgProp` if it cannot send them.
-pub(super) fn wrap(from: u64, to: u64, seal: Seal, message: &Message) -> raftpb::Message {
+pub(super) fn wrap(from: u64, to: u64, sessions: SessionIds, message: &Message) -> raftpb::Message {
     let kind = if matches!(message, Message::Propose { .. }) {
         MessageType::MsgProp
     } else {
@@ -24,9 +24,9 @@ pub(super) fn wrap(from: u64, to: u64, seal: Seal, message: &Message) -> raftpb:
         r#type: Some(kind.into()),
         from: Some(from),
         to: Some(to),
-        log_term: Some(seal.from),
-        index: Some(seal.to),
-        reject: Some(seal.is_detached),
+        log_term: Some(sessions.from),
+        index: Some(sessions.to),
+        reject: Some(sessions.is_detached),
         context: Some(header),
         entries: entry.into_iter().collect(),
         ..Default::default()
@@ -53,10 +53,11 @@ pub(crate) struct DatastoreHost {
 
 impl PeerHost for DatastoreHost {
     fn step(&self, message: raftpb::Message) {
-        let seal = Seal { from: message.log_term(), to: message.index(), is_detached: message.reject() };
+        let sessions =
+            SessionIds { from: message.log_term(), to: message.index(), is_detached: message.reject() };
         let from = message.from();
         if let Some(message) = unwrap(message) {
-            let _ = self.mailbox.send(Mail::Step { from, seal, message });
+            let _ = self.mailbox.send(Mail::Step { from, sessions, message });
         }
     }
 
@@ -79,8 +80,9 @@ impl PeerHost for DatastoreHost {
     }
 
     fn admits(&self, session: Option<u64>) -> bool {
-        let registered = self.engine.roster().1.into_iter().map(|(_, registration)| registration.session);
-        Seal { from: session.unwrap_or(0), ..Seal::default() }.is_from(registered)
+        let registered =
+            self.engine.registrations().1.into_iter().map(|(_, registration)| registration.session);
+        SessionIds { from: session.unwrap_or(0), ..SessionIds::default() }.is_from(registered)
     }
 
     /// Ignores the peer's claim, because the peer may run on a copy of the database. A member learns of its

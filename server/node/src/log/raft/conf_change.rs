@@ -12,7 +12,7 @@ use oxetcd_consensus::{
 };
 use oxetcd_datadir::members::{InvalidChange, decode_change};
 pub(crate) use oxetcd_datadir::{encode_state, members::encode_change as encode};
-use oxetcd_machine::{MemberChange, MemberRefusal, Roster};
+use oxetcd_machine::{MemberChange, MemberRefusal, MemberSet};
 
 /// Decodes the change in an entry.
 ///
@@ -29,7 +29,7 @@ pub(crate) fn decode(entry: &Entry) -> Result<(ConfChange, MemberChange), FatalE
     })
 }
 
-/// Validates the change in a committed entry, and applies it to raft if it is valid. `roster` is the member
+/// Validates the change in a committed entry, and applies it to raft if it is valid. `member_set` is the member
 /// list with all earlier entries applied.
 ///
 /// Raft's configuration changes now, and the database's only when the apply loop gets the result. A crash in
@@ -39,19 +39,19 @@ pub(crate) fn decode(entry: &Entry) -> Result<(ConfChange, MemberChange), FatalE
 /// When the entry cannot be decoded, which means that the log is damaged.
 pub(crate) fn decide<R>(
     entry: &Entry,
-    roster: &Roster,
+    member_set: &MemberSet,
     max_learners: usize,
     replica: &mut Replica<R>,
 ) -> Result<DecidedChange, FatalError> {
     let (mut raft, change) = decode(entry)?;
-    let mut verdict = roster.check(&change, max_learners);
+    let mut verdict = member_set.check(&change, max_learners);
     if verdict.is_err() {
         raft.node_id = None;
     }
     let conf_state = match replica.change_members(&raft) {
         Ok(state) => state,
         Err(NodeError::ConfChangeRefused(_)) => {
-            // The roster does not check that a voter remains, but raft does. Raft has changed nothing, and
+            // The member set does not check that a voter remains, but raft does. Raft has changed nothing, and
             // refuses the same change on every member.
             verdict = Err(MemberRefusal::LastVoter);
             replica.node().conf_state()

@@ -195,8 +195,8 @@ impl RaftLoop {
             Work::ChangeMembers(entry) => {
                 // The replica has waited until all earlier entries are applied, and no later entry is queued
                 // yet. So this is the member list as of the previous entry, as on every other member.
-                let roster = sink.state().members().roster();
-                let decided = conf_change::decide(&entry, &roster, self.max_learners, &mut self.replica)?;
+                let member_set = sink.state().members().member_set();
+                let decided = conf_change::decide(&entry, &member_set, self.max_learners, &mut self.replica)?;
                 let payload = Payload::Change(Box::new(decided));
                 sink.commit(Committed::Entries(vec![Entry {
                     index: entry.index(),

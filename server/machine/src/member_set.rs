@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The members by id, and the ids of removed members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Roster {
+pub struct MemberSet {
     members: BTreeMap<u64, Entry>,
     removed: BTreeSet<u64>,
 }
@@ -24,15 +24,15 @@ struct Entry {
     is_learner: bool,
 }
 
-impl Roster {
-    /// Builds a roster from the current members and the ids of removed members.
+impl MemberSet {
+    /// Builds a member set from the current members and the ids of removed members.
     pub fn new<'a>(
         members: impl IntoIterator<Item = &'a Member>,
         removed: impl IntoIterator<Item = u64>,
     ) -> Self {
         let entry = |member: &Member| (member.id, entry(member));
         let members = members.into_iter().map(entry).collect();
-        Roster { members, removed: removed.into_iter().collect() }
+        MemberSet { members, removed: removed.into_iter().collect() }
     }
 
     /// Ids and peer URLs of all members.

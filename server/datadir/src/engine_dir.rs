@@ -41,7 +41,7 @@ pub struct Opened {
 
 /// The directories of one engine.
 #[derive(Clone, Debug)]
-pub struct EngineHome {
+pub struct EngineDir {
     name: String,
     snap_dir: PathBuf,
     options: EngineOptions,
@@ -49,10 +49,10 @@ pub struct EngineHome {
     factory: Option<Factory>,
 }
 
-/// The factory of a custom engine. `EngineHome` has no state that a panic in it could corrupt.
+/// The factory of a custom engine. `EngineDir` has no state that a panic in it could corrupt.
 type Factory = Arc<AssertUnwindSafe<Arc<dyn EngineFactory>>>;
 
-impl EngineHome {
+impl EngineDir {
     /// The directories of engine `name` in `snap_dir`. `auto` selects the engine that has data there, or else
     /// `bolt`.
     ///
@@ -60,15 +60,15 @@ impl EngineHome {
     /// When the engine is unknown, or the directory holds another engine's data.
     pub fn for_engine(name: &str, snap_dir: &Path, options: EngineOptions) -> Result<Self, DatadirError> {
         check_known(name)?;
-        let name = if name == AUTO { EngineHome::found_in(snap_dir).unwrap_or(BOLT) } else { name };
-        let home = EngineHome { options, ..EngineHome::beside_others(name, snap_dir) };
+        let name = if name == AUTO { EngineDir::found_in(snap_dir).unwrap_or(BOLT) } else { name };
+        let home = EngineDir { options, ..EngineDir::beside_others(name, snap_dir) };
         home.refuse_others().map(|()| home)
     }
 
     /// The directories of a built-in engine, beside those of any other.
     pub(crate) fn beside_others(name: &str, snap_dir: &Path) -> Self {
         let options = EngineOptions { max_bytes: None };
-        EngineHome {
+        EngineDir {
             name: name.to_owned(),
             snap_dir: snap_dir.to_owned(),
             options,
@@ -91,20 +91,20 @@ impl EngineHome {
             return Err(DatadirError::ReservedEngineName { name });
         }
         let factory = Some(Arc::new(AssertUnwindSafe(factory)));
-        let home = EngineHome { factory, ..EngineHome::beside_others(&name, snap_dir) };
+        let home = EngineDir { factory, ..EngineDir::beside_others(&name, snap_dir) };
         home.refuse_others().map(|()| home)
     }
 
     /// Limits the cache of the built-in engines that it opens.
     #[must_use]
     pub fn with_cache_limit(self, cache_limit_bytes: usize) -> Self {
-        EngineHome { tuning: Tuning { cache_limit_bytes, ..self.tuning }, ..self }
+        EngineDir { tuning: Tuning { cache_limit_bytes, ..self.tuning }, ..self }
     }
 
     /// Lets the built-in engines keep this many more files open.
     #[must_use]
     pub fn with_extra_files(self, extra_files: u16) -> Self {
-        EngineHome { tuning: Tuning { extra_files, ..self.tuning }, ..self }
+        EngineDir { tuning: Tuning { extra_files, ..self.tuning }, ..self }
     }
 
     /// Lets bolt or RocksDB open without reading their records, if `cache` may hold a usable key index. The
@@ -116,7 +116,7 @@ impl EngineHome {
         } else {
             cache.exists()
         };
-        EngineHome { tuning: Tuning { is_resuming, ..self.tuning }, ..self }
+        EngineDir { tuning: Tuning { is_resuming, ..self.tuning }, ..self }
     }
 
     /// The engine that has a data directory in `snap_dir`, if any. Never `bolt`, which has only a file.
@@ -205,11 +205,11 @@ impl EngineHome {
         self.installed(path, Bolt::adopt(path, self.snap_dir.join(DATABASE)))
     }
 
-    /// As [`EngineHome::install_file`], and adds the file's records to `index` in the same pass that checks
+    /// As [`EngineDir::install_file`], and adds the file's records to `index` in the same pass that checks
     /// its pages.
     ///
     /// # Errors
-    /// As [`EngineHome::install_file`].
+    /// As [`EngineDir::install_file`].
     pub fn install_and_index(&self, path: &Path, index: &mut IndexBuilder) -> Result<Opened, DatadirError> {
         let visit = &mut |rev_key: &[u8], record: &[u8]| index.add(rev_key, record);
         self.installed(path, Bolt::adopt_visiting(path, &self.snap_dir.join(DATABASE), visit))
@@ -253,7 +253,7 @@ impl EngineHome {
         self.build_then(index, fill, || Ok(()))
     }
 
-    /// As [`EngineHome::build`]. Calls `complete` when only the rename remains to be done.
+    /// As [`EngineDir::build`]. Calls `complete` when only the rename remains to be done.
     pub(crate) fn build_then<E: From<DatadirError>>(
         &self,
         index: u64,

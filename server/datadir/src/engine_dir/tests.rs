@@ -10,8 +10,8 @@ fn refusal(name: &str, dir: &Path) -> String {
     opened.err().map(|error| error.to_string()).unwrap_or_default()
 }
 
-fn home(name: &str, dir: &Path) -> Result<EngineHome, DatadirError> {
-    EngineHome::for_engine(name, dir, OPTIONS)
+fn home(name: &str, dir: &Path) -> Result<EngineDir, DatadirError> {
+    EngineDir::for_engine(name, dir, OPTIONS)
 }
 
 fn put(engine: &dyn Engine, value: &'static [u8]) -> Result<(), DatadirError> {

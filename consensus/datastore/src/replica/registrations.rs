@@ -1,7 +1,7 @@
-//! The *roster*: the sessions that are registered in this member's database. It answers two questions.
+//! The *registrations*: the sessions that are registered in this member's database. It answers two questions.
 //!
 //! **Whose messages count?** Only those of a registered session that has also found this member's session in
-//! its own database. That keeps out members that run on a copy of the database; see [`Seal`].
+//! its own database. That keeps out members that run on a copy of the database; see [`SessionIds`].
 //!
 //! **Is the leader on the wrong side of a partition?** No quorum forces such a leader out, since it needs
 //! only the database. A member is *served* if it acknowledges the leader's messages, and *stranded* if it
@@ -13,14 +13,14 @@
 //! term lasts longer than its TTL.
 
 use super::{Replica, optional_id};
-use crate::{Message, Registration, Seal};
+use crate::{Message, Registration, SessionIds};
 use std::{collections::BTreeMap, time::Duration};
 
 /// Registrations are renewed and read at least twice in this time.
 const RENEWAL_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(super) struct Roster {
+pub(super) struct Registrations {
     /// This member's session; `None` for a replica from [`Replica::new`].
     pub(super) own_session: Option<u64>,
     /// The registrations, by session.
@@ -75,7 +75,7 @@ impl Reach {
     }
 }
 
-impl Roster {
+impl Registrations {
     /// Notes that this member has become the leader. Every member gets the full time to acknowledge the new
     /// term.
     pub(super) fn begin_term(&mut self, now: Duration) {
@@ -97,41 +97,47 @@ impl Roster {
         }
     }
 
-    /// Whether the sender has yet to find this member's session in its database. Releases that send no seal
+    /// Whether the sender has yet to find this member's session in its database. Releases that send no session ids
     /// are exempt.
-    fn is_unknown_to_sender(&self, seal: Seal) -> bool {
-        let sender_has_session = optional_id(seal.from).is_some();
-        sender_has_session && optional_id(seal.to) != self.own_session
+    fn is_unknown_to_sender(&self, sessions: SessionIds) -> bool {
+        let sender_has_session = optional_id(sessions.from).is_some();
+        sender_has_session && optional_id(sessions.to) != self.own_session
     }
 }
 
 impl<R> Replica<R> {
-    /// Replaces the roster. The host calls this whenever it has read the registrations in a transaction that
-    /// has committed.
-    pub fn set_roster(&mut self, now: Duration, registrations: &[Registration]) {
-        let roster = &mut self.roster;
-        roster.registered = registrations.iter().map(|row| (row.session, roster.updated(row, now))).collect();
-        roster.sessions.retain(|_, session| roster.registered.contains_key(session));
-        roster.read_at = now;
+    /// Replaces the registrations. The host calls this whenever it has read them in a transaction that has
+    /// committed.
+    pub fn set_registrations(&mut self, now: Duration, rows: &[Registration]) {
+        let known = &mut self.registrations;
+        known.registered = rows.iter().map(|row| (row.session, known.updated(row, now))).collect();
+        known.sessions.retain(|_, session| known.registered.contains_key(session));
+        known.read_at = now;
     }
 
-    /// The seal that must accompany a message to member `to`.
-    pub fn seal(&self, to: u64) -> Seal {
-        let to = self.roster.sessions.get(&to).copied().unwrap_or(0);
-        Seal { from: self.roster.own_session.unwrap_or(0), to, is_detached: self.is_detached() }
+    /// The session ids that must accompany a message to member `to`.
+    pub fn sessions(&self, to: u64) -> SessionIds {
+        let to = self.registrations.sessions.get(&to).copied().unwrap_or(0);
+        SessionIds { from: self.registrations.own_session.unwrap_or(0), to, is_detached: self.is_detached() }
     }
 
     /// [`Replica::step`], if the sender and this member use the same database. Returns whether the sender is
     /// registered.
-    pub fn step_sealed(&mut self, now: Duration, from: u64, seal: Seal, message: Message) -> bool {
-        if !seal.is_from(self.roster.registered.keys().copied()) {
+    pub fn step_in_session(
+        &mut self,
+        now: Duration,
+        from: u64,
+        sessions: SessionIds,
+        message: Message,
+    ) -> bool {
+        if !sessions.is_from(self.registrations.registered.keys().copied()) {
             return false;
         }
-        match optional_id(seal.from) {
-            Some(session) => self.roster.sessions.insert(from, session),
-            None => self.roster.sessions.remove(&from),
+        match optional_id(sessions.from) {
+            Some(session) => self.registrations.sessions.insert(from, session),
+            None => self.registrations.sessions.remove(&from),
         };
-        if self.roster.is_unknown_to_sender(seal) {
+        if self.registrations.is_unknown_to_sender(sessions) {
             // The message does not count yet. The two members only exchange introductions, from which the
             // sender learns this member's session.
             match message {
@@ -141,12 +147,12 @@ impl<R> Replica<R> {
             return true;
         }
         if matches!(message, Message::Ack { term, .. } if term == self.term)
-            && let Some(member) = self.roster.registered.get_mut(&seal.from)
+            && let Some(member) = self.registrations.registered.get_mut(&sessions.from)
         {
             member.served_at = now;
         }
         self.step(now, from, message);
-        self.note_attachment(from, seal.is_detached);
+        self.note_attachment(from, sessions.is_detached);
         true
     }
 
@@ -183,17 +189,17 @@ impl<R> Replica<R> {
     /// partition is over.
     pub(super) fn update_yields(&mut self, reach: Reach) {
         // During a term's first election timeout, peers count as served without having acknowledged anything.
-        let is_reach_proven = self.now >= self.roster.term_began_at + self.election_timeout;
+        let is_reach_proven = self.now >= self.registrations.term_began_at + self.election_timeout;
         if reach.is_outnumbered() {
-            self.roster.yields += 1;
+            self.registrations.yields += 1;
         } else if reach.is_complete() && is_reach_proven {
-            self.roster.yields = 0;
+            self.registrations.yields = 0;
         }
     }
 
     /// How much longer than the others a member that has yielded waits before it claims a term.
     pub(super) fn yield_handicap(&self) -> Duration {
-        if self.roster.yields == 0 { Duration::ZERO } else { self.base_patience() }
+        if self.registrations.yields == 0 { Duration::ZERO } else { self.base_patience() }
     }
 
     /// How long a live peer may fail to acknowledge before it counts as stranded.
@@ -203,7 +209,7 @@ impl<R> Replica<R> {
 
     /// The base patience, doubled for each earlier yield.
     fn patience_before_yield(&self) -> Duration {
-        self.renewal_timeout() * 2_u32.saturating_pow(self.roster.yields + 1)
+        self.renewal_timeout() * 2_u32.saturating_pow(self.registrations.yields + 1)
     }
 
     /// The time within which a working member renews its registration.
@@ -213,8 +219,8 @@ impl<R> Replica<R> {
 
     /// The other members that have recently written to the database, with their sessions.
     fn live_peers(&self) -> impl Iterator<Item = (&u64, &Registered)> {
-        self.roster.registered.iter().filter(|(session, member)| {
-            let is_peer = optional_id(**session) != self.roster.own_session;
+        self.registrations.registered.iter().filter(|(session, member)| {
+            let is_peer = optional_id(**session) != self.registrations.own_session;
             is_peer && self.has_written_recently(member)
         })
     }

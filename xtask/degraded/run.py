@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What clientv3 clients see while a member is sick but not dead.
+"""What clientv3 clients see while a member is degraded but not dead.
 
 Usage: [JOBS=3] run.py FOLDER[,FOLDER,FOLDER] [EVENT...]   (default: all but random)
 
@@ -139,11 +139,11 @@ class Cluster:
         self.programs = dict(zip(MEMBERS, programs.split(",") * len(MEMBERS)))
         self.processes = {}
         self.tracers = {}
-        run("nft", "add table ip sick")
-        run("nft", "add chain ip sick marks { type filter hook output priority 0; }")
-        run("nft", "add chain ip sick cuts { type filter hook input priority 0; }")
+        run("nft", "add table ip degraded")
+        run("nft", "add chain ip degraded marks { type filter hook output priority 0; }")
+        run("nft", "add chain ip degraded cuts { type filter hook input priority 0; }")
         for member in MEMBERS:
-            run("nft", f"add rule ip sick marks ct state new tcp dport {PEER_PORT}"
+            run("nft", f"add rule ip degraded marks ct state new tcp dport {PEER_PORT}"
                        f" meta skgid {GROUP_BASE + member} ct mark set {member}")
             self.start(member)
         wait_for("the members to serve", lambda: all(map(self.serves, MEMBERS)))
@@ -186,7 +186,7 @@ class Cluster:
             matches += [f"ct mark {member}",
                         f"ip daddr {address(member)} tcp dport {PEER_PORT}",
                         f"ip saddr {address(member)} tcp sport {PEER_PORT}"]
-        run("nft", ";".join(f"add rule ip sick cuts {match} drop" for match in matches))
+        run("nft", ";".join(f"add rule ip degraded cuts {match} drop" for match in matches))
 
     def delay_syncs(self, member, delay):
         self.tracers[member] = subprocess.Popen([
@@ -205,7 +205,7 @@ class Cluster:
         """Returns whether the fault has struck: strace may have caught no sync."""
         for tracer in self.tracers.values():
             tracer.kill()
-        run("nft", "flush chain ip sick cuts")
+        run("nft", "flush chain ip degraded cuts")
         for tracer in self.tracers.values():
             tracer.wait()
         has_struck = all("sync(" in Path(f"syncs{member}").read_text() for member in self.tracers)
@@ -230,7 +230,7 @@ def random_faults(cluster):
 def measure(programs, clients_program, scratch, event):
     """Prints one row. Runs as process 1 of new namespaces, so all ends with it."""
     run("ip", "link", "set", "lo", "up")
-    run("mount", "-t", "tmpfs", "-o", "size=2g", "sick", scratch)
+    run("mount", "-t", "tmpfs", "-o", "size=2g", "degraded", scratch)
     os.chdir(scratch)
     cluster = Cluster(programs)
     clients = subprocess.Popen([clients_program, *(url(m, CLIENT_PORT) for m in MEMBERS)],
@@ -266,7 +266,7 @@ def measure(programs, clients_program, scratch, event):
 def build_clients():
     source = SCRIPT.parent / "clients"
     text = b"".join((source / name).read_bytes() for name in ("main.go", "go.mod", "go.sum"))
-    cache = Path(tempfile.gettempdir(), f"sick-clients-{hashlib.sha256(text).hexdigest()[:12]}")
+    cache = Path(tempfile.gettempdir(), f"degraded-clients-{hashlib.sha256(text).hexdigest()[:12]}")
     cache.mkdir(mode=0o700, exist_ok=True)
     if cache.lstat().st_uid != os.geteuid():
         give_up(f"{cache} belongs to another user")
@@ -330,7 +330,7 @@ def main(arguments):
             give_up(f"needs {tool}")
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: give_up("interrupted"))
-    with tempfile.TemporaryDirectory(prefix="sick-run-") as scratch:
+    with tempfile.TemporaryDirectory(prefix="degraded-run-") as scratch:
         return 0 if measure_all(programs, build_clients(), scratch, events) else 2
 
 

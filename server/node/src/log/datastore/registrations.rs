@@ -19,7 +19,7 @@ const FIRST_WARNING: Duration = Duration::from_secs(5);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_STRANGERS: usize = 64;
 
-pub(super) struct Roster {
+pub(super) struct RegistrationReader {
     next_refresh: Instant,
     heartbeats: u64,
     is_attached: bool,
@@ -29,9 +29,9 @@ pub(super) struct Roster {
     strangers: BTreeMap<u64, Instant>,
 }
 
-impl Roster {
-    pub(super) fn new(now: Instant) -> Roster {
-        Roster {
+impl RegistrationReader {
+    pub(super) fn new(now: Instant) -> RegistrationReader {
+        RegistrationReader {
             next_refresh: now,
             heartbeats: 0,
             is_attached: true,
@@ -54,17 +54,17 @@ impl Roster {
         if std::mem::replace(&mut self.is_attached, is_attached) != is_attached {
             log.sink.report(Event::Attached(is_attached));
         }
-        let (heartbeats, roster) = log.engine.roster();
+        let (heartbeats, readers) = log.engine.registrations();
         if std::mem::replace(&mut self.heartbeats, heartbeats) == heartbeats {
             return;
         }
         log.replica.renewed(log.engine.heartbeat_time());
-        let registrations: Vec<_> = roster.iter().map(|(_, registration)| *registration).collect();
-        log.replica.set_roster(clock, &registrations);
+        let registrations: Vec<_> = readers.iter().map(|(_, registration)| *registration).collect();
+        log.replica.set_registrations(clock, &registrations);
         let name = |member: &Member| (reader_id(&member.peer_urls), member.name.clone());
         let names: BTreeMap<_, _> = log.membership.members.values().map(name).collect();
         let reported = std::mem::replace(&mut self.stranded, log.replica.stranded());
-        for (reader, registration) in &roster {
+        for (reader, registration) in &readers {
             if self.stranded.contains(&registration.session) && !reported.contains(&registration.session) {
                 tracing::warn!(
                     member = names.get(reader),
