@@ -3,6 +3,7 @@
 mod client;
 mod db;
 mod db_to_member;
+mod documented_names;
 mod embedded;
 mod faults;
 mod from_docs;
