@@ -3,7 +3,8 @@
 //! Field names, order and formats are those of etcd's line, because scripts parse it. Go-specific fields are
 //! omitted.
 
-use oxetcd_config::{AutoCompaction, ClusterState, Config, GoDuration, Url};
+use oxetcd_config::{AutoCompaction, ClusterState, Config, Url};
+use oxetcd_gotext::duration::GoDuration;
 use oxetcd_logging::{Level, Notice};
 use std::{path::Path, time::Duration};
 

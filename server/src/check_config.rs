@@ -287,7 +287,7 @@ impl Findings {
 enum PathError {
     #[error("{flag}: {} is not a directory", path.display())]
     NotADirectory { flag: &'static str, path: PathBuf },
-    #[error("{flag}: {} cannot be written: {}", path.display(), oxetcd_logging::system_text(source))]
+    #[error("{flag}: {} cannot be written: {}", path.display(), oxetcd_gotext::os::error_text(source))]
     NotWritable { flag: &'static str, path: PathBuf, source: io::Error },
 }
 

@@ -1,11 +1,11 @@
 //! Values of the configuration file, converted by the kind of their setting.
 
 use crate::{
-    duration::GoDuration,
     flag::{Flag, Kind},
     value::{Value, ValueError},
     yaml::{Budget, Scalar, Type, Yaml, YamlError, YamlNode},
 };
+use oxetcd_gotext::duration::GoDuration;
 use std::rc::Rc;
 
 /// Why a YAML value does not convert to its setting's type.
@@ -37,7 +37,9 @@ pub(super) fn convert(
         (Kind::Bool, Type::Bool(value)) => Some(Value::Bool(value)),
         (Kind::Bool, _) => None,
         // etcd accepts only nanoseconds.
-        (Kind::Duration, Type::Text) => GoDuration::parse(&scalar.text).map(Value::Duration),
+        (Kind::Duration, Type::Text) => {
+            GoDuration::from_bytes(scalar.text.as_bytes()).ok().map(Value::Duration)
+        }
         (Kind::Int | Kind::Uint | Kind::Uint32 | Kind::Duration, _) => number(flag.kind, scalar),
         // Tools that rewrite YAML turn `proxy: off` into `proxy: false`.
         (Kind::Choice(choices), Type::Bool(false)) if choices.contains(&"off") => {

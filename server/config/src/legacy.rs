@@ -4,7 +4,6 @@
 //! keys, so members run with both names: that is no conflict while the values agree.
 
 use crate::{
-    duration::GoDuration,
     error::{ConfigError, UNARY_DURATION},
     flag::Flag,
     listen::serves_v2,
@@ -13,6 +12,7 @@ use crate::{
     table::{self, LEGACY, Successor},
     value::Value,
 };
+use oxetcd_gotext::duration::GoDuration;
 use oxetcd_logging::{Level, Notice};
 
 /// Where the settings came from, so that warnings can spell names as the operator does.

@@ -22,7 +22,6 @@ mod cluster_error;
 mod datastore;
 mod datastore_flags;
 mod defaults;
-mod duration;
 mod environment;
 mod error;
 mod exit;
@@ -63,7 +62,6 @@ mod yaml;
 pub use cluster::{ClusterConfig, ClusterState, Discovery, bootstrap_members};
 pub use cluster_error::{ClusterError, UrlMismatch};
 pub use datastore::{DatastoreConfig, DatastoreEndpoint};
-pub use duration::GoDuration;
 pub use error::ConfigError;
 pub use exit::Exit;
 pub use extensions::{ArchiveConfig, AutoDefragConfig, AutopilotConfig};
@@ -90,6 +88,7 @@ pub use url::{Url, parse_urls};
 pub use value::ValueError;
 
 use legacy::Source;
+use oxetcd_gotext::duration::GoDuration;
 use oxetcd_logging::{Level, LogOptions, LogStyle, Notice};
 use settings::Settings;
 use std::path::{Path, PathBuf};
@@ -141,7 +140,7 @@ pub struct Config {
 
 /// Parses a duration in Go's syntax (`1h30m`); a negative one becomes zero.
 pub fn parse_duration(text: &str) -> Option<std::time::Duration> {
-    duration::GoDuration::parse(text).map(duration::GoDuration::wait)
+    GoDuration::from_bytes(text.as_bytes()).ok().map(GoDuration::wait)
 }
 
 /// This process's environment variables, with invalid UTF-8 replaced.

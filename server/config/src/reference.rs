@@ -4,11 +4,11 @@
 //! to date.
 
 use crate::{
-    duration::GoDuration,
     flag::{Effect, Flag, Kind, deprecation_summary},
     gates::GATES,
     table::{FIELDS, FILE_ONLY, GROUPS, LEGACY, Role},
 };
+use oxetcd_gotext::duration::GoDuration;
 use std::fmt::Write as _;
 
 const INTRODUCTION: &str = "\
@@ -174,7 +174,7 @@ fn level(prefix: &str, depth: usize, out: &mut String) {
 fn in_file(flag: &Flag) -> String {
     match flag.kind {
         Kind::Bool | Kind::Int | Kind::Uint | Kind::Uint32 => flag.default.to_owned(),
-        Kind::Duration => match GoDuration::parse(flag.default) {
+        Kind::Duration => match GoDuration::from_bytes(flag.default.as_bytes()).ok() {
             Some(GoDuration(0)) | None => "0".to_owned(),
             Some(GoDuration(nanos)) => format!("{nanos} # {}", flag.default),
         },

@@ -1,13 +1,13 @@
 //! The values of all flags, and which of them were given.
 
 use crate::{
-    duration::GoDuration,
     flag::Flag,
     gates::FeatureGates,
     table,
     url::Url,
     value::{Value, ValueError},
 };
+use oxetcd_gotext::duration::GoDuration;
 use std::{
     collections::{BTreeSet, HashMap},
     path::PathBuf,

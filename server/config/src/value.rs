@@ -1,11 +1,11 @@
 //! Parses flag values by their type.
 
 use crate::{
-    duration::GoDuration,
     flag::Kind,
     gates::{FeatureGates, GateError},
     url::{Url, join, parse_urls},
 };
+use oxetcd_gotext::duration::GoDuration;
 use oxetcd_gotext::{
     duration::{self as go, DurationError},
     number::{NumberError, parse_bool, parse_int, parse_uint, parse_uint32},

@@ -46,11 +46,6 @@ use std::{
 use terminal::TextFormatter;
 use tracing_subscriber::layer::SubscriberExt;
 
-/// An I/O error's message as Go prints it: starting in lower case, and without the error number.
-pub fn system_text(error: &std::io::Error) -> String {
-    oxetcd_gotext::os::error_text(error)
-}
-
 /// A handle on the installed logger. Dropping it flushes the queues, so keep it until the end of `main`.
 pub struct Logging {
     core: Arc<Core>,

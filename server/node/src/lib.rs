@@ -4,18 +4,6 @@
 //! `Users`, `Cluster`, `Maintenance`, `V2`). A request carries a `Context` that identifies its caller, is
 //! authorized by its handle, and fails with an `Error`.
 //!
-//! ```
-//! use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
-//! use oxetcd_node::{Context, Credentials, Error, Node};
-//!
-//! /// Registers a service as the user of `token`, and counts all services.
-//! async fn register(node: &Node, token: &str) -> Result<i64, Error> {
-//!     let context = Context::new(Credentials::from_token(token));
-//!     node.keys().put(&context, PutRequest::new("/services/a", "10.0.0.1")).await?;
-//!     Ok(node.keys().range(&context, &RangeRequest::prefix("/services/")).await?.count)
-//! }
-//! ```
-//!
 //! A member is started through `PreparedNode`, `OpenedNode` and `RunningNode`, which fail with a
 //! `FatalError`.
 

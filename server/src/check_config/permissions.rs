@@ -37,7 +37,7 @@ pub(super) fn denied(config: &Config, is_in_place: bool) -> Vec<Denied> {
     paths.extend(segments.into_iter().map(|older| (older, Access::EXISTS)));
     let check = |(path, essential): (PathBuf, Access)| {
         let full = if path.metadata().ok()?.is_dir() { read_write | list } else { read_write };
-        let cause = oxetcd_logging::system_text(&denial(&path, full)?.into());
+        let cause = oxetcd_gotext::os::error_text(&denial(&path, full)?.into());
         Some(Denied {
             message: format!("{} must be readable and writable: {cause}", path.display()),
             prevents_start: denial(&path, essential).is_some(),

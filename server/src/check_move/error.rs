@@ -138,5 +138,7 @@ impl Obstacle {
 /// Whether `message` reports one of these errors of the system. Engines and TLS pass them on only as text.
 pub(super) fn mentions(message: &str, errors: &[Errno]) -> bool {
     let message = message.to_lowercase();
-    errors.iter().any(|errno| message.contains(&oxetcd_logging::system_text(&(*errno).into()).to_lowercase()))
+    errors
+        .iter()
+        .any(|errno| message.contains(&oxetcd_gotext::os::error_text(&(*errno).into()).to_lowercase()))
 }

@@ -1,7 +1,7 @@
 //! Counters: of the tree, of this member, and of the leader's followers.
 
 use crate::reply::V2Response;
-use oxetcd_config::GoDuration;
+use oxetcd_gotext::duration::GoDuration;
 use oxetcd_metrics::Rate;
 use oxetcd_node::Node;
 use serde::Serialize;

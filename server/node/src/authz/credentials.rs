@@ -33,11 +33,6 @@ impl Credentials {
         });
         Credentials { token, certificate: certificate.cloned(), seen: request.extensions().get().cloned() }
     }
-
-    /// Credentials that consist of a token from [`Users::authenticate`](crate::Users::authenticate).
-    pub fn from_token(token: impl Into<String>) -> Credentials {
-        Credentials { token: Some(token.into()), ..Credentials::default() }
-    }
 }
 
 /// Omits the token.

@@ -6,7 +6,7 @@ use crate::{
 };
 use oxetcd_consensus::WalError;
 use oxetcd_datadir::{DatadirError, members::Refusal};
-use oxetcd_logging::system_text;
+use oxetcd_gotext::os::error_text;
 use std::{io, path::PathBuf};
 
 /// Why the data directory cannot be used.
@@ -16,7 +16,7 @@ use std::{io, path::PathBuf};
 pub enum DataError {
     #[error(transparent)]
     Files(DatadirError),
-    #[error("cannot access data directory: mkdir {}: {}", dir.display(), system_text(source))]
+    #[error("cannot access data directory: mkdir {}: {}", dir.display(), error_text(source))]
     CreateDir { dir: PathBuf, source: io::Error },
     #[error("cannot clean up {}: {source}", dir.display())]
     CleanUp { dir: PathBuf, source: io::Error },
@@ -83,7 +83,7 @@ pub enum DataError {
     Load { path: PathBuf, source: Box<FatalError> },
     #[error("{source}. The data stays in {}: to start on it, leave out --backend", path.display())]
     NotImported { path: PathBuf, source: Box<FatalError> },
-    #[error("autopilot cannot access {}: {}", path.display(), system_text(source))]
+    #[error("autopilot cannot access {}: {}", path.display(), error_text(source))]
     Autopilot { path: PathBuf, source: io::Error },
     #[error("refusing to take over etcd's data, which is unchanged: {0}")]
     NotTakenOver(Box<Refusal>),
