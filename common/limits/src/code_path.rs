@@ -55,7 +55,7 @@ code_paths! {
     ResponseSpooled,
     /// A write transaction's result was too large to read while applying it.
     ResultDeferred,
-    /// Committed entries did not fit into one turn.
+    /// Committed entries did not fit into one batch.
     SeveralBatches,
     /// The apply loop waited for a commit.
     ApplyThrottled,

@@ -39,7 +39,7 @@ pub(super) async fn answer(member: &Node, request: Request<Drained>) -> Text {
 
 /// Serves the peer or metrics listeners while autopilot waits. The process is alive, but not ready.
 pub(crate) struct WaitingHttp {
-    pub(crate) room: Arc<PendingMember>,
+    pub(crate) pending: Arc<PendingMember>,
     pub(crate) access: Access,
     pub(crate) role: Role,
 }
@@ -47,12 +47,12 @@ pub(crate) struct WaitingHttp {
 impl WaitingHttp {
     fn route(&self, request: &Request<Drained>) -> Text {
         match (self.role, request.uri().path()) {
-            (Role::Peer, AUTOPILOT) => Text::ok(self.room.report()).with_type(JSON),
+            (Role::Peer, AUTOPILOT) => Text::ok(self.pending.report()).with_type(JSON),
             (Role::Metrics, "/livez") => Text::ok("ok\n"),
             (Role::Metrics, "/metrics") => Text::ok(self.room.metrics().render()).with_type(EXPOSITION),
             (Role::Peer, _) => {
                 if let Some(urls) = request.headers().get("x-peerurls").and_then(|urls| urls.to_str().ok()) {
-                    self.room.dialed_by(urls);
+                    self.pending.dialed_by(urls);
                 }
                 // Omits the reason, which changes: the dialing peer logs every new error text.
                 Text::error(StatusCode::SERVICE_UNAVAILABLE, "autopilot waits")

@@ -17,15 +17,15 @@ pub(super) async fn wait_for_cluster(
     runtime: &MemberRuntime,
     has_own_engine: bool,
 ) -> Result<(), Error> {
-    while let Some(room) = node.pending_member() {
-        serve_while_waiting(node, room, runtime, has_own_engine).await?;
+    while let Some(pending) = node.pending_member() {
+        serve_while_waiting(node, pending, runtime, has_own_engine).await?;
     }
     Ok(())
 }
 
 async fn serve_while_waiting(
     node: &mut PreparedNode,
-    room: Arc<PendingMember>,
+    pending: Arc<PendingMember>,
     runtime: &MemberRuntime,
     has_own_engine: bool,
 ) -> Result<(), Error> {
@@ -39,7 +39,7 @@ async fn serve_while_waiting(
     let mut servers = JoinSet::new();
     let over = CancellationToken::new();
     for (listeners, role) in [(peer, Role::Peer), (metrics, Role::Metrics)] {
-        let http = Arc::new(WaitingHttp { room: room.clone(), access: Access::of(node.config()), role });
+        let http = Arc::new(WaitingHttp { pending: room.clone(), access: Access::of(node.config()), role });
         for listener in listeners {
             servers.spawn(serve(listener, http.clone(), net_limits(node.config()), over.clone()));
         }

@@ -39,7 +39,7 @@ impl TestCluster {
     /// # Errors
     /// As [`TestMember::with_flags`].
     pub async fn with_flags(size: usize, flags: &[&str]) -> io::Result<TestCluster> {
-        Ok(TestCluster { members: TestMember::found(size, flags).await? })
+        Ok(TestCluster { members: TestMember::bootstrap(size, flags).await? })
     }
 
     /// The client URL of each member.

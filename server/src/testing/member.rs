@@ -52,7 +52,7 @@ impl TestMember {
     /// # Errors
     /// Also when a flag is refused.
     pub async fn with_flags(flags: &[&str]) -> io::Result<TestMember> {
-        Ok(TestMember::found(1, flags).await?.remove(0))
+        Ok(TestMember::bootstrap(1, flags).await?.remove(0))
     }
 
     /// Where clients connect: `http://127.0.0.1:<port>`.
@@ -70,7 +70,7 @@ impl TestMember {
     }
 
     /// Starts the members of a new cluster.
-    pub(super) async fn found(size: usize, flags: &[&str]) -> io::Result<Vec<TestMember>> {
+    pub(super) async fn bootstrap(size: usize, flags: &[&str]) -> io::Result<Vec<TestMember>> {
         let peers = (0..size).map(|_| Route::reserve()).collect::<io::Result<Vec<_>>>()?;
         let peer_urls = peers.iter().map(|peer| peer.advertised.url.clone()).collect();
         let network = Arc::new(Network { peer_urls, faults: watch::Sender::default() });

@@ -194,8 +194,7 @@ impl<R> Replica<R> {
 
     /// A replica that takes part in failovers. Besides its outputs, the host carries out
     /// [`Replica::take_recovery`], passes it the [registrations](Replica::set_registrations), and adds
-    /// [session ids](Replica::sessions) to
-    /// its messages. `session` is not 0.
+    /// [session ids](Replica::sessions) to its messages. `session` is not 0.
     pub fn with_session(config: Config, session: u64) -> Self {
         let mut replica = Replica::new(config);
         replica.registrations.own_session = optional_id(session);

@@ -167,7 +167,7 @@ impl Commits {
         Ok(())
     }
 
-    /// Starts a background commit if the write buffer holds a full batch. Call it outside a batch.
+    /// Starts a background commit if the write buffer is full. Call it between two batches of entries.
     fn start_if_full(&mut self) -> Result<(), Error> {
         let running = self.running.as_ref().filter(|(thread, _)| !thread.is_finished());
         let leaving = running.map(|(_, size)| *size).unwrap_or_default();

@@ -215,7 +215,7 @@ impl Store {
         &self.url
     }
 
-    pub(crate) fn is_folder(&self) -> bool {
+    pub(crate) fn is_directory(&self) -> bool {
         self.directory.is_some()
     }
 

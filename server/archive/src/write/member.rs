@@ -60,7 +60,7 @@ impl Member {
     /// Whether an object store lists `segment` with its full size. A file in a directory does not count,
     /// because its sync may have failed.
     async fn is_stored(&self, segment: Segment, bytes: u64) -> bool {
-        if self.store().is_folder() {
+        if self.store().is_directory() {
             return false;
         }
         let mut is_listed = false;

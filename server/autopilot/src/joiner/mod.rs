@@ -1,4 +1,4 @@
-//! The decisions of an *joiner*, which is a process without usable data: to bootstrap a cluster, to join
+//! The decisions of a *joiner*, which is a process without usable data: to bootstrap a cluster, to join
 //! one, or to wait.
 //!
 //! The host works in rounds. It fetches the other processes' reports, passes those of this cluster to

@@ -46,7 +46,11 @@ fn reason(exit: &Exit) -> String {
 fn notices(config: &Config) -> Vec<String> {
     let field = |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let notice = |notice: &oxetcd_logging::Notice| {
-        let first = notice.fields.first().map_or(String::new(), |(_, value)| format!(": {}", field(value)));
+        let first = notice
+            .fields
+            .iter()
+            .find(|(name, _)| !name.starts_with("terminal."))
+            .map_or(String::new(), |(_, value)| format!(": {}", field(value)));
         format!("{}{first}", notice.message)
     };
     config.notices.iter().map(notice).collect()

@@ -163,7 +163,7 @@ fn a_slow_comparison_admits_and_an_official_peer_gets_longer() {
 fn a_dispute_closes_the_gate_until_the_silent_voter_decides() {
     let outvoted = Err(Stop::Refused(Refusal::DiffersFromMajority));
     for (third, result, effects) in
-        [(SAME, Ok(()), "Disputed lift alarm for 2"), (DAMAGED, outvoted, "Disputed Outvoted")]
+        [(SAME, Ok(()), "Disputed lift alarm for 2"), (DAMAGED, outvoted, "Disputed DiffersFromMajority")]
     {
         let host = Scripted::beside(&[has(DAMAGED), FROZEN]);
         let gate = host.gate(None);

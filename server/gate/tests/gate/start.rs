@@ -4,7 +4,7 @@ use crate::scripted::*;
 use oxetcd_gate::{CURRENT, Host, NO_RECORDS, Rank, Refusal, Sample, StartCheck, Stop};
 use std::pin::pin;
 
-const OUTVOTED: Stop = Stop::Refused(Refusal::DiffersFromMajority);
+const DIFFERS: Stop = Stop::Refused(Refusal::DiffersFromMajority);
 
 fn start(host: &Scripted) -> Result<StartCheck, Stop> {
     host.run(host.gate(None).check_start(host)).unwrap()
@@ -23,7 +23,7 @@ fn a_start_goes_on_unless_a_voter_differs_and_no_majority_agrees() {
         (&[has(DAMAGED), has(SAME)], Ok(StartCheck::Hashed), ""),
         (&[has(LAGGING), has(COMPACTED)], Ok(StartCheck::Unconfirmed), ""),
         (&[has(Sample { compact_revision: 4, ..DAMAGED }); 2], Ok(StartCheck::Unconfirmed), ""),
-        (&[has(DAMAGED); 2], Err(OUTVOTED), "Outvoted"),
+        (&[has(DAMAGED); 2], Err(DIFFERS), "DiffersFromMajority"),
         (&[has(DAMAGED), FROZEN], Err(Stop::NoMajority), "Disputed"),
         (&[has(DAMAGED)], Err(Stop::NoMajority), ""),
         (&[has(DAMAGED), has(DAMAGED), has(SAME)], Err(Stop::NoMajority), ""),
@@ -96,7 +96,7 @@ fn an_idle_compacted_store_is_compared_despite_cached_hashes() {
             Ok(StartCheck::Hashed),
             false,
         ),
-        (idle(8), caching, Err(OUTVOTED), true),
+        (idle(8), caching, Err(DIFFERS), true),
         (Script { moves_on: true, ..caching }, idle(7), Ok(StartCheck::Unconfirmed), false),
         (idle(7), Script { moves_on: true, ..caching }, Ok(StartCheck::Unconfirmed), true),
         (idle(7), idle(7), Ok(StartCheck::Hashed), false),
@@ -129,7 +129,7 @@ fn after_joining_another_revision_is_no_lag() {
     for (peer, check) in
         [(LAGGING, StartCheck::Unconfirmed), (LAGGING, StartCheck::Hashed), (ahead, StartCheck::Hashed)]
     {
-        assert_eq!(joined(&Scripted::beside(&[has(peer); 2]), check), Err(OUTVOTED));
+        assert_eq!(joined(&Scripted::beside(&[has(peer); 2]), check), Err(DIFFERS));
         assert_eq!(joined(&Scripted::beside(&[leaderless(peer); 2]), check), Ok(check));
     }
     let compacted = Scripted::beside(&[has(COMPACTED); 2]);
@@ -159,9 +159,9 @@ fn a_large_store_is_hashed_while_it_serves_unless_that_was_requested() {
     assert_eq!(joined(&host, StartCheck::Hashed), Ok(StartCheck::Finished));
     assert_eq!(host.run(host.gate(None).finish_check(&host, StartCheck::Hashed)), Some(Ok(())));
     assert!(host.requests.lock().iter().all(|(_, revision)| *revision == NO_RECORDS));
-    assert_eq!(host.run(host.gate(None).finish_check(&host, StartCheck::Deferred)), Some(Err(OUTVOTED)));
+    assert_eq!(host.run(host.gate(None).finish_check(&host, StartCheck::Deferred)), Some(Err(DIFFERS)));
     host.settings.is_requested = true;
-    assert_eq!(start(&host), Err(OUTVOTED));
+    assert_eq!(start(&host), Err(DIFFERS));
 }
 
 #[test]
@@ -197,13 +197,13 @@ fn a_dispute_that_a_lagging_voter_has_ended_is_checked_again_after_joining() {
     let check = host.run(gate.check_start(&host)).unwrap().unwrap();
     assert_eq!(host.run(gate.open(&host)), Some(Ok(())));
     host.members.lock().extend([(2, has(DAMAGED)), (3, has(DAMAGED))]);
-    assert_eq!(host.run(gate.check_joined(&host, check)), Some(Err(OUTVOTED)));
+    assert_eq!(host.run(gate.check_joined(&host, check)), Some(Err(DIFFERS)));
 }
 
 #[test]
 fn a_learner_that_differs_stops_itself_and_raises_no_alarm() {
     for (third, result, effects) in
-        [(has(DAMAGED), Err(OUTVOTED), "Outvoted"), (FROZEN, Ok(()), ""), (has(SAME), Ok(()), "")]
+        [(has(DAMAGED), Err(DIFFERS), "DiffersFromMajority"), (FROZEN, Ok(()), ""), (has(SAME), Ok(()), "")]
     {
         let host = Scripted::beside(&[has(DAMAGED), third]);
         host.members.lock().insert(1, Script { is_learner: true, ..has(SAME) });
@@ -215,8 +215,8 @@ fn a_learner_that_differs_stops_itself_and_raises_no_alarm() {
 fn an_official_hash_of_an_emptied_store_proves_no_difference() {
     for (rank, is_emptied, result) in [
         (Rank::OfficialFollower, true, Ok(StartCheck::Unconfirmed)),
-        (Rank::OfficialFollower, false, Err(OUTVOTED)),
-        (Rank::Ours, true, Err(OUTVOTED)),
+        (Rank::OfficialFollower, false, Err(DIFFERS)),
+        (Rank::Ours, true, Err(DIFFERS)),
     ] {
         let host = Scripted { is_emptied, ..Scripted::beside(&[Script { rank, ..has(DAMAGED) }; 2]) };
         assert_eq!(start(&host), result);

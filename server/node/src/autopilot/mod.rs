@@ -4,7 +4,7 @@
 //! ([`note_failure`]), and is launched again. It then waits like a member without data, until the leader has
 //! replaced it.
 //!
-//! A process without usable data is an *joiner*: it asks a cluster to add it, or agrees with the other
+//! A process without usable data is a *joiner*: it asks a cluster to add it, or agrees with the other
 //! initial members on a new cluster. The result is a *seat*, which consists of a member id, a cluster id and
 //! a member list. The *reconciler* makes the leader's decisions. A member has *moved* if it advertises other
 //! peer URLs than the member list has for it.

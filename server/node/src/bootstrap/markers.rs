@@ -31,10 +31,10 @@ pub(crate) fn marker(refusal: Refusal) -> Option<Marker> {
 pub(crate) fn read(snap_dir: &Path) -> Stored {
     let read =
         |(refusal, marker): (Refusal, Marker)| Some((refusal, Subject::parse(&marker.note(snap_dir)?)));
-    let outvoted =
+    let differs =
         Finding::DiffersFromMajority.exists(snap_dir).then_some((Refusal::DiffersFromMajority, None));
     Stored {
-        refusals: MARKERS.into_iter().filter_map(read).chain(outvoted).collect(),
+        refusals: MARKERS.into_iter().filter_map(read).chain(differs).collect(),
         is_bootstrapped_empty: Marker::BootstrappedEmpty.exists(snap_dir),
         forced_at: Marker::Forced
             .note(snap_dir)

@@ -46,7 +46,7 @@ pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Opti
     }
     match config.cluster.state {
         ClusterState::Existing => join(config, client).await.map(Some),
-        ClusterState::New => found(config, client).await.map(|()| None),
+        ClusterState::New => bootstrap(config, client).await.map(|()| None),
     }
 }
 
@@ -130,7 +130,7 @@ async fn initial_members(config: &Config) -> Result<Vec<(String, Vec<Url>)>, Fat
 }
 
 /// For an initial member of a new cluster: checks that its id has never served clients.
-async fn found(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
+async fn bootstrap(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
     let name = &config.member.name;
     let initial = initial_members(config).await?;
     let mine = initial.iter().find(|(member, _)| member == name).map(|(_, urls)| urls).into_iter().flatten();

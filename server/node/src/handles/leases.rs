@@ -31,7 +31,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 /// A read of more keys or leases than this runs in the background.
 const INLINE_ITEMS: usize = 1000;
 /// Keys whose permissions are checked before the task yields its worker.
-const CHECKS_PER_TURN: usize = 512;
+const CHECKS_PER_PERMIT: usize = 512;
 /// The memory for sorting and encoding one lease of a list.
 const LISTED_LEASE_BYTES: usize = 32;
 /// The memory for sorting and encoding one key of a lease, not counting the two copies of the key itself.
@@ -259,7 +259,7 @@ async fn run_checks(
 ) -> Result<(), AuthError> {
     for (done, check) in (1..).zip(checks) {
         check?;
-        if done % CHECKS_PER_TURN == 0 {
+        if done % CHECKS_PER_PERMIT == 0 {
             tokio::task::yield_now().await;
         }
     }

@@ -133,11 +133,11 @@ pub(super) async fn in_background<T: Send + 'static>(
     client: &Client,
     work: impl FnOnce(&Arc<ReadPath>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
-    in_turn(reads, reads.admission().thread_for(client).await, work).await
+    with_permit(reads, reads.admission().thread_for(client).await, work).await
 }
 
 /// As [`in_background`], for a caller that already holds a [`ThreadPermit`], the permit to use a thread.
-pub(super) async fn in_turn<T: Send + 'static>(
+pub(super) async fn with_permit<T: Send + 'static>(
     reads: &Arc<ReadPath>,
     turn: ThreadPermit,
     work: impl FnOnce(&Arc<ReadPath>, &dyn Fn()) -> oxetcd_mvcc::Result<T> + Send + 'static,

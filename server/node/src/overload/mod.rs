@@ -64,15 +64,15 @@ impl Admission {
 
     /// Waits for a thread on which `client` may run a long read.
     pub(crate) async fn thread_for(&self, client: &Client) -> ThreadPermit {
-        self.turn_on(&self.threads, client).await
+        self.permit_from(&self.threads, client).await
     }
 
     /// Waits for a thread on which `client` may read a few records. No long read takes those threads.
     pub(crate) async fn small_read_thread_for(&self, client: &Client) -> ThreadPermit {
-        self.turn_on(&self.small_read_threads, client).await
+        self.permit_from(&self.small_read_threads, client).await
     }
 
-    async fn turn_on(&self, threads: &Arc<Threads>, client: &Client) -> ThreadPermit {
+    async fn permit_from(&self, threads: &Arc<Threads>, client: &Client) -> ThreadPermit {
         let began = Instant::now();
         let turn = threads.turn(client.id).await;
         if began.elapsed() > LONG_WAIT {

@@ -26,8 +26,15 @@ fn seeds() {
         runs.iter().filter_map(|(seed, run)| Some(format!("seed {seed}: {}", run.violation.as_ref()?)));
     assert_eq!(Vec::from_iter(failed), [""; 0]);
     let seen: BTreeSet<&str> = runs.iter().flat_map(|(_, run)| &run.seen).map(String::as_str).collect();
-    let refusals =
-        ["Wiped", "LostEntries", "UnlistedPeer", "ConflictingLog", "Disputed", "OtherHistory", "Outvoted"];
+    let refusals = [
+        "Wiped",
+        "LostEntries",
+        "UnlistedPeer",
+        "ConflictingLog",
+        "Disputed",
+        "OtherHistory",
+        "DiffersFromMajority",
+    ];
     let others = ["lifts its refusal", "raises the alarm", "installs a snapshot"].map(str::to_owned);
     for event in refusals.map(|refusal| format!("stores {refusal}")).into_iter().chain(others) {
         assert!((runs.len() as u64) < SEEDS || seen.contains(&*event), "no member {event}");

@@ -282,7 +282,7 @@ impl Lookup {
         };
         match turn {
             Some(turn) => {
-                read::in_turn(reads, turn, move |_, pause| self.read(bytes, LONG_BATCH, pause)).await
+                read::with_permit(reads, turn, move |_, pause| self.read(bytes, LONG_BATCH, pause)).await
             }
             None => read::as_small_read(reads, &client, move |_| self.read(bytes, SMALL_BATCH, &|| {})).await,
         }
