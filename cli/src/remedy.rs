@@ -5,6 +5,8 @@ use oxetcd_client::{Code, Error, ErrorKind, internal::DialCause};
 use oxetcd_datadir::DatadirError;
 use oxetcd_gotext::{hint, number::NumberError};
 
+const COMPACTED: &str = "that history is deleted; use a later revision";
+const FUTURE_REVISION: &str = "`etcdctl endpoint status -w fields` shows the current revision";
 pub(crate) const FORMATS: &str = "the formats are simple, fields, json, protobuf and table";
 pub(crate) const LEASE_ID: &str = "a lease ID is hexadecimal; `etcdctl lease list` shows them";
 pub(crate) const MEMBER_ID: &str =
@@ -27,15 +29,20 @@ pub(crate) fn of(error: &(dyn std::error::Error + 'static)) -> Option<&'static s
     if let Some(DatadirError::DataDirNotEmpty { .. }) = error.downcast_ref() {
         return Some("name a new or empty directory");
     }
-    let error = error.downcast_ref::<Error>()?;
+    match error.downcast_ref() {
+        Some(oxetcd_mvcc::Error::Compacted) => return Some(COMPACTED),
+        Some(oxetcd_mvcc::Error::FutureRevision) => return Some(FUTURE_REVISION),
+        _ => {}
+    }
+    let error = call_error(error)?;
     if error.exceeds_send_limit() {
         return Some("raise --max-request-bytes, here and on the members");
     }
     let Some(kind) = error.kind() else { return wrong_port(&error.message()) };
     Some(match kind {
         ErrorKind::LeaseNotFound => "it may have expired; `etcdctl lease list` shows the leases",
-        ErrorKind::FutureRevision => "`etcdctl endpoint status -w fields` shows the current revision",
-        ErrorKind::Compacted => "that history is deleted; use a later revision",
+        ErrorKind::FutureRevision => FUTURE_REVISION,
+        ErrorKind::Compacted => COMPACTED,
         ErrorKind::NoSpace => "`etcdctl doctor` says how to free space",
         ErrorKind::RequestTooLarge => "the limit is the member's --max-request-bytes, 1.5 MiB by default",
         ErrorKind::TooManyOperations => "split the transaction, or raise the members' --max-txn-ops",
@@ -58,9 +65,17 @@ pub(crate) fn of(error: &(dyn std::error::Error + 'static)) -> Option<&'static s
     })
 }
 
+/// `error` as the error of a call, which a lock or an election may have made.
+fn call_error<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a Error> {
+    match error.downcast_ref() {
+        Some(oxetcd_concurrency::Error::Store(error)) => Some(error),
+        _ => error.downcast_ref(),
+    }
+}
+
 /// Whether `error` is the timeout of a call.
 pub(crate) fn is_timeout(error: &(dyn std::error::Error + 'static)) -> bool {
-    error.downcast_ref::<Error>().is_some_and(|error| error.code() == Code::DeadlineExceeded)
+    call_error(error).is_some_and(|error| error.code() == Code::DeadlineExceeded)
 }
 
 /// The hint for a call's timeout, which depends on the members that cannot be reached.

@@ -26,9 +26,10 @@ pub use testing::{TestCluster, TestMember};
 pub mod config {
     pub use oxetcd_config::{
         ArchiveConfig, AuthConfig, AutoCompaction, AutoDefragConfig, AutopilotConfig, ClusterConfig,
-        ClusterState, Config, ConfigError, DatastoreConfig, DatastoreEndpoint, FeatureGates, LimitsConfig,
-        ListenConfig, MemberConfig, MetricsLevel, ObserveConfig, RaftConfig, SecurityConfig, StorageConfig,
-        Url,
+        ClusterError, ClusterState, Config, ConfigError, DatastoreConfig, DatastoreEndpoint, Discovery, Exit,
+        FeatureGates, Keepalive, LimitsConfig, ListenConfig, MemberConfig, MetricsLevel, ObserveConfig,
+        RaftConfig, SecurityConfig, SocketOptions, StorageConfig, TlsConfig, TlsOptions, TlsVersion,
+        TracingConfig, Url,
     };
 }
 

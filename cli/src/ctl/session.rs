@@ -258,10 +258,9 @@ impl Session {
             .map_err(|error| Failure::new(exit::ERROR, error))?;
         let request = oxetcd_api::etcdserverpb::MemberListRequest { linearizable: true };
         let list = client.with_deadline(deadline).member_list(request).await.map_err(|error| {
-            Failure::new(
-                exit::ERROR,
-                format!("failed to fetch endpoints from etcd cluster member list: {error}"),
-            )
+            let is_timeout = crate::remedy::is_timeout(&error);
+            let reword = |error| format!("failed to fetch endpoints from etcd cluster member list: {error}");
+            Failure { is_timeout, ..Failure::new(exit::ERROR, error).reworded(reword) }
         })?;
         Ok(list.members.into_iter().flat_map(|member| member.client_ur_ls).collect())
     }

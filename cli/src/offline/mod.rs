@@ -38,7 +38,7 @@ pub(crate) enum ReadError {
     Stat { path: PathBuf, source: io::Error },
     #[error("{0}")]
     Datadir(#[from] DatadirError),
-    #[error(transparent)]
+    #[error("{0}")]
     Store(#[from] oxetcd_mvcc::Error),
     #[error(
         "{}: its database has applied entry {applied}, but its log ends at {last}, so no start accepts it. Compare the other \

@@ -163,8 +163,7 @@ impl Balancer {
         let describe = |slot: &Arc<Slot>| {
             // Not the endpoint as it was given, which may have a password in it.
             let name = &slot.endpoint().server_name;
-            let reason = slot.failure().map_or_else(|| "no response".to_owned(), |failure| failure.for_log());
-            if reason.contains(name) { reason } else { format!("{name}: {reason}") }
+            slot.failure().map_or_else(|| format!("{name}: no response"), |failure| failure.for_log())
         };
         Error::Unreachable(self.slots().iter().map(describe).collect::<Vec<_>>().join("; "))
     }

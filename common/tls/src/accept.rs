@@ -69,6 +69,8 @@ impl<S> Accepted<S> {
 pub struct Rejected {
     /// The error message, as Go words it.
     pub error: String,
+    /// The kind of the error, if it has a remedy of its own.
+    pub rejection: Option<crate::Rejection>,
     /// The SNI server name; empty if none was received.
     pub server_name: String,
     /// Whether the client closed the connection.
@@ -131,6 +133,7 @@ impl ServerTls {
     {
         let rejected = |error: io::Error, server_name: &str| Rejected {
             error: messages::of(&error),
+            rejection: crate::Rejection::of(&error),
             server_name: server_name.to_owned(),
             is_eof: error.kind() == io::ErrorKind::UnexpectedEof,
         };

@@ -9,13 +9,24 @@ use std::{io, net::Ipv4Addr};
 
 const UNTRUSTED: &str = "tls: failed to verify certificate: x509";
 
-/// Marks a rejection by a rule of our own: no server can have this address.
-const OWN_RULE: Ipv4Addr = Ipv4Addr::BROADCAST;
+/// Marks a rejection by a rule of our own: no server can have these addresses. The error has no other room
+/// for the kind of rejection.
+const OWN_RULES: [(Ipv4Addr, Option<Rejection>); 4] = [
+    (Ipv4Addr::BROADCAST, None),
+    (Ipv4Addr::new(255, 255, 255, 1), Some(Rejection::Expired)),
+    (Ipv4Addr::new(255, 255, 255, 2), Some(Rejection::UnknownAuthority)),
+    (Ipv4Addr::new(255, 255, 255, 3), Some(Rejection::Unsupported)),
+];
 
 /// A rejection that is logged as `text` and sent as the alert "bad certificate", as Go does for a failed
 /// verification callback. This is the only rustls error that maps to that alert and can carry a message.
 pub(crate) fn refusal(text: impl Into<String>) -> Error {
-    let expected = ServerName::IpAddress(OWN_RULE.into());
+    refusal_for(None, text)
+}
+
+fn refusal_for(rejection: Option<Rejection>, text: impl Into<String>) -> Error {
+    let (address, _) = OWN_RULES.into_iter().find(|(_, kind)| *kind == rejection).unwrap_or(OWN_RULES[0]);
+    let expected = ServerName::IpAddress(address.into());
     CertificateError::NotValidForNameContext { expected, presented: vec![text.into()] }.into()
 }
 
@@ -25,29 +36,40 @@ pub(crate) fn untrusted(error: &VerifyError, purpose: Purpose) -> Error {
     match (error, purpose) {
         (VerifyError::UnknownAuthority, Purpose::Client) => CertificateError::UnknownIssuer.into(),
         (VerifyError::Expired, Purpose::Client) => CertificateError::Expired.into(),
-        _ => refusal(format!("{UNTRUSTED}: {error}")),
-    }
-}
-
-/// The text of a [`refusal`].
-fn own_rule(reason: &CertificateError) -> Option<&str> {
-    match reason {
-        CertificateError::NotValidForNameContext { expected: ServerName::IpAddress(address), presented }
-            if *address == OWN_RULE.into() =>
-        {
-            presented.first().map(String::as_str)
+        _ => {
+            let rejection = match error {
+                VerifyError::Expired => Some(Rejection::Expired),
+                VerifyError::UnknownAuthority => Some(Rejection::UnknownAuthority),
+                VerifyError::UnsupportedKey(_) | VerifyError::UnsupportedSignature(_) => {
+                    Some(Rejection::Unsupported)
+                }
+                _ => None,
+            };
+            refusal_for(rejection, format!("{UNTRUSTED}: {error}"))
         }
-        _ => None,
     }
 }
 
-/// The failures of a client's handshake that have a remedy of their own.
+/// The text and the kind of a [`refusal`].
+fn own_rule(reason: &CertificateError) -> Option<(&str, Option<Rejection>)> {
+    let CertificateError::NotValidForNameContext { expected: ServerName::IpAddress(address), presented } =
+        reason
+    else {
+        return None;
+    };
+    let (_, rejection) = OWN_RULES.into_iter().find(|(own, _)| *address == (*own).into())?;
+    Some((presented.first()?, rejection))
+}
+
+/// The failures of a handshake that have a remedy of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejection {
-    /// The server's certificate has expired, or is not yet valid.
+    /// The certificate has expired, or is not yet valid.
     Expired,
-    /// No trusted CA has signed the server's certificate.
+    /// No trusted CA has signed the certificate.
     UnknownAuthority,
+    /// A key or a signature in the chain is insecure or unsupported.
+    Unsupported,
     /// The server demands a client certificate.
     CertificateRequired,
     /// The server does not speak TLS.
@@ -55,23 +77,23 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    /// The rejection behind an error of a client's connection, which may be wrapped in other errors.
+    /// The rejection behind an error of a connection, which may be wrapped in other errors.
     pub fn of(error: &(dyn std::error::Error + 'static)) -> Option<Rejection> {
-        let is = |error: &Error, cause| *error == untrusted(&cause, Purpose::Server);
-        match causes(error)
-            .find_map(|cause| cause.downcast_ref::<WithGoMessage>())?
-            .0
-            .get_ref()?
-            .downcast_ref()?
-        {
-            Error::AlertReceived(AlertDescription::CertificateRequired) => {
-                Some(Rejection::CertificateRequired)
-            }
-            Error::InvalidMessage(InvalidMessage::InvalidContentType) => Some(Rejection::NotTls),
-            error if is(error, VerifyError::Expired) => Some(Rejection::Expired),
-            error if is(error, VerifyError::UnknownAuthority) => Some(Rejection::UnknownAuthority),
-            _ => None,
-        }
+        causes(error).find_map(|cause| match cause.downcast_ref::<WithGoMessage>() {
+            Some(WithGoMessage(inner)) => Rejection::of(inner),
+            None => match cause.downcast_ref()? {
+                Error::AlertReceived(AlertDescription::CertificateRequired) => {
+                    Some(Rejection::CertificateRequired)
+                }
+                Error::InvalidMessage(InvalidMessage::InvalidContentType) => Some(Rejection::NotTls),
+                Error::InvalidCertificate(CertificateError::Expired) => Some(Rejection::Expired),
+                Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
+                    Some(Rejection::UnknownAuthority)
+                }
+                Error::InvalidCertificate(reason) => own_rule(reason)?.1,
+                _ => None,
+            },
+        })
     }
 }
 
@@ -92,7 +114,7 @@ pub(crate) fn of(error: &io::Error) -> String {
 pub(crate) fn of_tls(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(reason) => {
-            if let Some(text) = own_rule(reason) {
+            if let Some((text, _)) = own_rule(reason) {
                 return text.to_owned();
             }
             format!("{UNTRUSTED}: {}", of_certificate(reason))

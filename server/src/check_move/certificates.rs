@@ -12,9 +12,6 @@ use oxetcd_tls::{ClientTls, NameCheck, Protocol, Rejection, ServerTls, TlsOption
 use std::path::PathBuf;
 
 const PIPE_BYTES: usize = 1 << 20;
-/// The verifier's messages for certificate errors that do not depend on which CAs the other side trusts.
-/// They are matched as text, because a handshake reports nothing else.
-const CERTAIN_FAULTS: [&str; 2] = ["has expired", "insecure or unsupported"];
 const STEP: &str =
     "Renew the certificate or its CA before any restart, unless the other side is known to accept it.";
 
@@ -40,7 +37,9 @@ pub(super) async fn examine(config: &Config, options: &Options, report: &mut Rep
         {
             let kind = match has_peers {
                 Some(false) => Kind::Note,
-                Some(true) if CERTAIN_FAULTS.iter().any(|words| fault.message.contains(words)) => {
+                Some(true)
+                    if matches!(fault.rejection, Some(Rejection::Expired | Rejection::Unsupported)) =>
+                {
                     Kind::Refusal
                 }
                 _ => Kind::Risk,
@@ -53,7 +52,7 @@ pub(super) async fn examine(config: &Config, options: &Options, report: &mut Rep
     // The trusted CA is that of the clients' certificates, and need not have issued the listener's.
     if listen.client.iter().chain(&listen.client_http).any(Url::is_tls)
         && let Some(fault) = fault(&config.security.client.options, Role::Server).await
-        && !fault.has_unknown_issuer
+        && fault.rejection != Some(Rejection::UnknownAuthority)
     {
         report.add(Kind::Risk, "certificates", format!("clients may reject {fault}")).step(STEP);
     }
@@ -81,7 +80,9 @@ pub(super) async fn client_fault(listener: &TlsOptions, (cert, key): &(PathBuf, 
 /// Whether `ca`, or else the system's CAs, vouch for the certificate of this `listener`.
 pub(super) async fn is_trusted(listener: &TlsOptions, ca: Option<PathBuf>) -> bool {
     let options = TlsOptions { trusted_ca_file: ca, ..listener.clone() };
-    fault(&options, Role::Server).await.is_none_or(|fault| !fault.has_unknown_issuer)
+    fault(&options, Role::Server)
+        .await
+        .is_none_or(|fault| fault.rejection != Some(Rejection::UnknownAuthority))
 }
 
 /// The file that `options` present in `role`, and why their own CA rejects it. `None` also with auto TLS,
@@ -117,17 +118,11 @@ async fn handshake(server: TlsOptions, client: TlsOptions, role: Role) -> Option
     let client = ClientTls::new(client, Protocol::Http1).ok()?.with_name_check(NameCheck::Skip);
     let (near, far) = tokio::io::duplex(PIPE_BYTES);
     let (accepted, connected) = tokio::join!(server.accept(near, None), client.connect(far, "member"));
-    Some(match role {
-        Role::Server => {
-            let error = connected.err()?;
-            let has_unknown_issuer = Rejection::of(&error) == Some(Rejection::UnknownAuthority);
-            Fault { message: format!("the server certificate {file}: {error}"), has_unknown_issuer }
-        }
-        Role::Client => Fault {
-            message: format!("the client certificate {file}: {}", accepted.err()?.error),
-            has_unknown_issuer: false,
-        },
-    })
+    let (side, rejection, error) = match role {
+        Role::Server => connected.err().map(|error| ("server", Rejection::of(&error), error.to_string()))?,
+        Role::Client => accepted.err().map(|refused| ("client", refused.rejection, refused.error))?,
+    };
+    Some(Fault { message: format!("the {side} certificate {file}: {error}"), rejection })
 }
 
 /// A certificate, and why it is rejected.
@@ -135,6 +130,5 @@ async fn handshake(server: TlsOptions, client: TlsOptions, role: Role) -> Option
 #[error("{message}")]
 pub(super) struct Fault {
     message: String,
-    /// Whether it is a server's certificate that no trusted CA has signed.
-    has_unknown_issuer: bool,
+    rejection: Option<Rejection>,
 }

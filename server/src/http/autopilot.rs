@@ -76,6 +76,6 @@ impl Handler for WaitingHttp {
     }
 
     fn policy(self: &Arc<Self>) -> Policy {
-        Policy::unbudgeted("peer")
+        Policy::unbudgeted(if self.role == Role::Peer { "peer" } else { "client" })
     }
 }
