@@ -154,6 +154,7 @@ impl ServerTls {
         let peer_cert = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let refused = |error: &dyn fmt::Display| Rejected {
             error: error.to_string(),
+            rejection: None,
             server_name: server_name.clone(),
             is_eof: false,
         };

@@ -38,32 +38,16 @@ impl Connect for PlainConnector {
                 let text = "an https:// or unixs:// URL needs certificates, and there are none";
                 return Err(io::Error::new(io::ErrorKind::Unsupported, text));
             }
-            open(&url).await
+            open_through(&Proxies::default(), &url, None).await
         })
     }
 }
 
-/// Opens the plain socket for `url`; the caller adds TLS. If a name has several addresses, the first that
-/// connects is used.
+/// Connects to `url` from the source address `local`, through the proxy that `proxies` has for `url`, if any. See [`Connect::proxies`].
 ///
 /// # Errors
-/// When nothing listens there.
-pub async fn open(url: &PeerUrl) -> io::Result<Box<dyn Socket>> {
-    open_from(url, None).await
-}
-
-/// Like [`open`], from the source address `local`. Addresses of the other IP family are skipped.
-///
-/// # Errors
-/// When nothing listens there, or `local` is not an address of this machine.
-pub async fn open_from(url: &PeerUrl, local: Option<IpAddr>) -> io::Result<Box<dyn Socket>> {
-    open_through(&Proxies::default(), url, local).await
-}
-
-/// Like [`open_from`], through the proxy that `proxies` has for `url`, if any. See [`Connect::proxies`].
-///
-/// # Errors
-/// As [`open_from`], and when the proxy cannot be reached or refuses.
+/// When nothing listens there, `local` is not an address of this machine, or the proxy
+/// cannot be reached or refuses.
 pub async fn open_through(
     proxies: &Proxies,
     url: &PeerUrl,

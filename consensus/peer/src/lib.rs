@@ -51,7 +51,7 @@ mod url;
 
 pub use codec::{CodecError, MessageDecoder, MsgAppDecoder, MsgAppEncoder, encode_message};
 pub use common::PeerConfig;
-pub use connect::{Connect, PlainConnector, Socket, open, open_from, open_through};
+pub use connect::{Connect, PlainConnector, Socket, open_through};
 pub use handler::PeerBody;
 pub use host::{OutgoingSnapshot, PeerHost, PeerObserver};
 pub use oxetcd_dns::Proxies;

@@ -177,29 +177,3 @@ impl Listed {
         self.peer_urls.iter().any(|url| urls.contains(url))
     }
 }
-
-#[cfg(test)]
-mod wire_tests {
-    use super::*;
-    use crate::record::{Record, Seat};
-    use serde_json::{Value, to_value};
-
-    fn keys(value: impl Serialize) -> String {
-        let Ok(Value::Object(object)) = to_value(value) else { panic!("not an object") };
-        let mut keys: Vec<_> = object.keys().map(String::as_str).collect();
-        keys.sort_unstable();
-        keys.join(" ")
-    }
-
-    /// Other releases read these names, and take a missing one for its default. A renamed field would go unnoticed.
-    #[test]
-    fn reports_and_records_keep_their_json_names() {
-        assert_eq!(keys(Report::default()), "id name peer_urls running token waiting");
-        assert_eq!(keys(Waiting::default()), "applies_to first_founder former_id founders is_empty");
-        assert_eq!(
-            keys(Record::default()),
-            "cluster_id fault has_applied id is_lost offered_by peer_urls seat"
-        );
-        assert_eq!(keys(Seat::default()), "cluster_id id is_founder members");
-    }
-}

@@ -35,11 +35,6 @@ impl MemberSet {
         MemberSet { members, removed: removed.into_iter().collect() }
     }
 
-    /// Ids and peer URLs of all members.
-    pub fn peers(&self) -> impl Iterator<Item = (u64, &[String])> {
-        self.members.iter().map(|(id, entry)| (*id, &entry.peer_urls[..]))
-    }
-
     /// Whether `id` is a member.
     pub fn has(&self, id: u64) -> bool {
         self.members.contains_key(&id)

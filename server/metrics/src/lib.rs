@@ -182,11 +182,6 @@ impl Metrics {
         text
     }
 
-    /// The registry, for registering further metrics.
-    pub fn registry(&self) -> &Registry {
-        &self.registry
-    }
-
     /// Records a leader change; ID 0 means no leader.
     pub fn leader_changed(&self, previous: u64, leader: u64, leads: bool) {
         self.server.has_leader.set(i64::from(leader != 0));

@@ -91,9 +91,6 @@ pub enum Error {
     /// The cluster has no leader.
     #[error("etcdserver: no leader")]
     NoLeader,
-    /// The leader changed during the request.
-    #[error("etcdserver: leader changed")]
-    LeaderChanged,
     /// Learners do not serve this request.
     #[error("etcdserver: rpc not supported for learner")]
     NotSupportedForLearner,
@@ -274,7 +271,7 @@ impl Error {
             ClusterVersionUnavailable | DowngradeInProgress | PermissionKept(_) => {
                 ErrorKind::FailedPrecondition
             }
-            NoLeader | LeaderChanged | Stopped | Unhealthy | V2SupportUnknown(_) => ErrorKind::Unavailable,
+            NoLeader | Stopped | Unhealthy | V2SupportUnknown(_) => ErrorKind::Unavailable,
             Timeout | TimeoutLeaderFailed | TimeoutDisconnected | Withdrawn => ErrorKind::Unavailable,
             Storage(_) | Snapshot(_) | Spawn(_) | DatastoreUnavailable => ErrorKind::Unavailable,
             UnknownMethod | NotPrimary | TooManyRequests | TimeoutTransfer => ErrorKind::Unknown,

@@ -49,7 +49,7 @@ impl WaitingHttp {
         match (self.role, request.uri().path()) {
             (Role::Peer, AUTOPILOT) => Text::ok(self.pending.report()).with_type(JSON),
             (Role::Metrics, "/livez") => Text::ok("ok\n"),
-            (Role::Metrics, "/metrics") => Text::ok(self.room.metrics().render()).with_type(EXPOSITION),
+            (Role::Metrics, "/metrics") => Text::ok(self.pending.metrics().render()).with_type(EXPOSITION),
             (Role::Peer, _) => {
                 if let Some(urls) = request.headers().get("x-peerurls").and_then(|urls| urls.to_str().ok()) {
                     self.pending.dialed_by(urls);
@@ -59,7 +59,7 @@ impl WaitingHttp {
             }
             _ => Text::error(
                 StatusCode::SERVICE_UNAVAILABLE,
-                format!("autopilot waits: {}", self.room.reason()),
+                format!("autopilot waits: {}", self.pending.reason()),
             ),
         }
     }

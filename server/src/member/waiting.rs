@@ -39,7 +39,8 @@ async fn serve_while_waiting(
     let mut servers = JoinSet::new();
     let over = CancellationToken::new();
     for (listeners, role) in [(peer, Role::Peer), (metrics, Role::Metrics)] {
-        let http = Arc::new(WaitingHttp { pending: room.clone(), access: Access::of(node.config()), role });
+        let http =
+            Arc::new(WaitingHttp { pending: pending.clone(), access: Access::of(node.config()), role });
         for listener in listeners {
             servers.spawn(serve(listener, http.clone(), net_limits(node.config()), over.clone()));
         }

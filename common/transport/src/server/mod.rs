@@ -140,8 +140,14 @@ impl Server {
         stream: S,
         remote: Remote,
     ) -> Option<oxetcd_tls::Accepted<S>> {
-        let timed_out =
-            |_| Err(Rejected { error: "i/o timeout".to_owned(), server_name: String::new(), is_eof: false });
+        let timed_out = |_| {
+            Err(Rejected {
+                rejection: None,
+                error: "i/o timeout".to_owned(),
+                server_name: String::new(),
+                is_eof: false,
+            })
+        };
         let outcome = tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, tls.accept(stream, remote.ip())).await;
         outcome.unwrap_or_else(timed_out).map_err(|rejected| self.log.record_handshake(remote, rejected)).ok()
     }

@@ -54,7 +54,7 @@ impl RefusalLog {
 
     /// Logs a failed TLS handshake as etcd does. A client that only probes the port is not a refusal.
     pub(super) fn record_handshake(&self, remote: Remote, rejected: Rejected) {
-        let Rejected { error, server_name, is_eof } = rejected;
+        let Rejected { error, server_name, is_eof, .. } = rejected;
         let message = format!("rejected connection on {} endpoint", self.audience);
         if is_eof {
             tracing::debug!("remote-addr" = %remote, "server-name" = server_name, error, "{message}");

@@ -13,6 +13,7 @@
 //! `SIM_SEEDS` and `SIM_FIRST` select the seeds, and `SIM_TRACE` prints the events.
 
 mod faults;
+mod json_names;
 mod leadership;
 mod member;
 mod neighbour;

@@ -65,8 +65,6 @@ pub enum MembershipError {
          twice. To add another member, run `etcdctl member add` and start it with a new data dir"
     )]
     Duplicate { id: u64, url: String },
-    #[error(transparent)]
-    ReadBarrier(Box<crate::Error>),
     #[error("{fault}. Autopilot does not replace this member: {reason}")]
     NotReplaced { fault: String, reason: String },
     #[error(

@@ -140,11 +140,6 @@ impl Users<'_> {
         Ok(pb::AuthUserChangePasswordResponse { header: self.writes.complete_header(None) })
     }
 
-    /// Verifies a password and issues a token.
-    pub async fn authenticate(self, name: &str, password: &str) -> Result<pb::AuthenticateResponse, Error> {
-        self.log_in(&Context::default(), name, password).await
-    }
-
     /// As [`Users::authenticate`], for a caller that may be redirected. Its credentials are ignored.
     pub async fn log_in(
         self,
