@@ -60,7 +60,7 @@ pub(crate) struct Findings {
 /// Checks the configuration given by `args` (those after `check-config`) and the environment.
 pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     if asks_for_help(args) {
-        return Exit { code: 0, stdout: USAGE.to_owned(), stderr: String::new() };
+        return Exit { code: 0, stdout: USAGE.to_owned(), ..Exit::default() };
     }
     let (offline, args): (Vec<_>, Vec<_>) = args.iter().cloned().partition(|arg| arg == "--offline");
     let (config, mut findings) =
@@ -279,7 +279,7 @@ impl Findings {
             None => writeln!(stdout, "a member can start with this configuration; see the warnings"),
         };
         let has_passed = self.errors.is_empty() && self.unknown_keys.is_empty();
-        Exit { code: u8::from(!has_passed), stdout, stderr: String::new() }
+        Exit { code: u8::from(!has_passed), stdout, ..Exit::default() }
     }
 }
 

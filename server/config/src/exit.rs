@@ -15,10 +15,10 @@ impl ConfigError {
     /// logs.
     pub fn usage_exit(&self) -> Option<Exit> {
         match self {
-            ConfigError::Help => Some(Exit { code: 0, stdout: help::flags(), stderr: help::usage() }),
-            ConfigError::Version => {
-                Some(Exit { code: 0, stdout: help::version(None), stderr: String::new() })
+            ConfigError::Help => {
+                Some(Exit { code: 0, stdout: help::flags(), stderr: help::usage(), ..Exit::default() })
             }
+            ConfigError::Version => Some(Exit { code: 0, stdout: help::version(None), ..Exit::default() }),
             ConfigError::BadFlagSyntax(_)
             | ConfigError::UnknownFlag(_)
             | ConfigError::MissingValue(_)
@@ -26,7 +26,7 @@ impl ConfigError {
             | ConfigError::InvalidValue { .. }
             | ConfigError::V2StageNotYet => {
                 let advice = hints::line(self).unwrap_or_else(help::usage);
-                Some(Exit { code: 2, stdout: String::new(), stderr: format!("{self}\n{advice}") })
+                Some(Exit { code: 2, stderr: format!("{self}\n{advice}"), ..Exit::default() })
             }
             _ => None,
         }
@@ -39,21 +39,24 @@ pub(super) fn shadowed(variable: &str) -> Notice {
 }
 
 /// Output and exit code of a program that exits without starting a member.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Exit {
     /// The exit code.
     pub code: u8,
     /// Text for standard output.
     pub stdout: String,
-    /// Text for standard error.
+    /// Log lines for standard error.
+    pub log: Vec<Notice>,
+    /// Text for standard error, which follows the log lines.
     pub stderr: String,
 }
 
 impl Exit {
-    /// Prints both texts and returns the exit code.
+    /// Prints the output and returns the exit code.
     pub fn report(self) -> ExitCode {
+        let stderr: String = self.log.iter().map(Notice::for_stderr).chain([self.stderr]).collect();
         // Write errors are ignored: there is nowhere left to report them.
-        let _ = io::stderr().lock().write_all(self.stderr.as_bytes());
+        let _ = io::stderr().lock().write_all(stderr.as_bytes());
         let _ = io::stdout().lock().write_all(self.stdout.as_bytes());
         ExitCode::from(self.code)
     }
@@ -83,12 +86,13 @@ impl Exit {
         Exit {
             code: 1,
             stdout: String::new(),
-            stderr: notices.iter().chain(&last).map(Notice::for_stderr).chain(hints::line(error)).collect(),
+            log: [notices, &last].concat(),
+            stderr: hints::line(error).unwrap_or_default(),
         }
     }
 
     /// A message on standard error, without log formatting.
     pub(super) fn plain(code: u8, text: &str) -> Self {
-        Exit { code, stdout: String::new(), stderr: format!("{text}\n") }
+        Exit { code, stderr: format!("{text}\n"), ..Exit::default() }
     }
 }

@@ -4,9 +4,8 @@ use crate::{
     Format, Level,
     json::Fields,
     line::{self, Line},
-    terminal::TextFormatter,
+    terminal::{self, TextFormatter},
 };
-use oxetcd_gotext::hint;
 use serde::Serialize;
 use serde_json::Value;
 use std::error::Error;
@@ -44,7 +43,7 @@ impl Notice {
     /// Formats it for standard error, in a process that exits before logging is set up: as text for a person,
     /// and otherwise as JSON.
     pub fn for_stderr(&self) -> String {
-        if hint::is_enabled() { TextFormatter::new(true).line(self) } else { self.to_line(Format::Json) }
+        if terminal::wants_text() { TextFormatter::new(true).line(self) } else { self.to_line(Format::Json) }
     }
 
     pub(super) fn to_line(&self, format: Format) -> String {

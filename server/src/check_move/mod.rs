@@ -41,7 +41,7 @@ use tokio::signal::unix::{SignalKind, signal};
 /// environment. Only the `etcd` binary may call this function, because it runs the current executable again.
 pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     if asks_for_help(args) {
-        return Exit { code: 0, stdout: USAGE.to_owned(), stderr: String::new() };
+        return Exit { code: 0, stdout: USAGE.to_owned(), ..Exit::default() };
     }
     survive_file_size_limit();
     if let Some(exit) = opener::run_if_child(args, env) {
@@ -52,8 +52,8 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
         Err(error) => {
             return Exit {
                 code: 2,
-                stdout: String::new(),
                 stderr: format!("{error}\nSee `etcd check-move --help`.\n"),
+                ..Exit::default()
             };
         }
     };
@@ -64,7 +64,7 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
     };
     match config.map(|config| until_signal(dry_run(&config, &mut options, &mut report))) {
         Some(Ok(Some(signal))) => {
-            return Exit { code: 128 + signal, stdout: String::new(), stderr: "interrupted\n".to_owned() };
+            return Exit { code: 128 + signal, stderr: "interrupted\n".to_owned(), ..Exit::default() };
         }
         Some(Err(error)) => report.not_tried(&Obstacle::System(error)),
         Some(Ok(None)) | None => {}

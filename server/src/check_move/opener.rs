@@ -61,7 +61,7 @@ pub(super) async fn open(
 pub(super) fn run_if_child(args: &[String], env: &[(String, String)]) -> Option<Exit> {
     let copy = Path::new(&env.iter().find(|(name, _)| name == COPY_VARIABLE)?.1);
     if !Scratch::is_at(copy) {
-        return Some(Exit { code: 2, stdout: String::new(), stderr: format!("unset {COPY_VARIABLE}\n") });
+        return Some(Exit { code: 2, stderr: format!("unset {COPY_VARIABLE}\n"), ..Exit::default() });
     }
     #[cfg(target_os = "linux")]
     {
@@ -75,7 +75,7 @@ pub(super) fn run_if_child(args: &[String], env: &[(String, String)]) -> Option<
         || -> Result<_, Box<dyn std::error::Error>> { Ok(Options::parse(args, &env)?.settings.load()?) };
     let config = match load() {
         Ok(config) => config,
-        Err(error) => return Some(Exit { code: 1, stdout: String::new(), stderr: error.to_string() }),
+        Err(error) => return Some(Exit { code: 1, stderr: error.to_string(), ..Exit::default() }),
     };
     let log = LogOptions {
         level: Level::Warn,
@@ -86,5 +86,5 @@ pub(super) fn run_if_child(args: &[String], env: &[(String, String)]) -> Option<
     let _logging = oxetcd_logging::install(&log, LogStyle::default());
     let opened =
         open_copy(&config, copy).map_or_else(|error| Opened::Failed(error.to_string()), Opened::Served);
-    Some(Exit { code: 0, stdout: serde_json::to_string(&opened).unwrap_or_default(), stderr: String::new() })
+    Some(Exit { code: 0, stdout: serde_json::to_string(&opened).unwrap_or_default(), ..Exit::default() })
 }

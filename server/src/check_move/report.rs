@@ -97,7 +97,7 @@ impl Report {
         let stdout = if is_json { format!("{}\n", self.to_json()) } else { self.to_string() };
         // Names come from the cluster, and must not send control sequences to the terminal.
         let stdout = stdout.replace(|c: char| c.is_control() && c != '\n', "?");
-        Exit { code: self.verdict() as u8, stdout, stderr: String::new() }
+        Exit { code: self.verdict() as u8, stdout, ..Exit::default() }
     }
 
     fn to_json(&self) -> serde_json::Value {

@@ -54,7 +54,7 @@ impl Run {
     pub fn load(args: &[String]) -> Option<Result<Run, Exit>> {
         let name = args.get(1)?;
         let command = SUBCOMMANDS.iter().find(|command| name == command.name)?;
-        let help = || Exit { code: 0, stdout: help(command), stderr: String::new() };
+        let help = || Exit { code: 0, stdout: help(command), ..Exit::default() };
         let Some(rest) = without_start(command, &args[2..]) else { return Some(Err(help())) };
         if rest.iter().any(|arg| arg == "-h" || arg == "--help") {
             return Some(Err(help()));

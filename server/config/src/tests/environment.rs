@@ -21,12 +21,12 @@ fn a_flag_and_a_variable_for_the_same_thing_are_fatal() {
     for env in ["ETCD_NAME=a", "ETCD_NAME=b", "ETCD_NAME="] {
         let exit = load(&["--name=a"], &[env]).expect_err("a conflict");
         assert_eq!(exit.code, 1);
-        let line: serde_json::Value = serde_json::from_str(&exit.stderr).expect("one line of JSON");
-        assert_eq!(line["level"], "fatal");
-        assert_eq!(line["environment-variable"], "ETCD_NAME");
+        let [line] = &exit.log[..] else { panic!("not one line: {exit:?}") };
+        assert_eq!(line.level, oxetcd_logging::Level::Fatal);
+        assert_eq!(line.fields, [("environment-variable", "ETCD_NAME".into())]);
         let text = "conflicting environment variable is shadowed by corresponding command-line flag \
                     (either unset environment variable or disable flag))";
-        assert_eq!(line["msg"], text);
+        assert_eq!(line.message, text);
     }
 }
 
@@ -76,7 +76,7 @@ fn a_password_is_not_logged() {
     let said = format!("{:?}", config.notices);
     assert!(said.contains("ETCD_DISCOVERY_PASSWORD") && !said.contains("secret"), "{said}");
     let exit = load(&[], &["ETCD_DISCOVERY_PASSWORD=secret", "ETCD_LISTEN_PEER_URLS=ftp://x:1"]);
-    assert!(!exit.expect_err("no such scheme").stderr.contains("secret"));
+    assert!(!format!("{:?}", exit.expect_err("no such scheme")).contains("secret"));
 }
 
 #[test]

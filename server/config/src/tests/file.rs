@@ -5,7 +5,7 @@ use crate::{AutoCompaction, Config};
 use std::{path::PathBuf, time::Duration};
 
 fn good(text: &str) -> Config {
-    load_file(text).unwrap_or_else(|exit| panic!("{text:?}: {}", exit.stderr))
+    load_file(text).unwrap_or_else(|exit| panic!("{text:?}: {exit:?}"))
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::Config;
 use std::time::Duration;
 
 fn good(args: &[&str]) -> Config {
-    load(args, &[]).unwrap_or_else(|exit| panic!("{args:?}: {}", exit.stderr))
+    load(args, &[]).unwrap_or_else(|exit| panic!("{args:?}: {exit:?}"))
 }
 
 /// A data directory of a member that has run, as a flag.
@@ -82,7 +82,7 @@ fn an_old_and_a_new_name_conflict_as_in_3_6() {
         assert_eq!(reason(&loaded.expect_err(expected)), expected);
     }
     let shadowed = load(&["--experimental-memory-mlock"], &["ETCD_EXPERIMENTAL_MEMORY_MLOCK=true"]);
-    assert!(shadowed.expect_err("flag and variable").stderr.contains("is shadowed"));
+    assert!(shadowed.expect_err("flag and variable").log[0].message.contains("is shadowed"));
     for [old, new] in [["0s", "2s"], ["2s", "0s"]] {
         let old = format!("--experimental-warning-unary-request-duration={old}");
         let config = good(&[&old, &format!("--warning-unary-request-duration={new}")]);

@@ -36,10 +36,9 @@ fn load_file(text: &str) -> Result<Config, Exit> {
 
 /// The `error` field of the last log line.
 fn reason(exit: &Exit) -> String {
-    let last = exit.stderr.lines().last().unwrap_or_default();
-    let line: serde_json::Value = serde_json::from_str(last).unwrap_or_default();
-    assert_eq!(line["msg"], "failed to verify flags", "{exit:?}");
-    line["error"].as_str().unwrap_or_default().to_owned()
+    let last = exit.log.last().expect("a log line");
+    assert_eq!((last.message.as_str(), last.fields[0].0), ("failed to verify flags", "error"), "{exit:?}");
+    last.fields[0].1.as_str().unwrap_or_default().to_owned()
 }
 
 /// Messages and first fields of the deferred log lines.

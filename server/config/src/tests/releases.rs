@@ -130,7 +130,7 @@ impl Row {
         let config = match (loaded, self.effect) {
             (Err(exit), "refused") => return assert_eq!(exit.code, 1, "{self:?}"),
             (Ok(_), "refused") => panic!("{self:?} is accepted"),
-            (loaded, _) => loaded.unwrap_or_else(|exit| panic!("{self:?}: {}", exit.stderr)),
+            (loaded, _) => loaded.unwrap_or_else(|exit| panic!("{self:?}: {exit:?}")),
         };
         let base = self.load("", &[], &[]).expect("the companions are good");
         let changes = !matches!(self.effect, "inert" | "ignored");

@@ -5,7 +5,7 @@ use crate::{AutoCompaction, ClusterState, Config, TlsVersion};
 use std::{path::PathBuf, time::Duration};
 
 fn good(args: &[&str]) -> Config {
-    load(args, &[]).unwrap_or_else(|exit| panic!("{args:?}: {}", exit.stderr))
+    load(args, &[]).unwrap_or_else(|exit| panic!("{args:?}: {exit:?}"))
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn automatic_defragmentation_needs_a_percentage_below_100_and_a_local_engine() {
         thresholds(&["--auto-defrag-free-percent=50", "--datastore-endpoint=postgres://db/etcd"]),
         None
     );
-    let refusal = |flag| load(&[flag], &[]).expect_err(flag).stderr;
+    let refusal = |flag| reason(&load(&[flag], &[]).expect_err(flag));
     assert!(refusal("--auto-defrag-free-percent=100").contains("from 0 to 99"));
     assert!(refusal("--auto-defrag-free-megabytes=5").contains("without --auto-defrag-free-percent"));
 }

@@ -5,7 +5,7 @@ use super::{load_file, notices, reason};
 use crate::{Config, UNKNOWN_KEY};
 
 fn good(text: &str) -> Config {
-    load_file(text).unwrap_or_else(|exit| panic!("{text:?}: {}", exit.stderr))
+    load_file(text).unwrap_or_else(|exit| panic!("{text:?}: {exit:?}"))
 }
 
 #[test]
