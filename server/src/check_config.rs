@@ -91,7 +91,7 @@ pub(crate) fn command_line(args: &[String]) -> Vec<String> {
 /// Formats a notice as one line.
 fn words(notice: &Notice) -> String {
     let mut text = notice.message.clone();
-    for (name, value) in &notice.fields {
+    for (name, value) in notice.logged_fields() {
         // Writing to a string does not fail.
         let _ = match value.as_str() {
             // An unknown variable may hold a secret under any name.

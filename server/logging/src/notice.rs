@@ -40,6 +40,11 @@ impl Notice {
         self.with("terminal.routine", true)
     }
 
+    /// Its fields, without those that only steer the format for terminals.
+    pub fn logged_fields(&self) -> impl Iterator<Item = &(&'static str, Value)> {
+        self.fields.iter().filter(|(name, _)| !name.starts_with(terminal::PREFIX))
+    }
+
     /// Formats it for standard error, in a process that exits before logging is set up: as text for a person,
     /// and otherwise as JSON.
     pub fn for_stderr(&self) -> String {

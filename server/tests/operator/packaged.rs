@@ -28,7 +28,8 @@ fn default_data_dir_is_refused_beside_existing_data() -> Outcome {
             assert!(code == Some(1) && said.contains(&advice) && !said.contains("fatal"), "{said}");
         }
         assert!(!dir.path().join("default.etcd").exists());
-        assert_eq!(run(&["check-config", "--data-dir=default.etcd"]).0, Some(0));
+        let (code, said) = run(&["check-config", "--data-dir=default.etcd"]);
+        assert!(code == Some(0) && said.contains("warning: ") && !said.contains("terminal."), "{said}");
         assert_eq!(run(&["check-config", "--data-dir=."]).1.contains("beside existing data"), layout != ".");
         add_log(&dir.path().join("default.etcd"))?;
         assert!(!run(&["check-config"]).1.contains(&advice));
