@@ -20,7 +20,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: ${{ inputs.release-checks && 360 || 150 }}
+    timeout-minutes: ${{ inputs.release-checks && 360 || 90 }}
     container:
       # `.ci/run` installs Debian's packages. Its tests make network namespaces and loop devices.
       # The compiler is pinned because warnings are errors, and each release adds lints.
@@ -59,7 +59,9 @@ jobs:
           "SIM_FIRST=${GITHUB_RUN_NUMBER}0000" SIM_SEEDS=10000 | tee -a "$GITHUB_ENV" "$GITHUB_STEP_SUMMARY"
       - run: .ci/run
       - if: inputs.release-checks
-        run: cargo xtask release check
+        # With the tools that `.ci/run` has installed.
+        run: PATH="$PATH:/usr/sbin:/sbin$(printf ':%s' "$OXETCD_CACHE"/tools*/bin)" cargo xtask release check
         env:
+          OXETCD_REQUIRE_ALL: "1"
           CARGO_TARGET_DIR: /var/cache/oxetcd/target
           ROCKSDB_LIB_DIR: /var/cache/oxetcd/tools-rocksdb/lib

@@ -113,21 +113,30 @@ pub(crate) fn contend(postgres: bool, seconds: u64) -> Result<()> {
     Ok(())
 }
 
-/// Tests the engine that the default build leaves out, on the library in `ROCKSDB_LIB_DIR`. It replaces the
-/// debug binaries.
-pub(crate) fn rocksdb() -> Result<()> {
+/// Makes `cargo test` commands that include RocksDB, on the library in `ROCKSDB_LIB_DIR`.
+fn test_with_rocksdb() -> Option<impl Fn(&[&str]) -> Command> {
     let Some(library) = env::var_os("ROCKSDB_LIB_DIR") else {
         oxetcd_testkit::skip("ROCKSDB_LIB_DIR is not set: see docs/engines.md");
-        return Ok(());
+        return None;
     };
-    build::debug()?;
-    let test = |arguments: &[&str]| {
+    Some(move |arguments: &[&str]| {
         let mut test =
             command::cargo(&["test", "--workspace", "--features=oxetcd-server/rocksdb", "--no-fail-fast"]);
         test.args(arguments).env("LD_LIBRARY_PATH", &library);
         test
-    };
-    Tests::Regular.run(&mut test(&["--test", "rocksdb", "--"]))?;
+    })
+}
+
+/// Tests the engine that the default build leaves out.
+pub(crate) fn rocksdb() -> Result<()> {
+    let Some(test) = test_with_rocksdb() else { return Ok(()) };
+    Tests::Regular.run(&mut test(&["--test", "rocksdb", "--"]))
+}
+
+/// Runs RocksDB's benchmarks once, and tests the server on it. This replaces the debug binaries.
+pub(crate) fn rocksdb_server() -> Result<()> {
+    let Some(test) = test_with_rocksdb() else { return Ok(()) };
+    build::debug()?;
     command::run(&mut test(&["--bench", "rocksdb"]))?;
     Tests::Regular.run(test(&["--test", "server", "--", "container::"]).env("OXETCD_ENGINE", "rocksdb"))?;
     Tests::Regular.run(&mut test(&[

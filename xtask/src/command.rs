@@ -73,5 +73,10 @@ pub(crate) fn output_of(command: &mut Command) -> Result<String> {
 
 pub(crate) fn describe(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
-    words.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
+    let mut words: Vec<_> = words.map(|word| word.to_string_lossy()).collect();
+    // A test command can name hundreds of tests.
+    if words.len() > 60 {
+        words.splice(20.., ["...".into()]);
+    }
+    words.join(" ")
 }

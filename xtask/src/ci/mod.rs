@@ -5,6 +5,7 @@
 //! servers have timeouts and must not be starved: they run at normal priority, after the test suite, two at a
 //! time.
 
+mod full_tier;
 mod runner;
 
 use crate::{
@@ -12,17 +13,13 @@ use crate::{
 };
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum, builder::PossibleValuesParser};
+use full_tier::Part;
 use runner::{Lane, Report};
-use std::{env, ffi::OsString, path::PathBuf, process::Command};
+use std::{env, path::PathBuf, process::Command};
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Storage engines to cover: those of the default build, or all. RocksDB needs libclang and
-    /// ROCKSDB_LIB_DIR.
-    #[arg(long, value_enum, default_value_t = Engines::All)]
-    engines: Engines,
-    /// Whether to run the steps that need the official etcd or third-party clients. They fail if those cannot
-    /// be installed.
+    /// Whether to run the steps that need the official etcd. They fail if it cannot be installed.
     #[arg(long, value_enum, default_value_t = Compat::Always)]
     compat: Compat,
     /// Run only these steps, comma-separated, one after another.
@@ -31,15 +28,6 @@ pub(crate) struct Options {
     /// Run one step at a time, for example to rule out load as the cause of a failure.
     #[arg(long)]
     serial: bool,
-    /// A test command to run as the first step; .ci/run passes the full tier.
-    #[arg(last = true, conflicts_with = "only")]
-    test_command: Vec<OsString>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Engines {
-    Default,
-    All,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -76,47 +64,42 @@ const FETCH: Step = Step { is_compat: true, ..idle("fetch", fetch) };
 
 /// Lanes that start with the test suite. Compilers share one lane, since Cargo locks the target directory.
 const BACKGROUND: [&[Step]; 2] = [
-    &[
-        idle("fmt", checks::fmt),
-        idle("tidy", tidy::run),
-        idle("clippy", checks::clippy),
-        idle("doc", checks::doc),
-    ],
+    &[idle("fmt", checks::fmt), idle("tidy", tidy::run), idle("clippy", checks::clippy)],
     &[
         FETCH,
         idle("console", checks::console),
         idle("scripts", checks::scripts),
         idle("deny", checks::deny),
         idle("chains", || long_tests::chains(2000, 1)),
-        idle("kube", || long_tests::kube(false)),
     ],
 ];
 
-/// Lanes that start after the test suite. `contend` loads the machine most, so it runs beside `differential`,
-/// which has a single member and no elections.
+/// Lanes that start after the test suite.
 const FOREGROUND: [&[Step]; 2] = [
     &[
-        normal("contend", || checks::contend(false, 60)),
         comparison("mixed", mixed::run_briefly),
-        comparison("life", long_tests::Life::run_briefly),
-        comparison("judge", judge::run_briefly),
+        comparison("data-dir", mixed::share_data_dir),
+        normal("rocksdb", checks::rocksdb),
     ],
     &[
         comparison("differential", differential::run_briefly),
         comparison("compat", compat::run_all),
         comparison("surface", || compat::compare_surface(&official::current()?, &build::debug()?)),
-        comparison("clients", compat::run_clients),
-        comparison("data-dir", mixed::share_data_dir),
-        comparison("manual", || manual::run(&manual::Options::default())),
     ],
 ];
 
-/// Runs last and alone, because it replaces the programs.
-const ROCKSDB: Step = normal("rocksdb", checks::rocksdb);
-
-/// The further steps of a release, which would slow each change down. They all compile, so they share one
-/// lane.
-const RELEASE: [Step; 7] = [
+/// The further steps of a release, which would slow each change down. They run one after another. Those from
+/// `rocksdb-server` on replace the debug binaries, which the earlier ones start.
+const RELEASE: [Step; 16] = [
+    normal("slow-tests", || command::run(&mut Part::Release.command()?)),
+    normal("contend", || checks::contend(false, 60)),
+    normal("life", long_tests::Life::run_briefly),
+    normal("judge", judge::run_briefly),
+    normal("clients", compat::run_clients),
+    normal("manual", || manual::run(&manual::Options::default())),
+    normal("kube", || long_tests::kube(false)),
+    normal("doc", checks::doc),
+    normal("rocksdb-server", checks::rocksdb_server),
     normal("reduced-builds", checks::reduced_builds),
     normal("single-engines", checks::single_engines),
     normal("features", || checks::script("features")),
@@ -127,7 +110,7 @@ const RELEASE: [Step; 7] = [
 ];
 
 fn steps() -> impl Iterator<Item = &'static Step> {
-    BACKGROUND.into_iter().chain(FOREGROUND).flatten().chain([&ROCKSDB]).chain(&RELEASE)
+    BACKGROUND.into_iter().chain(FOREGROUND).flatten().chain(&RELEASE)
 }
 
 fn names() -> Vec<&'static str> {
@@ -136,8 +119,7 @@ fn names() -> Vec<&'static str> {
 
 fn fetch() -> Result<()> {
     official::current()?;
-    official::with_v2()?;
-    compat::fetch_clients()
+    official::with_v2().map(drop)
 }
 
 /// Runs the quick checks that only read.
@@ -145,7 +127,7 @@ pub(crate) fn verify() -> Result<()> {
     run_in_process(&VERIFY)
 }
 
-/// Runs all steps, also after a failure, and prints their durations.
+/// Runs the tests and steps that each change must pass, also after a failure, and prints their durations.
 pub(crate) fn run(options: &Options) -> Result<()> {
     if !options.only.is_empty() {
         return run_in_process(&options.only.iter().map(String::as_str).collect::<Vec<_>>());
@@ -157,22 +139,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let lane = |steps: &[Step]| {
         program.lane(steps.iter().filter(|step| !step.is_compat || options.compat == Compat::Always))
     };
-    let test = options.test_command.split_first().map(|(program, arguments)| {
-        let mut test = Command::new(program);
-        test.args(arguments);
-        test
-    });
+    let test = Part::Change.command()?;
     let mut background: Vec<_> = BACKGROUND.map(lane).into();
     let mut foreground: Vec<_> = FOREGROUND.map(lane).into();
     if options.serial {
         foreground = vec![[background, foreground].into_iter().flatten().flatten().collect()];
         background = Vec::new();
     }
-    let mut reports = runner::run(test, background, FETCH.name, foreground);
-    if options.engines == Engines::All {
-        reports.extend(runner::run(None, vec![lane(&[ROCKSDB])], FETCH.name, Vec::new()));
-    }
-    summarize(&reports)
+    summarize(&runner::run(Some(test), background, FETCH.name, foreground))
 }
 
 /// Runs the steps that only a release must pass, also after a failure, and prints their durations.

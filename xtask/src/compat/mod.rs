@@ -23,7 +23,6 @@ mod v2;
 mod waiver;
 mod wire;
 
-pub(crate) use clients::fetch_clients;
 pub(crate) use surface::compare_surface;
 
 use crate::{build, official, parallel, paths};

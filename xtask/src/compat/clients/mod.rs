@@ -21,7 +21,7 @@ const GO_CLIENT: &str = "go-client";
 const GATEWAY_CLIENT: &str = "python-gateway";
 
 /// Installs all clients, unless they are cached. Building the Go client detects a Go that is too old.
-pub(crate) fn fetch_clients() -> Result<()> {
+fn fetch_clients() -> Result<()> {
     std::fs::create_dir_all(paths::cache())?;
     let mut go = Command::new("go");
     go.args(["build", "-o"]).arg(paths::cache().join(GO_CLIENT)).arg(".").current_dir(sources().join("go"));
