@@ -3,7 +3,7 @@
 //! Calls wait for a connection, so they report only a timeout. The clients know why they cannot connect. That
 //! cause is added to the command's last message, and shown on a terminal while the command waits.
 
-use crate::print::Window;
+use crate::window::Window;
 use oxetcd_client::{
     Client, Config, Error,
     internal::{DialCause, DialFailure},

@@ -40,6 +40,7 @@ mod transfer;
 pub mod utl;
 pub mod v2ctl;
 mod waiting;
+mod window;
 
 pub use interrupt::exit_on_signals_as_init;
 pub use transfer::is_importable;

@@ -16,7 +16,6 @@ mod output;
 mod table;
 #[cfg(test)]
 mod tests;
-mod window;
 mod words;
 
 pub use auth::{PasswordChanged, RoleNamed, RoleRevoked, RoleShown, UserNamed, UserRole, UserShown};
@@ -29,7 +28,6 @@ pub use lease::{LeaseRevoked, TimeToLive};
 pub use member::{DowngradeDone, LeaderMoved, MemberAction, MemberChanged};
 pub use output::{Output, Page};
 pub use table::Table;
-pub(crate) use window::Window;
 pub(crate) use words::{counted, one_line};
 
 use crate::{exit, failure::Failure};

@@ -1,6 +1,7 @@
 //! Standard output, buffered.
 
-use super::{Style, Window};
+use super::Style;
+use crate::window::Window;
 use crate::{
     exit,
     failure::Failure,

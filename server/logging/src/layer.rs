@@ -205,3 +205,19 @@ impl Visit for Parts {
         }
     }
 }
+
+/// Logs notices, oldest first.
+pub fn log_notices(notices: &[Notice]) {
+    for notice in notices {
+        let fields = Fields(notice.fields.clone());
+        let fields: &(dyn Error + 'static) = &fields;
+        let message = notice.message.as_str();
+        match notice.level {
+            Level::Debug => tracing::debug!(fields = fields, "{message}"),
+            Level::Info => tracing::info!(fields = fields, "{message}"),
+            Level::Warn => tracing::warn!(fields = fields, "{message}"),
+            Level::Error => tracing::error!(fields = fields, "{message}"),
+            _ => tracing::error!(target: FATAL, fields = fields, "{message}"),
+        }
+    }
+}

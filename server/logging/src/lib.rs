@@ -32,9 +32,9 @@ mod time;
 pub use error::LogError;
 pub use file::LogFile;
 pub use json::{Json, json};
-pub use layer::{EXIT, FATAL};
+pub use layer::{EXIT, FATAL, log_notices};
 pub use level::Level;
-pub use notice::{Notice, log_notices};
+pub use notice::Notice;
 pub use options::{Format, LogOptions, LogStyle, Output, Rotation};
 pub use time::time_stamp;
 

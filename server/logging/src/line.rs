@@ -1,6 +1,6 @@
 //! Formats one log line with zap's field order, as JSON or in tab-separated columns.
 
-use crate::{Format, Level, time::local_stamp};
+use crate::{Format, Level, Notice, notice::TERMINAL_PREFIX, time::local_stamp};
 use serde::Serialize;
 use serde_json::{
     Serializer,
@@ -22,7 +22,7 @@ impl Line {
 
     /// Adds a field, unless it is only for the terminal's format.
     pub(super) fn field(&mut self, name: &str, value: &(impl Serialize + ?Sized)) {
-        if name.starts_with(crate::terminal::PREFIX) {
+        if name.starts_with(TERMINAL_PREFIX) {
             return;
         }
         let Format::Json = self.format else {
@@ -107,5 +107,16 @@ pub(super) fn caller(file: Option<&str>, line: Option<u32>) -> String {
     match directory.filter(|directory| !directory.is_empty()) {
         Some(directory) => format!("{directory}/{name}:{}", line.unwrap_or(0)),
         None => format!("{name}:{}", line.unwrap_or(0)),
+    }
+}
+
+impl Notice {
+    pub(super) fn to_line(&self, format: Format) -> String {
+        let mut line = Line::new(format);
+        for (name, value) in &self.fields {
+            line.field(name, value);
+        }
+        let caller = caller(Some(file!()), Some(line!()));
+        String::from_utf8_lossy(&line.finish(self.level, &caller, &self.message)).into_owned()
     }
 }

@@ -12,7 +12,7 @@
 //!
 //! A line without such fields is always shown, so a slow or failing start explains itself.
 
-use crate::{Level, Notice, time::local_stamp};
+use crate::{Format, Level, Notice, notice::TERMINAL_PREFIX, time::local_stamp};
 use oxetcd_gotext::hint;
 use serde_json::Value;
 use std::{
@@ -20,9 +20,6 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
     time::SystemTime,
 };
-
-/// The beginning of the names of the fields that only this format reads.
-pub(super) const PREFIX: &str = "terminal.";
 
 /// Whether a person reads stderr, or it is a terminal with a size. Harnesses that parse the log, etcd's own
 /// among them, open a terminal without a size and without `TERM`.
@@ -53,7 +50,7 @@ impl TextFormatter {
         let mut selected = None;
         let mut fields = Vec::new();
         for (name, value) in &notice.fields {
-            match name.strip_prefix(PREFIX) {
+            match name.strip_prefix(TERMINAL_PREFIX) {
                 Some("routine") => is_hidden |= *value == true && !self.has_started.load(Ordering::Relaxed),
                 Some("hidden") => is_hidden |= *value == true,
                 Some("fields") => selected = value.as_array(),
@@ -105,5 +102,13 @@ fn plain(value: &Value) -> String {
         Value::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join(" "),
         Value::String(text) => text.replace(char::is_control, " "),
         other => other.to_string(),
+    }
+}
+
+impl Notice {
+    /// Formats it for standard error, in a process that exits before logging is set up: as text for a person,
+    /// and otherwise as JSON.
+    pub fn for_stderr(&self) -> String {
+        if wants_text() { TextFormatter::new(true).line(self) } else { self.to_line(Format::Json) }
     }
 }
