@@ -11,12 +11,11 @@
 //! zeros to begin at or before the first invalid byte, and otherwise reports corruption.
 //!
 //! One write holds many records, so intact records may follow a torn one, and are cut off with it. A disk
-//! that zeroes a synced sector therefore looks like a torn write too. So does damage to a record whose own
-//! data has a sector of zeros. Only the record's own part of a sector counts, and its last part may be as
-//! short as one byte and the padding. The files cannot reveal such a loss, because etcd's format does not
-//! mark where a sync ended. etcd cuts the log off at such a sector too. The server refuses the shortened log
-//! if it ends before the applied index, and otherwise relies on the leader's heartbeat to reveal the loss.
-//! Neither check reveals a lost vote, and a sole voter gets no heartbeat.
+//! that zeroes a synced sector looks the same, and so does damage to a record whose own data has a sector of
+//! zeros. etcd's format does not mark where a sync ended, and etcd cuts the log off at such a sector. But
+//! [later records can prove a sync](SegmentReader::finds_later_sync), and the server then refuses the log.
+//! For the last few writes there is no such proof. The server refuses a log that ends before the applied
+//! index, and otherwise relies on the leader's heartbeat to reveal the loss.
 //!
 //! Bytes that do not form a frame may have overwritten acknowledged records. They are cut off as **junk**
 //! only if they follow a **seal**, and no record follows them. A seal is a checksum record that the server
@@ -28,7 +27,7 @@ use std::path::{Path, PathBuf};
 use prost::Message;
 use prost::encoding::decode_varint;
 
-use super::encode::{CRC, CRC_TAG, DATA_TAG, FRAME_BYTES, METADATA, SNAPSHOT, TYPE_TAG};
+use super::encode::{CRC, CRC_TAG, DATA_TAG, ENTRY, FRAME_BYTES, METADATA, SNAPSHOT, STATE, TYPE_TAG};
 use super::error::{WalError, io_error};
 use crate::disk::DiskFile;
 
@@ -227,6 +226,49 @@ impl SegmentReader {
     fn junk_or_corrupt(&mut self, reason: &'static str) -> Result<Next<'_>, WalError> {
         let is_junk = self.seal.is_some() && !self.has_later_record()?;
         if is_junk { Ok(Next::Torn) } else { Err(self.corrupt(self.offset, reason)) }
+    }
+
+    /// Whether records after `end`, where the valid records end, prove that the damage there had been synced.
+    ///
+    /// The writer must sync each append that has entries before it begins the next. An append is its entries
+    /// and then its hard state. So if an entry, a hard state and one more record follow the damage, that last
+    /// record belongs to a later append, and all before it was durable. A commit index alone proves nothing,
+    /// because a follower writes entries together with the commit index that covers them.
+    pub(super) fn finds_later_sync(&mut self, end: u64) -> Result<bool, WalError> {
+        const FRAME: u64 = FRAME_BYTES as u64;
+        let mut at = end + FRAME;
+        let mut blank_bytes = 0;
+        // The unused rest of the segment is zeros, and would take long to read.
+        while at < self.len && blank_bytes < WINDOW_BYTES {
+            let range = self.bytes(at, SECTOR_BYTES as usize)?;
+            let ahead = &self.window[range];
+            if ahead == [0; SECTOR_BYTES as usize] {
+                at += SECTOR_BYTES;
+                blank_bytes += ahead.len();
+                continue;
+            }
+            blank_bytes = 0;
+            let length = ahead.first_chunk().and_then(|field| split_length(u64::from_le_bytes(*field)));
+            let body = ahead.get(FRAME_BYTES..).filter(|body| looks_like_record(body));
+            at += FRAME;
+            // This record cannot be verified without its predecessor, but its checksum verifies the next ones.
+            if let Some(((_, padded_len), (crc, _))) =
+                length.zip(body.and_then(|body| get_varint(&body[3..]).ok()))
+            {
+                self.offset = at + padded_len;
+                self.crc = crc as u32;
+                let mut expected = &[ENTRY, STATE][..];
+                while let Ok(Next::Record(record)) = self.next() {
+                    match expected.split_first() {
+                        Some((kind, rest)) if *kind == record.kind => expected = rest,
+                        Some(_) => {}
+                        None => return Ok(true),
+                    }
+                    at = record.end;
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Whether a record seems to begin at any aligned offset in the rest of the segment.

@@ -72,7 +72,7 @@ pub struct WalOptions {
     /// Whether to fsync. `false` is faster, but a power cut loses the last writes (`--unsafe-no-fsync`).
     pub fsync: bool,
     /// Whether the entries stay on disk, for a log that may be larger than memory. The [`Replay`] then has
-    /// none, and `Wal::entries` reads them on demand.
+    /// none, and `Wal::entries` reads them on demand. Each append with entries must then be synced.
     #[doc(hidden)]
     pub keeps_entries_on_disk: bool,
 }

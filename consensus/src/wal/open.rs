@@ -14,6 +14,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::decode::SegmentReader;
 use super::encode::Encoder;
 use super::entries::{WalEntries, read_all};
 use super::error::{WalError, io_error};
@@ -117,6 +118,9 @@ impl Wal {
         let (mut replay, mut tail) = replay::scan(disk.as_ref(), dir, start, Open::Write)?;
         let mut entries = None;
         if options.keeps_entries_on_disk {
+            if options.fsync {
+                refuse_synced_damage(disk.as_ref(), dir, &tail)?;
+            }
             entries = Some(WalEntries::new(disk.clone(), dir, std::mem::take(&mut tail.index)));
         } else {
             replay.entries = read_all(disk.as_ref(), dir, &tail.index)?;
@@ -206,6 +210,19 @@ impl WalEntries {
     pub fn after(disk: Arc<dyn Disk>, dir: &Path, start: &walpb::Snapshot) -> Result<WalEntries, WalError> {
         let (_, tail) = replay::scan(disk.as_ref(), dir, start, Open::Read)?;
         Ok(WalEntries::new(disk, dir, tail.index))
+    }
+}
+
+/// Refuses a log whose valid records end at damage that was not a torn write. Truncating it would drop
+/// acknowledged entries.
+fn refuse_synced_damage(disk: &dyn Disk, dir: &Path, tail: &Tail) -> Result<(), WalError> {
+    let Some((name, _)) = tail.segments.last() else { return Ok(()) };
+    let path = dir.join(name.file_name());
+    let file = disk.open(&path, Open::Read).map_err(io_error("open", &path))?;
+    let mut reader = SegmentReader::new(file, &path, tail.crc)?;
+    match reader.finds_later_sync(tail.offset)? {
+        true => Err(reader.corrupt(tail.offset, "zeros in place of synced records")),
+        false => Ok(()),
     }
 }
 

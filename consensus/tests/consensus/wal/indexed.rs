@@ -95,6 +95,33 @@ fn a_member_stops_before_it_logs_a_gap_a_lower_term_or_a_second_vote() {
     }
 }
 
+#[test]
+fn a_zeroed_sector_is_refused_if_later_appends_prove_that_it_was_synced() {
+    for (later_appends, is_refused) in [(0, false), (1, true), (3, true)] {
+        for sector in 1..4 {
+            let disk = MemDisk::default();
+            let mut wal = create(&disk, 1 << 16);
+            // A follower's append: many entries, and a commit index that covers them.
+            let entries: Vec<_> = (1..=20).map(|index| entry(1, index, 100 * sector)).collect();
+            let commit = |index| HardState { term: Some(1), vote: Some(1), commit: Some(index) };
+            wal.append(&entries, Some(&commit(20)), true).unwrap();
+            for index in (21..).take(later_appends) {
+                wal.append(&[entry(1, index, 100)], Some(&commit(index)), true).unwrap();
+            }
+            drop(wal);
+            let path = dir().join("0000000000000000-0000000000000000.wal");
+            let mut file =
+                oxetcd_consensus::Disk::open(&disk, &path, oxetcd_consensus::disk::Open::Write).unwrap();
+            file.write_at(&[0; 512], 512 * sector as u64).unwrap();
+            file.sync_data().unwrap();
+            drop(file);
+            let options = oxetcd_consensus::WalOptions { keeps_entries_on_disk: true, ..options(1 << 16) };
+            let opened = Wal::open_newest(Arc::new(disk.clone()), &dir(), options);
+            assert_eq!(opened.is_err(), is_refused, "{later_appends} later appends, sector {sector}");
+        }
+    }
+}
+
 fn open_on_disk(
     disk: &MemDisk,
     segment_bytes: u64,
