@@ -170,7 +170,7 @@ fn show(out: &Output, one: &MemberState, loss: &Loss, remark: &str) {
     out.line(format_args!("{}: member {:x}{remark}", survivor.data_dir.display(), survivor.member_id));
     out.line(format_args!(
         "  log: last entry {last_index} of term {last_term}, known to be committed up to {}, last written {}",
-        loss.kept,
+        loss.committed,
         survivor.written.map_or_else(|| "at an unknown time".to_owned(), format_age)
     ));
     out.line(format_args!("  data: revision {}, applied up to entry {}", one.revision, one.applied));

@@ -36,11 +36,18 @@ fn lose_quorum(server: &Server) {
 
 #[test]
 #[ignore = "full tier"]
-fn a_snapshot_without_a_leader_and_a_restore_that_drops_members_warn() {
+fn a_member_without_a_leader_replaces_no_backup_and_a_restore_that_drops_members_warns() {
     let server = Server::start();
     assert!(!save(&server, "one.db").contains("Warning"));
     lose_quorum(&server);
-    assert!(save(&server, "two.db").contains("Warning: this member has no leader"));
+    let current = server.dir.path().join("one.db");
+    let saved = std::fs::read(&current).unwrap();
+    let (code, _, stderr) = server.ctl(&["snapshot", "save", &current.to_string_lossy()]);
+    assert!(code != Some(0) && stderr.contains("--consistency=s"), "{stderr}");
+    assert!(std::fs::read(&current).unwrap() == saved);
+    assert!(save(&server, "two.db").contains("Warning: no member that answers has a leader"));
+    let replaced = server.dir.path().join("two.db");
+    assert_eq!(server.ctl(&["snapshot", "save", "--consistency=s", &replaced.to_string_lossy()]).0, Some(0));
     for (arguments, warns) in [
         ("one.db --data-dir=a", false),
         ("two.db --data-dir=b", true),

@@ -1,6 +1,6 @@
 //! Estimates the data loss from restarting a cluster that has lost its quorum from one of the surviving
-//! members. `--force-new-cluster` keeps one member, and only the entries that it knew to be committed. Other
-//! members may have known of more. So each surviving member has two ranges of the log that would be
+//! members. `--force-new-cluster` keeps one member with its log, and the logs of other members may be
+//! longer. So each surviving member has two ranges of the log that would be
 //! discarded:
 //!
 //! ```text
@@ -49,8 +49,8 @@ impl Window {
 /// The data that a recovery from one member would lose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// Index up to which everything is kept.
-    pub kept: u64,
+    /// The index up to which this member knows the log to be committed.
+    pub committed: u64,
     /// Committed entries, which may have been acknowledged to clients.
     pub lost: Window,
     /// Entries that may or may not have been committed.
@@ -83,25 +83,30 @@ impl Recovery {
                 cluster_ids: [first.cluster_id, other.cluster_id],
             });
         }
-        let kept: Vec<u64> = survivors
+        let known: Vec<u64> = survivors
             .iter()
             .enumerate()
             .map(|(at, survivor)| survivor.committed.max(applied.get(at).copied().unwrap_or(0)))
             .collect();
-        let committed = kept.iter().copied().max().unwrap_or(0);
+        let committed = known.iter().copied().max().unwrap_or(0);
         // At the same index the entry with the higher term wins, so the most up-to-date log is authoritative.
         let fullest = survivors.iter().max_by_key(|survivor| survivor.last()).unwrap_or(first);
         let end = fullest.last().1.max(committed);
         let window = |first: u64, last: u64| window(fullest, survivors, first, last);
-        let losses: Vec<Loss> = kept
-            .iter()
-            .map(|kept| Loss {
-                kept: *kept,
+        let loss = |(survivor, known): (&Survivor, &u64)| {
+            // Two logs that have an entry of the same index and term agree up to there.
+            let agrees = |entry: &&Entry| {
+                entry_at(fullest, entry.index()).is_some_and(|other| other.term == entry.term)
+            };
+            let kept = survivor.entries.iter().rfind(agrees).map_or(0, Entry::index).max(*known);
+            Loss {
+                committed: *known,
                 lost: window(kept + 1, committed),
-                in_doubt: window(committed + 1, end),
-            })
-            .collect();
-        let best = (0..survivors.len()).max_by_key(|at| (kept[*at], survivors[*at].last())).unwrap_or(0);
+                in_doubt: window(kept.max(committed) + 1, end),
+            }
+        };
+        let losses = survivors.iter().zip(&known).map(loss).collect();
+        let best = (0..survivors.len()).max_by_key(|at| (survivors[*at].last(), known[*at])).unwrap_or(0);
         let voters = &fullest.voters;
         let present = voters.iter().filter(|id| survivors.iter().any(|one| one.member_id == **id)).count();
         let majority = voters.len() / 2 + 1;
@@ -216,18 +221,30 @@ mod tests {
         let recovery = Recovery::assess(&members, &[0, 0]).expect("one cluster");
         assert_eq!((recovery.best, recovery.voters, recovery.is_complete), (0, 3, true));
         let [first, second] = &recovery.losses[..] else { panic!("two members") };
-        assert!(first.lost.is_empty());
-        assert_eq!((first.kept, first.in_doubt.first, first.in_doubt.last), (10, 11, 12));
-        assert_eq!((second.kept, second.lost.first, second.lost.last, second.lost.changes), (8, 9, 10, 2));
-        assert_eq!(second.lost.keys, [b"k9".to_vec(), b"k10".to_vec()]);
+        assert!(first.lost.is_empty() && first.in_doubt.is_empty());
+        assert_eq!(
+            (second.committed, second.lost.first, second.lost.last, second.lost.changes),
+            (8, 10, 10, 1)
+        );
+        assert_eq!(second.lost.keys, [b"k10".to_vec()]);
         assert_eq!(second.in_doubt.len(), 2);
     }
 
     #[test]
+    fn entries_of_a_deposed_leader_do_not_stand_for_those_of_its_successor() {
+        let recovery = Recovery::assess(&[survivor(1, 9..=12, 3, 10), survivor(2, 9..=14, 2, 8)], &[0, 0])
+            .expect("one cluster");
+        assert_eq!(
+            (recovery.best, recovery.losses[1].lost.len(), recovery.losses[1].in_doubt.len()),
+            (0, 2, 2)
+        );
+    }
+
+    #[test]
     fn applied_entries_count_as_committed() {
-        let members = [survivor(1, 1..=12, 2, 8), survivor(2, 1..=12, 2, 9)];
+        let members = [survivor(1, 1..=12, 2, 8), survivor(2, 1..=9, 2, 9)];
         let recovery = Recovery::assess(&members, &[11, 0]).expect("one cluster");
-        assert_eq!((recovery.best, recovery.losses[0].kept, recovery.losses[1].lost.len()), (0, 11, 2));
+        assert_eq!((recovery.best, recovery.losses[0].committed, recovery.losses[1].lost.len()), (0, 11, 2));
     }
 
     #[test]

@@ -53,20 +53,12 @@ impl Survivor {
             .map_err(|source| DatadirError::WalMetadata { path: wal_dir, source })?;
         let conf_state = replay.start.conf_state.clone().unwrap_or_default();
         let voters = voters_after(&conf_state.voters, &replay.entries);
-        let stored_commit = replay.hard_state.commit().max(replay.start.index());
-        let uncommitted = replay.entries.partition_point(|entry| entry.index() <= stored_commit);
-        // A sole voter commits an entry by syncing it, so `--force-new-cluster` keeps its whole log. The
-        // server reads the voters from the database's member list. This function has only the log, in which a
-        // rejected addition counts as a voter, so it may report fewer entries as kept than the server keeps.
-        let is_sole_voter = (replay.start.index() == 0 || !conf_state.voters.is_empty())
-            && voters_after(&conf_state.voters, &replay.entries[..uncommitted]) == [metadata.node_id()];
-        let last_synced = replay.entries.last().filter(|_| is_sole_voter).map_or(0, Entry::index);
         Ok(Survivor {
             data_dir: data_dir.to_owned(),
             member_id: metadata.node_id(),
             cluster_id: metadata.cluster_id(),
             term: replay.hard_state.term(),
-            committed: stored_commit.max(last_synced),
+            committed: replay.hard_state.commit().max(replay.start.index()),
             snapshot_index: replay.start.index(),
             snapshot_term: replay.start.term(),
             entries: replay.entries,

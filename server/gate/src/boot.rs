@@ -141,6 +141,9 @@ pub struct ForceFlag<'a> {
     /// Whether the member list shows this member with its present name and client URLs. This stands in for
     /// `address` if an earlier release recorded the previous forced start without one.
     pub is_as_listed: bool,
+    /// Whether the log has a membership change after its commit index. The others may know that it was
+    /// committed, so the cluster may have more voters than the member list shows.
+    pub has_pending_change: bool,
 }
 
 /// Decides how the member starts. `flag` is present if it was given `--force-new-cluster`. The closure
@@ -151,8 +154,8 @@ pub struct ForceFlag<'a> {
 /// [`Refusal::DiffersFromMajority`].
 ///
 /// **A repeated flag is presumed forgotten** in a systemd unit or a manifest. If it were obeyed after the
-/// cluster has grown again, an ordinary restart would split this member off. So it overrules no refusal, and
-/// is ignored while the cluster has a quorum.
+/// cluster has grown again, an ordinary restart would split this member off. So it overrules no refusal. It
+/// is obeyed only if the cluster has no quorum, and this member has every acknowledged write.
 pub fn decide(
     stored: &Stored,
     log: &Log<'_>,
@@ -186,7 +189,11 @@ pub fn decide(
     if has_moved && !is_sole_voter(log.id, log.members) {
         return Start::ForcedCopy;
     }
-    if has_quorum() {
+    // With one or two voters, each of them has every committed entry. With more, the others may have
+    // acknowledged writes without this member, and their silence may be only a power cut.
+    let voters = log.members.iter().filter(|member| !member.is_learner).count();
+    let is_learner = log.members.iter().any(|member| member.id == log.id && member.is_learner);
+    if voters > 2 || is_learner || flag.has_pending_change || has_quorum() {
         return Start::IgnoringFlag;
     }
     // There is no quorum, so the flag is obeyed. But a member that is alone could never have refused data
@@ -195,7 +202,7 @@ pub fn decide(
 }
 
 /// Whether `members` have no voter but member `id`.
-pub fn is_sole_voter(id: u64, members: &[Peer]) -> bool {
+fn is_sole_voter(id: u64, members: &[Peer]) -> bool {
     members.iter().filter(|member| !member.is_learner).map(|member| member.id).eq([id])
 }
 

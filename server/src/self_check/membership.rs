@@ -41,8 +41,6 @@ fn unexpectedly_alone(config: &Config) -> Option<String> {
     }
     Some(format!(
         "--initial-cluster names {named} members, but the stored member list has only this one, so it serves as a \
-         cluster of its own. That is expected after --force-new-cluster or `etcdctl member remove`. If all members \
-         were just restored, stop them, and restore each again with its --name, its \
-         --initial-advertise-peer-urls and the whole --initial-cluster"
+         cluster of its own. That is expected after --force-new-cluster or `etcdctl member remove`"
     ))
 }

@@ -53,6 +53,27 @@ fn flags_and_variables_beside_a_configuration_file_are_named() {
 }
 
 #[test]
+fn a_member_that_was_restored_without_names_refuses_flags_that_name_several() {
+    let dir = tempfile::tempdir().unwrap();
+    let [original, restored] = ["original", "restored"].map(|name| dir.path().join(name));
+    stop(&Server::start(&original, &[]));
+    let mut restore = Command::new(server_program().with_file_name("etcdutl"));
+    restore
+        .args(["snapshot", "restore", "--skip-hash-check", "--data-dir"])
+        .arg(&restored)
+        .arg(original.join("member/snap/db"));
+    assert!(restore.output().unwrap().status.success());
+    let several = "--initial-cluster=default=http://localhost:2380,other=http://127.0.0.1:3";
+    let command = Server::command(&restored, &[several]);
+    let refused =
+        run(&command.get_args().map(|argument| argument.to_str().unwrap()).collect::<Vec<_>>()).output;
+    assert!(refused.contains("was restored without --initial-cluster"), "{refused}");
+    // Once it has served alone, it may be the first member of a cluster that grows.
+    stop(&Server::start(&restored, &[several, "--force-new-cluster"]));
+    stop(&Server::start(&restored, &[several]));
+}
+
+#[test]
 #[ignore = "full tier"]
 fn settings_that_contradict_the_stored_member_list_are_reported() {
     const MOVED: &str = "is http://127.0.0.1:2, but peers use http://127.0.0.1:1 from the member list";

@@ -20,7 +20,7 @@ fn stored(refusals: &[Refusal]) -> Stored {
 }
 
 fn flag(address: &str) -> Option<ForceFlag<'_>> {
-    Some(ForceFlag { address, is_as_listed: true })
+    Some(ForceFlag { address, is_as_listed: true, has_pending_change: false })
 }
 
 /// Member 1's log of 10 entries in term 2, which has lost those up to `snapshot_index`.
@@ -151,12 +151,27 @@ fn a_repeated_force_flag_overrules_nothing_and_yields_to_a_quorum() {
 }
 
 #[test]
+fn a_repeated_flag_is_obeyed_only_by_a_member_that_has_every_acknowledged_write() {
+    let stored = Stored { forced_at: Some("a".to_owned()), ..Stored::default() };
+    let start = |learners: &[bool], has_pending_change| {
+        let members: Vec<_> =
+            (1..).zip(learners).map(|(id, &is_learner)| Peer { id, is_learner, ..Peer::default() }).collect();
+        let flag = ForceFlag { address: "a", is_as_listed: true, has_pending_change };
+        boot::decide(&stored, &log(0, &members), Some(flag), || false)
+    };
+    assert_eq!(start(&[false, false, true], false), Start::Forced);
+    assert_eq!(start(&[false, false], true), Start::IgnoringFlag);
+    assert_eq!(start(&[false, false, false], false), Start::IgnoringFlag);
+    assert_eq!(start(&[true, false], false), Start::IgnoringFlag);
+}
+
+#[test]
 fn a_forced_copy_never_joins_the_original() {
     // The start, and the address that it leaves.
     let voters = [1, 2].map(|id| Peer { id, ..Peer::default() });
     let start_among = |members: &[Peer], earlier: &str, is_as_listed, has_quorum| {
         let mut stored = Stored { forced_at: Some(earlier.to_owned()), ..Stored::default() };
-        let flag = Some(ForceFlag { address: "here", is_as_listed });
+        let flag = Some(ForceFlag { address: "here", is_as_listed, has_pending_change: false });
         let start = boot::decide(&stored, &log(0, members), flag, || has_quorum);
         boot::note_start(&mut stored, flag, start);
         (start, stored.forced_at.unwrap())

@@ -1,9 +1,9 @@
 //! `--force-new-cluster`: one member's log is rewritten so that it forms a single-member cluster.
 //!
-//! For recovery from permanent quorum loss. The entries that this member does not know to be committed are
-//! dropped, although the old cluster may have acknowledged some of them. Then entries that remove all other
-//! members are appended and marked committed. That is safe only when the others are gone. A sole voter drops
-//! nothing.
+//! For recovery from permanent quorum loss. The member keeps every request in its log, also beyond the commit
+//! index: that index is stored lazily, so the old cluster may have acknowledged any of them. A request that it
+//! has not answered may take effect anyway. Then entries that remove all other members are appended and marked
+//! committed. That is safe only when the others are gone.
 //!
 //! Operators forget to remove the flag, and copy data directories. Forcing again beside a working cluster
 //! would split it, so [`boot::decide`] says whether the flag is obeyed, ignored or refused. It also says
@@ -19,6 +19,9 @@ use oxetcd_gate::boot::{self, ForceFlag, Start};
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
 use std::{collections::BTreeSet, ops::RangeInclusive};
+
+/// The peer URL of a member whose flags name none.
+const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
 /// This member's id, and its cluster's.
 #[derive(Clone, Copy)]
@@ -97,6 +100,9 @@ pub(super) fn run(
             Marker::Forced.path(snap_dir).display()
         );
     }
+    if let Some(membership) = &membership {
+        refuse_nameless_restore(options, log, membership)?;
+    }
     let committed = last_committed(log, applied);
     let max_learners = options.cluster.max_learners;
     // The decision needs the membership as of the commit index. Computing that reads the log, so it is
@@ -109,7 +115,12 @@ pub(super) fn run(
     let is_as_listed =
         members().filter(|member| member.id == id).all(|member| forcing.address.is_listed(member));
     let address = forcing.address.to_line();
-    let flag = options.force_new_cluster.then_some(ForceFlag { address: &address, is_as_listed });
+    let pending_change = if options.force_new_cluster { first_change_after(log, committed)? } else { None };
+    let flag = options.force_new_cluster.then_some(ForceFlag {
+        address: &address,
+        is_as_listed,
+        has_pending_change: pending_change.is_some(),
+    });
     let peers: Vec<_> = members().map(markers::peer).collect();
     let facts = boot::Log {
         id,
@@ -126,15 +137,7 @@ pub(super) fn run(
     // A new log is not rewritten, so it keeps all of its initial members. The startup still counts as forced,
     // and the same flag at the next startup counts as repeated.
     if let (Start::Forced, Some(membership)) = (start, membership) {
-        // A sole voter commits an entry by syncing it, and answers the client before it stores the commit
-        // index. So any entry in its log may be acknowledged. The commit of a membership change is synced
-        // before the change takes effect. So this member was still the only voter when it appended these
-        // entries, and no other member can have committed different ones at their indexes.
-        let kept = if boot::is_sole_voter(id, &peers) { log.last_index() } else { committed };
-        // `boot` has refused a WAL that ends before the applied index.
-        assert!(applied <= kept, "forcing a new cluster never drops an applied entry");
-        let membership = membership_after(log, committed + 1..=kept, membership, max_learners)?;
-        rewrite(log, kept, &membership)?;
+        rewrite(log, pending_change, &membership)?;
     }
     // The forced startup is recorded only after the log is rewritten. If the process dies in between, the
     // next startup forces again, instead of taking the flag for a forgotten one.
@@ -143,11 +146,30 @@ pub(super) fn run(
         Start::Refused(refusal) => return Err(markers::error(id, refusal).into()),
         Start::ForcedCopy => return Err(MembershipError::ForcedCopy { id }.into()),
         Start::IgnoringFlag => {
-            tracing::warn!("ignored --force-new-cluster, because the cluster has a quorum")
+            tracing::warn!(
+                "ignored --force-new-cluster, because the cluster has a quorum, or other members may have newer writes"
+            )
         }
         Start::Ordinary | Start::Forced => {}
     }
     Ok(start == Start::Forced)
+}
+
+/// Refuses the first start after a restore without names, if the flags name several members. Each member that
+/// was restored in that way would serve as a cluster of its own.
+fn refuse_nameless_restore(
+    options: &BootOptions,
+    log: &Log,
+    membership: &Membership,
+) -> Result<(), MembershipError> {
+    let is_nameless =
+        membership.members.values().map(|member| &member.peer_urls[..]).eq([[DEFAULT_PEER_URL]]);
+    let is_restored = log.restored.snapshot_index > 0 && boot::is_fresh(log.restored.hard_state.term());
+    let named = options.cluster.members().map_or(0, |members| members.len());
+    match is_nameless && is_restored && named > 1 && !options.bootstraps_alone && !options.force_new_cluster {
+        true => Err(MembershipError::NamelessRestore { named }),
+        false => Ok(()),
+    }
 }
 
 /// The index of the last entry that is known to be committed.
@@ -174,12 +196,33 @@ fn membership_after(
     Ok(membership)
 }
 
-/// Drops the entries after `kept`, and appends those that leave only this member of `membership`.
-fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), FatalError> {
-    let logged = log.last_index();
-    // This forgets the entries only in memory. The append below makes that durable, by overwriting index
-    // `kept + 1`. It has no entries only for a member that is alone, which drops nothing.
-    log.entries.truncate_after(kept);
+/// The index of the first membership change after index `committed`.
+fn first_change_after(log: &Log, committed: u64) -> Result<Option<u64>, FatalError> {
+    for entry in log.entries.read(committed.max(log.restored.snapshot_index) + 1..=log.last_index()) {
+        let entry = entry?;
+        if entry.r#type() == EntryType::EntryConfChange {
+            return Ok(Some(entry.index()));
+        }
+    }
+    Ok(None)
+}
+
+/// Commits the whole log, and appends the entries that leave only this member of `membership`.
+///
+/// The uncommitted membership changes, from index `pending_change` on, become empty entries. One of them could
+/// remove this very member.
+fn rewrite(log: &mut Log, pending_change: Option<u64>, membership: &Membership) -> Result<(), FatalError> {
+    let kept = log.last_index();
+    let mut rewritten = Vec::new();
+    if let Some(first) = pending_change {
+        for entry in log.entries.read(first..=kept) {
+            let entry = entry?;
+            let is_change = entry.r#type() == EntryType::EntryConfChange;
+            rewritten.push(if is_change { Entry { r#type: None, data: None, ..entry } } else { entry });
+        }
+        // This forgets the entries only in memory. The append below overwrites them.
+        log.entries.truncate_after(first - 1);
+    }
 
     let changes = changes_to_leave_only(log.member_id, membership);
     let hard_state = &mut log.restored.hard_state;
@@ -192,11 +235,11 @@ fn rewrite(log: &mut Log, kept: u64, membership: &Membership) -> Result<(), Fata
         (kept + 1..).zip(changes).map(|(index, change)| change_entry(term, index, change)).collect();
     // The changes are marked as committed, because the quorum that could commit them is gone. The hard state
     // follows the entries in the WAL. If a crash tears the write, they are uncommitted, and the next forced
-    // startup drops and writes them again, or keeps them on a sole voter.
+    // startup replaces them.
     hard_state.commit = Some(kept + added.len() as u64);
-    log.wal.append(&added, Some(hard_state), true)?;
+    rewritten.extend(added);
+    log.wal.append(&rewritten, Some(hard_state), true)?;
     tracing::warn!(
-        dropped = logged - kept,
         removed = membership.members.len().saturating_sub(1),
         "forced a new cluster of this member alone"
     );
@@ -215,7 +258,7 @@ fn changes_to_leave_only(me: u64, membership: &Membership) -> Vec<MemberChange> 
     match membership.members.get(&me) {
         None => {
             // The log does not list this member, so it gets the default peer URL.
-            let peer_urls = vec!["http://localhost:2380".to_owned()];
+            let peer_urls = vec![DEFAULT_PEER_URL.to_owned()];
             changes.push(MemberChange::Add(Member { id: me, peer_urls, ..Member::default() }));
         }
         Some(member) if member.is_learner => changes.push(MemberChange::Promote(me)),

@@ -61,6 +61,8 @@ pub(crate) struct BootOptions {
     pub joining: Option<Joining>,
     /// `--force-new-cluster`.
     pub force_new_cluster: bool,
+    /// Whether autopilot has one initial member, which the other listed members join.
+    pub bootstraps_alone: bool,
     /// Name of the storage engine.
     pub backend: String,
     /// A custom engine, which overrides `backend`.

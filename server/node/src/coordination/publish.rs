@@ -66,7 +66,7 @@ pub(crate) async fn publish(
 }
 
 /// Tells the operator how to insist on `--force-new-cluster` if it was ignored and there is still no leader.
-/// Startup ignores a repeated flag if enough peers answer, but a peer that answers may be unable to vote.
+/// Startup ignores a repeated flag if other members may have newer writes, although they may be gone for good.
 fn advise_on_ignored_flag(database: &Database, log: &LogClient, cluster: &ClusterView) {
     let Some(dir) = database.dir().filter(|_| cluster.voters().len() > 1) else { return };
     if log.progress().leader == 0 && Marker::Forced.exists(dir) {

@@ -87,6 +87,12 @@ pub enum MembershipError {
         marker_path(Marker::Forced)
     )]
     ForcedCopy { id: u64 },
+    #[error(
+        "this member was restored without --initial-cluster, as a cluster of one, but its own --initial-cluster names \
+         {named} members. Restore each member again with its --name, its --initial-advertise-peer-urls and the whole \
+         --initial-cluster. If this member is meant to serve alone, start it once with --force-new-cluster"
+    )]
+    NamelessRestore { named: usize },
 }
 
 /// How a member lost entries that it had acknowledged.

@@ -43,6 +43,7 @@ use std::{sync::Arc, thread::JoinHandle, time::Duration};
 /// The boot options that follow from the configuration.
 pub(crate) fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptions {
     BootOptions {
+        bootstraps_alone: config.autopilot.as_ref().is_some_and(|autopilot| autopilot.founders.len() == 1),
         data_dir: config.member.data_dir.clone(),
         wal_dir: config.member.wal_dir.clone(),
         name: config.member.name.clone(),

@@ -11,10 +11,13 @@ use crate::cluster::{
     },
 };
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, PutRequest};
-use oxetcd_consensus::{OsDisk, Wal, WalOptions, raftpb::Entry};
-use oxetcd_testkit::{free_address, http::http};
+use oxetcd_consensus::{
+    OsDisk, Wal, WalOptions,
+    raftpb::{ConfChange, ConfChangeType, Entry, EntryType},
+};
+use oxetcd_testkit::{free_address, http::http, poll};
 use prost::Message;
-use std::{fs, path::Path, sync::Arc};
+use std::{fs, path::Path, sync::Arc, time::Duration};
 
 const FLAG: &str = "--force-new-cluster";
 
@@ -26,18 +29,18 @@ async fn members_after_restart(cluster: &mut Cluster) -> usize {
     ask_until(|| ask::members(&url, true)).await.len()
 }
 
-/// Leaves a put in a stopped member's log as a crash does, before the commit index is stored. Returns its
-/// index.
-fn log_put_without_commit(data_dir: &Path, key: &'static str, value: &'static str) -> u64 {
+/// Leaves an entry in a stopped member's log as a crash does, before the commit index is stored.
+fn log_without_commit(data_dir: &Path, kind: EntryType, data: Vec<u8>) {
     let wal_dir = data_dir.join("member/wal");
     let (mut wal, replay) = Wal::open_newest(Arc::new(OsDisk), &wal_dir, WalOptions::default()).unwrap();
     let index = replay.entries.last().map_or(replay.start.index(), |entry| entry.index()) + 1;
-    let put = PutRequest { key: key.into(), value: value.into(), ..Default::default() };
-    let request = InternalRaftRequest { id: 1, put: Some(put), ..Default::default() };
-    let data = Some(request.encode_to_vec().into());
-    let entry = Entry { index: Some(index), term: replay.hard_state.term, data, ..Entry::default() };
+    let entry = Entry {
+        r#type: Some(kind.into()),
+        index: Some(index),
+        term: replay.hard_state.term,
+        data: Some(data.into()),
+    };
     wal.append(&[entry], None, true).unwrap();
-    index
 }
 
 /// A cluster that has grown to three since its first member was forced.
@@ -67,8 +70,29 @@ async fn a_forgotten_force_flag_is_ignored_while_the_cluster_has_a_quorum() {
     // The other one lacks a leader only because this member restarts.
     cluster.kill(2);
     assert_eq!(members_after_restart(&mut cluster).await, 3);
-    cluster.stop_each(&[0, 1, 2]).await;
-    assert_eq!(members_after_restart(&mut cluster).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_forgotten_force_flag_evicts_nobody_after_a_power_cut() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = recovered().await;
+    cluster.stop_each(&[0]).await;
+    let url = cluster.member(1).url();
+    ask_until(|| ask::put(&url, "key", "acknowledged")).await;
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.member(0).launch();
+    let advice = "forced-new-cluster and start again";
+    let is_advised = poll::until_async(Duration::from_secs(60), Duration::from_millis(100), async || {
+        cluster.member(0).log().contains(advice)
+    });
+    assert!(is_advised.await, "{}", cluster.member(0).log());
+    cluster.start_together(&[1, 2]).await;
+    cluster.member(0).ready_or_ended().await.unwrap();
+    cluster.assert_everywhere("key", Some("acknowledged")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -127,11 +151,12 @@ async fn a_voter_whose_disk_hangs_makes_no_quorum_against_the_force_flag() {
         return;
     }
     let mut cluster = recovered().await;
+    cluster.move_leader(0).await;
+    cluster.remove(2).await;
     let control = free_address();
     cluster.stop_each(&[1]).await;
     cluster.member(1).env.push(("GOFAIL_HTTP", control.to_string()));
     cluster.restart(1).await;
-    cluster.kill(2);
     http(&control.to_string(), "PUT", "/walBeforeSync", r#"sleep("1h")"#);
     let url = cluster.member(0).url();
     assert!(ask::put(&url, "key", "value").await.is_err());
@@ -141,21 +166,31 @@ async fn a_voter_whose_disk_hangs_makes_no_quorum_against_the_force_flag() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn a_forced_start_keeps_entries_beyond_the_stored_commit_index_only_for_a_sole_voter() {
+async fn a_forced_start_keeps_requests_but_no_membership_changes_beyond_the_commit_index() {
     if !require_ours() {
         return;
     }
-    for (size, expected) in [(1, "new"), (2, "old")] {
+    for size in [1, 2] {
         let mut cluster = Cluster::start(size).await;
         let all = cluster.indices();
         cluster.put_everywhere("key", "old").await;
         cluster.stop_each(&all).await;
         let dir = cluster.member(0).data_dir();
-        let index = log_put_without_commit(&dir, "key", "new");
-        let survivor = oxetcd_datadir::Survivor::from_wal(&dir, None).unwrap();
-        assert_eq!(survivor.committed == index, size == 1, "`etcdutl recover` predicts the same");
+        let own_id = oxetcd_datadir::Survivor::from_wal(&dir, None).unwrap().member_id;
+        let removal = ConfChange {
+            r#type: Some(ConfChangeType::ConfChangeRemoveNode.into()),
+            node_id: Some(own_id),
+            ..Default::default()
+        };
+        log_without_commit(&dir, EntryType::EntryConfChange, removal.encode_to_vec());
+        let put = Some(PutRequest::new("key", "new"));
+        log_without_commit(
+            &dir,
+            EntryType::EntryNormal,
+            InternalRaftRequest { id: 1, put, ..Default::default() }.encode_to_vec(),
+        );
         cluster.force_new(0).await;
-        cluster.assert_everywhere("key", Some(expected)).await;
+        cluster.assert_everywhere("key", Some("new")).await;
     }
 }
 

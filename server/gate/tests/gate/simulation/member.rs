@@ -155,7 +155,8 @@ impl World {
         let election_seed = Some(self.random.number());
         let memory = self.memory(id, &self.ids());
         let is_forced = std::mem::take(&mut self.machine(id).is_forced);
-        let flag = is_forced.then_some(ForceFlag { address: "here", is_as_listed: true });
+        let flag =
+            is_forced.then_some(ForceFlag { address: "here", is_as_listed: true, has_pending_change: false });
         let Disk { log: on_disk, store, stored, .. } = self.disk(id);
         *on_disk = Some(log.clone());
         boot::forget_missing(stored, store.applied.0 > 0, has_log);
