@@ -55,6 +55,20 @@ fn a_move_needs_a_supported_release_and_cluster_version() {
 }
 
 #[test]
+fn a_rollback_needs_a_file_that_fits_the_quota() {
+    for (file_bytes, is_possible) in [(300, true), (1100, false)] {
+        let metrics = format!(
+            "oxetcd_v2_written 0\netcd_server_quota_backend_bytes 1000\netcd_mvcc_db_total_size_in_use_in_bytes 100\n\
+             etcd_mvcc_db_total_size_in_bytes {file_bytes}\noxetcd_engine_info{{engine=\"bolt\"}} 1"
+        );
+        let survey = surveyed("3.7.1", "3.7.0", |_| {}).survey;
+        let text = format!("{:?}", report(&Evidence { survey, ..cluster(&["3.7.1"; 2], 2, &metrics) }));
+        assert_eq!(text.contains("A rollback to etcd is possible."), is_possible, "{text}");
+        assert_eq!(text.contains("defrag --cluster first"), !is_possible, "{text}");
+    }
+}
+
+#[test]
 fn the_archive_and_autopilot_have_no_bearing_on_a_move() {
     let metrics = "etcd_debugging_mvcc_current_revision 5\noxetcd_archive_highest_revision 6\n\
                    oxetcd_autopilot_blocked{reason=\"peer_auth\"} 1";

@@ -19,9 +19,11 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         return;
     }
     let is_impossible = has_v2 && version > Release::OLDEST;
-    let summary = match is_impossible {
-        true => "A rollback to etcd is not possible on these data directories.",
-        false => "A rollback to etcd is possible.",
+    let oversized: Vec<_> = cluster.nodes.iter().filter_map(super::space::file_beyond_quota).collect();
+    let summary = match (is_impossible, oversized.is_empty()) {
+        (true, _) => "A rollback to etcd is not possible on these data directories.",
+        (false, false) => "A rollback to etcd would stop all writes until the members are defragmented.",
+        (false, true) => "A rollback to etcd is possible.",
     };
     let finding = report.finding(Severity::Ok, "way-back", summary);
     finding.evidence(format!("the cluster version is {version}, which excludes older releases"));
@@ -31,6 +33,13 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     if is_impossible {
         finding.note("To return to etcd, copy the v2 keys with etcdutl migrate-v2, save a snapshot, and restore it with the official etcdutl.");
         return;
+    }
+    for text in &oversized {
+        finding.evidence(text);
+    }
+    if !oversized.is_empty() {
+        finding
+            .note("etcd counts the file's free space against the quota. Run etcdctl defrag --cluster first.");
     }
     finding.note(format!(
         "To roll back, stop one member at a time cleanly, and start etcd {version} on its data."

@@ -88,6 +88,18 @@ fn usage(node: &MemberState) -> Option<(f64, f64)> {
     Some((used, node.value(QUOTA).filter(|quota| *quota > 0.0)?))
 }
 
+/// Describes the file of a member of ours if it would nearly fill etcd's quota, or exceed it.
+pub(super) fn file_beyond_quota(node: &MemberState) -> Option<String> {
+    let (_, quota) = usage(node).filter(|_| !node.is_official())?;
+    let size = node.value(SIZE).filter(|size| size / quota > NEARLY_FULL)?;
+    Some(format!(
+        "{} has a file of {} and a quota of {}",
+        node.name(),
+        human_bytes(size as u64),
+        human_bytes(quota as u64)
+    ))
+}
+
 fn usage_text(node: &MemberState) -> Option<String> {
     let (used, quota) = usage(node)?;
     Some(format!(
