@@ -1,7 +1,7 @@
 //! Which members a command cannot reach, and why.
 //!
 //! Calls wait for a connection, so they report only a timeout. The clients know why they cannot connect. That
-//! cause is added to the command's last message, and shown on a terminal while the command waits.
+//! cause is added to the command's last message, and shown while the command waits.
 
 use crate::window::Window;
 use oxetcd_client::{
@@ -17,6 +17,9 @@ use std::{
     time::Duration,
 };
 const INTERVAL: Duration = Duration::from_millis(400);
+/// How long a command without a terminal waits before it says why. A command with the default timeout has
+/// failed by then, and a rolling restart has passed.
+const UNATTENDED_DELAY: Duration = Duration::from_secs(10);
 
 /// The latest client of this process for each list of endpoints.
 fn clients() -> MutexGuard<'static, BTreeMap<Vec<String>, Client>> {
@@ -49,21 +52,30 @@ pub(crate) async fn connect(mut config: Config) -> Result<Client, Error> {
 
 fn observe(client: &Client) {
     let mut clients = clients();
-    if clients.is_empty() && (hint::is_enabled() || Window::of(io::stderr()).is_some()) {
-        tokio::spawn(report_to_terminal());
+    if clients.is_empty() {
+        tokio::spawn(report_outages());
     }
     clients.insert(client.endpoints(), client.clone());
 }
 
-async fn report_to_terminal() {
-    let mut reported = false;
+/// Reports each outage once. A person is told at once of any member that cannot be reached. A log is told only
+/// if the command has had no member to talk to for [`UNATTENDED_DELAY`].
+async fn report_outages() {
+    let is_attended = hint::is_enabled() || Window::of(io::stderr()).is_some();
+    let (line_start, delay) = if is_attended { ("\r", Duration::ZERO) } else { ("", UNATTENDED_DELAY) };
+    let mut outage = Duration::ZERO;
+    let mut is_reported = false;
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let failures = failures();
-        if let (Some(failures), false) = (&failures, reported) {
-            errln!("\rcannot reach {failures}; still trying");
+        let Some(failures) = failures().filter(|_| is_attended || !are_only_some_unreachable()) else {
+            outage = Duration::ZERO;
+            is_reported = false;
+            continue;
+        };
+        outage += INTERVAL;
+        if outage > delay && !std::mem::replace(&mut is_reported, true) {
+            errln!("{line_start}cannot reach {failures}; still trying");
         }
-        reported = failures.is_some();
     }
 }
 

@@ -12,5 +12,7 @@ pub const BAD_FEATURE: u8 = 4;
 pub const INTERRUPTED: u8 = 5;
 /// Reading or writing files failed.
 pub const IO: u8 = 6;
+/// `lock --wait` has given up. It is `EX_TEMPFAIL` of sysexits.h, which few commands use.
+pub const LOCK_HELD: u8 = 75;
 /// Invalid arguments.
 pub const BAD_ARGS: u8 = 128;

@@ -1,8 +1,7 @@
-//! Reads what a script gives to a command, and warns of any part that is left unused.
+//! Reads what a script gives to a command, and reports any part that would be left unused.
 //!
-//! etcd's tools silently ignore such input. Refusing it would break scripts that work today, so the commands
-//! use the same part as etcd's, and only add a warning on standard error. No warning repeats the ignored
-//! text, which may be secret.
+//! etcd's tools silently ignore such input. Here, a command that writes fails before it sends anything, and a
+//! command that reads warns. No message repeats the unused text, which may be secret.
 
 use crate::{
     go::{
@@ -13,7 +12,10 @@ use crate::{
     print::counted,
     waiting,
 };
-use std::io::{self, IsTerminal as _, Read as _};
+use std::{
+    cell::OnceCell,
+    io::{self, IsTerminal as _, Read as _},
+};
 
 /// Reads the value of a key from standard input, to its end. Returns `None` if the input is empty or
 /// unreadable.
@@ -33,20 +35,30 @@ pub(crate) fn pending_bytes() -> u64 {
     if io::stdin().is_terminal() { 0 } else { rustix::io::ioctl_fionread(io::stdin()).unwrap_or(0) }
 }
 
-/// Splits a line of `txn` or `watch --interactive` into words, and warns of a quote that is never closed.
-pub(crate) fn words(line: &[u8]) -> Result<Vec<Vec<u8>>, SplitError> {
-    split_line(line, |column| {
-        errln!("Warning: the quote in column {column} of a request is never closed, and is ignored");
-    })
+/// Splits a line of `txn` or `watch --interactive` into words. It also describes the first quote that is never
+/// closed, if there is one.
+pub(crate) fn words(line: &[u8]) -> Result<(Vec<Vec<u8>>, Option<String>), SplitError> {
+    let unclosed = OnceCell::new();
+    let words = split_line(line, |column| _ = unclosed.set(column))?;
+    Ok((
+        words,
+        unclosed.get().map(|column| format!("the quote in column {column} of a request is never closed")),
+    ))
 }
 
-/// Warns if `command` has more arguments than the `used` ones.
-pub(crate) fn warn_of_extra_arguments(command: &str, arguments: &[Vec<u8>], used: usize) {
-    if arguments.len() > used {
-        let key = quote(&arguments[0]);
-        let extra = counted((arguments.len() - used) as u64, "extra argument");
-        errln!(
-            "Warning: {command} {key} ignores {extra}; put quotes around an argument that contains spaces"
-        );
+/// Describes the arguments of `command` after the `used` ones, if there are any.
+pub(crate) fn extra_arguments(command: &str, arguments: &[Vec<u8>], used: usize) -> Option<String> {
+    let extra =
+        counted(arguments.len().checked_sub(used).filter(|extra| *extra > 0)? as u64, "extra argument");
+    Some(format!(
+        "{command} {} has {extra}; put quotes around an argument that contains spaces",
+        quote(&arguments[0])
+    ))
+}
+
+/// Tells that a command which only reads ignores a part of its input.
+pub(crate) fn warn(unused: Option<String>) {
+    if let Some(unused) = unused {
+        errln!("Warning: {unused}");
     }
 }

@@ -1,9 +1,10 @@
 //! Contexts: named connection settings from a file, which supply the global flags that were not given.
 //!
-//! A context's credentials must not reach another cluster by accident. So every context names its endpoints,
-//! and a command that names its own endpoints uses a context only if `--context` selects it. A script that
-//! inherits `ETCDCTL_CONTEXT`, and names its endpoints, therefore runs as it would without the variable. The v2
-//! client is the exception: it refuses every context.
+//! A command must not reach another cluster than the user means, and neither must a context's credentials. A
+//! variable may have been exported long ago, for another cluster. So `--context` makes etcdctl ignore all
+//! [connection variables](connection_variables), and `ETCDCTL_CONTEXT` is refused beside one that contradicts
+//! its context. A command whose flags name its endpoints uses a context only if `--context` selects it, so a
+//! script that inherits `ETCDCTL_CONTEXT` runs as it would without it. The v2 client refuses every context.
 
 use super::{environment, global};
 use crate::{
@@ -24,6 +25,27 @@ pub(super) const VARIABLE: &str = "ETCDCTL_CONTEXT";
 
 const KEYS: [&str; 6] = ["endpoints", "cacert", "cert", "key", "user", "password-file"];
 
+/// The flags that say which cluster a command uses, and as whom.
+static CONNECTION_FLAGS: [&Flag; 12] = [
+    &global::ENDPOINTS,
+    &global::DISCOVERY_SRV,
+    &global::DISCOVERY_SRV_NAME,
+    &global::CACERT,
+    &global::CERT,
+    &global::KEY,
+    &global::USER,
+    &global::PASSWORD,
+    &global::AUTH_JWT_TOKEN,
+    &global::INSECURE_TRANSPORT,
+    &global::INSECURE_DISCOVERY,
+    &global::INSECURE_SKIP_TLS_VERIFY,
+];
+
+/// The variables of [`CONNECTION_FLAGS`].
+pub(super) fn connection_variables() -> impl Iterator<Item = String> {
+    CONNECTION_FLAGS.iter().map(|flag| environment::variable(flag.name))
+}
+
 /// The name in [`VARIABLE`], unless the variable is unset or empty.
 pub(crate) fn name_in_environment() -> Option<String> {
     env::var_os(VARIABLE).filter(|name| !name.is_empty()).map(|name| name.to_string_lossy().into_owned())
@@ -32,25 +54,40 @@ pub(crate) fn name_in_environment() -> Option<String> {
 /// Adds the settings of the selected context to `matches`, which already holds the flags and the variables.
 /// Afterwards `--context` is set in `matches` if, and only if, a context is in use.
 pub(super) fn apply(matches: &mut Matches) -> Result<(), Failure> {
-    let has_endpoints =
-        matches.is_set(&global::ENDPOINTS) || !matches.bytes(&global::DISCOVERY_SRV).is_empty();
-    let name = match name_in_environment() {
-        _ if matches.is_set(&global::CONTEXT) => matches.text(&global::CONTEXT),
+    let is_given = |flag| matches.is_set(flag) && !matches.value(flag).to_string().is_empty();
+    let has_endpoints = is_given(&global::ENDPOINTS) || is_given(&global::DISCOVERY_SRV);
+    let is_exported =
+        |flag: &Flag| env::var_os(environment::variable(flag.name)).is_some_and(|value| !value.is_empty());
+    let context = match name_in_environment() {
+        _ if matches.is_set(&global::CONTEXT) => Context::load(&matches.text(&global::CONTEXT))?,
         None => return Ok(()),
         // Not even the CA applies: it would turn on TLS, and replace the system's trusted CAs.
-        Some(_) if has_endpoints => {
+        Some(_)
+            if [&global::ENDPOINTS, &global::DISCOVERY_SRV]
+                .into_iter()
+                .any(|flag| is_given(flag) && !is_exported(flag)) =>
+        {
             remedy::show(&format!("{VARIABLE} is ignored beside endpoints; pass --context to use it"));
             return Ok(());
         }
-        Some(name) => name,
+        Some(name) => {
+            let context = Context::load(&name)?;
+            for flag in CONNECTION_FLAGS.into_iter().filter(|flag| is_exported(flag)) {
+                if context.contradicts(flag, matches)? {
+                    let variable = environment::variable(flag.name);
+                    return Err(bad_args(format!(
+                        "{variable} contradicts the context {} of {VARIABLE}; unset one of them, or pass --context to ignore {variable}",
+                        quote(&name)
+                    )));
+                }
+            }
+            context
+        }
     };
-    let context = Context::load(&name)?;
-    matches.set(&global::CONTEXT, Value::Text(name.into_bytes()));
+    matches.set(&global::CONTEXT, Value::Text(context.name.clone().into_bytes()));
 
     let endpoints = context.endpoints()?;
-    if has_endpoints {
-        warn_of_redirection(matches, &endpoints);
-    } else {
+    if !has_endpoints {
         matches.set(&global::ENDPOINTS, Value::List(endpoints.into_iter().map(Vec::from).collect()));
     }
     for flag in [&global::CACERT, &global::CERT, &global::KEY] {
@@ -72,23 +109,6 @@ pub(super) fn apply(matches: &mut Matches) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warns if a variable sends the command to other endpoints than those of the context. Unlike a flag, the
-/// variable may have been exported long ago, for another cluster.
-fn warn_of_redirection(matches: &Matches, endpoints: &[&str]) {
-    let warn_if_exported = |flag: &Flag| {
-        let variable = environment::variable(flag.name);
-        if env::var_os(&variable).is_some_and(|value| !value.is_empty()) {
-            let name = quote(matches.bytes(&global::CONTEXT));
-            errln!("Warning: {variable} overrides the endpoints of context {name}");
-        }
-    };
-    warn_if_exported(&global::DISCOVERY_SRV);
-    let is_listed = |given: &str| endpoints.iter().any(|listed| address(listed) == address(given));
-    if !matches.list(&global::ENDPOINTS).iter().all(|given| is_listed(given)) {
-        warn_if_exported(&global::ENDPOINTS);
-    }
-}
-
 /// The host and port of `endpoint`, which may be written with or without a scheme.
 fn address(endpoint: &str) -> &str {
     endpoint.split_once("://").map_or(endpoint, |(_, rest)| rest).trim().trim_end_matches('/')
@@ -102,6 +122,28 @@ struct Context {
 }
 
 impl Context {
+    /// Whether the value of `flag` differs from what this context says. A value that only adds to the context,
+    /// such as the password of its user, does not.
+    fn contradicts(&self, flag: &Flag, matches: &Matches) -> Result<bool, Failure> {
+        Ok(match flag.name {
+            "endpoints" => {
+                let listed = self.endpoints()?;
+                !matches
+                    .list(flag)
+                    .iter()
+                    .all(|given| listed.iter().any(|own| address(own) == address(given)))
+            }
+            "discovery-srv" => true,
+            "cacert" | "cert" | "key" => {
+                self.path(flag.name)?.is_some_and(|own| own != Path::new(&matches.text(flag)))
+            }
+            "user" => {
+                self.value("user")?.is_some_and(|own| matches.text(flag).split(':').next() != Some(own))
+            }
+            _ => false,
+        })
+    }
+
     fn load(name: &str) -> Result<Self, Failure> {
         // The XDG specification says to ignore a relative path.
         let directory = env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());

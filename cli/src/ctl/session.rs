@@ -14,7 +14,7 @@ use crate::{
     print::{Answer, Format, Output, Style, show},
 };
 use oxetcd_client::{Client, Config, Credentials, FileTls, TlsConnector, TlsError, TlsOptions};
-use std::{sync::Arc, time::Duration};
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, process::Stdio, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// The default limit of a response, for commands that work in batches.
@@ -42,6 +42,8 @@ pub struct Session {
     /// Standard output.
     pub out: Output,
     endpoints: Vec<String>,
+    /// The context that `--context` has selected.
+    context: Option<String>,
 }
 
 impl Session {
@@ -88,7 +90,11 @@ impl Session {
             _ => &[],
         };
         let Invocation { path, matches, out, .. } = invocation;
-        environment::apply(path, matches, std::env::vars_os(), known)?;
+        let context = matches.is_set(&global::CONTEXT).then(|| matches.text(&global::CONTEXT));
+        let variables = std::env::vars_os().filter(|(name, _)| {
+            context.is_none() || !context::connection_variables().any(|variable| *name == *variable)
+        });
+        environment::apply(path, matches, variables, known)?;
         context::apply(matches)?;
         if matches.bool(&global::DEBUG) {
             for flag in global::ALL {
@@ -117,7 +123,20 @@ impl Session {
         }
         let style = style(matches)?;
         let command_timeout = matches.duration(&global::COMMAND_TIMEOUT).wait();
-        Ok(Session { config, command_timeout, style, out: out.clone(), endpoints })
+        Ok(Session { config, command_timeout, style, out: out.clone(), endpoints, context })
+    }
+
+    /// The command for `words`, without standard input. Any etcdctl that it runs stays in this session's context.
+    pub(crate) fn child_command(&self, words: &[Vec<u8>]) -> tokio::process::Command {
+        let mut command = tokio::process::Command::new(OsStr::from_bytes(&words[0]));
+        command.args(words[1..].iter().map(|word| OsStr::from_bytes(word))).stdin(Stdio::null());
+        if let Some(name) = &self.context {
+            command.env(context::VARIABLE, name);
+            for variable in context::connection_variables() {
+                command.env_remove(variable);
+            }
+        }
+        command
     }
 
     /// The endpoints from `--endpoints` or DNS discovery.

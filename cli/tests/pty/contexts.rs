@@ -138,9 +138,9 @@ fn paths_start_at_the_file_or_at_home() {
 }
 
 #[test]
-fn flags_and_variables_override_single_settings() {
+fn flags_override_single_settings() {
     let home = Home::new(CONTEXTS);
-    let outcome = home.settings("ETCDCTL_CACERT=other.crt etcdctl --context prod --endpoints e:5");
+    let outcome = home.settings("etcdctl --context prod --cacert other.crt --endpoints e:5");
     let settings = ["ENDPOINTS", "CACERT", "USER", "PASSWORD"].map(|name| outcome.setting(name));
     assert_eq!(settings, ["[e:5]", "other.crt", "alice", "***"]);
 }
@@ -158,12 +158,7 @@ fn password_file_is_only_for_the_user_of_the_context() {
 fn explicit_endpoints_get_nothing_from_the_variable() {
     let home = Home::new(CONTEXTS);
     let names = NameServer::start([]);
-    for line in [
-        "etcdctl --endpoints e:5",
-        "ETCDCTL_ENDPOINTS=e:5 etcdctl ",
-        "etcdctl --discovery-srv example.org",
-        "ETCDCTL_DISCOVERY_SRV=example.org etcdctl ",
-    ] {
+    for line in ["etcdctl --endpoints e:5", "etcdctl --discovery-srv example.org"] {
         let variables = format!("{NAME_SERVER_VARIABLE}={} ETCDCTL_CONTEXT=prod", names.address());
         let outcome = home.settings(&format!("{variables} {line}"));
         let settings = ["CACERT", "CERT", "KEY", "USER", "PASSWORD"].map(|name| outcome.setting(name));
@@ -172,13 +167,37 @@ fn explicit_endpoints_get_nothing_from_the_variable() {
 }
 
 #[test]
-fn variable_that_redirects_a_context_causes_a_warning() {
+fn the_flag_ignores_the_variables_of_another_cluster() {
     let home = Home::new(CONTEXTS);
-    let warns = |line| home.settings(line).stderr.contains("Warning: ETCDCTL_ENDPOINTS overrides");
-    assert!(warns("ETCDCTL_ENDPOINTS=e:5 etcdctl --context staging"));
-    assert!(!warns("ETCDCTL_ENDPOINTS=d:4 etcdctl --context staging"));
-    assert!(!warns("ETCDCTL_ENDPOINTS=http://d:4 etcdctl --context staging"));
-    assert!(!warns("etcdctl --endpoints e:5 --context staging"));
+    let outcome = home
+        .settings("ETCDCTL_ENDPOINTS=e:5 ETCDCTL_USER=root:secret ETCDCTL_CERT=c etcdctl --context staging");
+    assert_eq!(["ENDPOINTS", "USER", "CERT"].map(|name| outcome.setting(name)), ["[c:3,d:4]", "", ""]);
+}
+
+#[test]
+fn the_variable_is_refused_beside_those_of_another_cluster() {
+    let home = Home::new(CONTEXTS);
+    for other in [
+        "ETCDCTL_ENDPOINTS=e:5",
+        "ETCDCTL_DISCOVERY_SRV=example.org",
+        "ETCDCTL_USER=bob",
+        "ETCDCTL_CACERT=other.crt",
+    ] {
+        home.settings(&format!("ETCDCTL_CONTEXT=prod {other} etcdctl "))
+            .assert_refused("contradicts the context");
+    }
+    let agreeing =
+        home.settings("ETCDCTL_CONTEXT=staging ETCDCTL_ENDPOINTS=http://d:4 ETCDCTL_USER=bob:pw etcdctl ");
+    assert_eq!(agreeing.setting("CONTEXT"), "staging");
+}
+
+#[test]
+fn the_command_of_a_lock_stays_in_the_context() {
+    let server = Server::start();
+    let home = Home::new(format!("here:\n  endpoints: {}\n", server.endpoint()));
+    let outcome = home
+        .run("ETCDCTL_ENDPOINTS=e:5 ETCDCTL_CONTEXT=other etcdctl --context here lock m -- etcdctl put k v");
+    assert_eq!((outcome.code, &*outcome.stdout), (Some(0), "OK\n"), "{outcome:?}");
 }
 
 #[test]

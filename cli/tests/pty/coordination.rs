@@ -2,6 +2,7 @@
 //!
 //! covers: etcdctl lock --ttl
 //! covers: etcdctl elect --listen -l
+//! covers: etcdctl lock --keep-running --wait
 
 use super::{
     server::{ETCDCTL, Server},
@@ -98,7 +99,7 @@ fn next_candidate_leads_when_leader_is_interrupted() {
 fn successful_command_fails_if_its_last_act_loses_the_lock() {
     let server = Server::start();
     let script = "\"$0\" --endpoints \"$1\" lease revoke \"${ETCD_LOCK_KEY#m/}\"";
-    let line = ["lock", "m", "--", "sh", "-c", script, ETCDCTL, server.endpoint()];
+    let line = ["lock", "--keep-running", "m", "--", "sh", "-c", script, ETCDCTL, server.endpoint()];
     let (code, out, problem) = server.ctl(&line);
     assert_eq!(code, Some(1), "{problem}");
     assert!(problem.ends_with("Error: the lock was lost while the command ran\n"), "{problem}");
@@ -117,12 +118,42 @@ fn holder_and_leader_fail_when_their_key_is_deleted() {
 }
 
 #[test]
-fn lost_lock_is_reported_at_once_and_the_command_finishes() {
+fn a_lost_lock_ends_the_command_and_its_step() {
+    let server = Server::start();
+    for trap in ["", "trap '' TERM; "] {
+        let script = format!("{trap}sh -c 'echo $ETCD_LOCK_KEY $$; exec sleep 600'; echo went on");
+        let mut holder = Terminal::open(&server, &["lock", "--ttl=3600", "m", "--", "sh", "-c", &script]);
+        let line = holder.line();
+        let (key, step) = line.split_once(' ').unwrap();
+        assert_eq!(server.ctl(&["del", key]).0, Some(0));
+        holder.expect("the lock was lost while the command ran");
+        assert_eq!(holder.wait().code(), Some(1));
+        let step = rustix::process::Pid::from_raw(step.parse().unwrap()).unwrap();
+        assert!(!cfg!(target_os = "linux") || rustix::process::test_kill_process(step).is_err());
+    }
+}
+
+#[test]
+fn a_limited_wait_gives_up_with_its_own_code_and_leaves_the_queue() {
+    let server = Server::start();
+    assert_eq!(server.ctl(&["lock", "--wait=0", "m", "--", "echo", "ran"]).1, "ran\n");
+    let mut holder = Terminal::open(&server, &["lock", "m"]);
+    let key = holder.line();
+    for wait in ["--wait=0", "--wait=200ms"] {
+        let (code, out, _) = server.ctl(&["lock", wait, "m", "--", "echo", "ran"]);
+        assert_eq!((code, &*out), (Some(75), ""));
+    }
+    assert_eq!(server.ctl(&["get", "m/", "--prefix", "--keys-only"]).1.trim(), key);
+}
+
+#[test]
+fn lost_lock_is_reported_at_once_and_a_command_that_is_kept_running_finishes() {
     let server = Server::start();
     let script = "echo $ETCD_LOCK_KEY; read code </dev/tty; exit $code";
     for (revokes, own_code, code) in [(true, "0", 1), (false, "7", 7)] {
         // No renewal falls within the test.
-        let mut holder = Terminal::open(&server, &["lock", "--ttl=3600", "m", "--", "sh", "-c", script]);
+        let mut holder =
+            Terminal::open(&server, &["lock", "--keep-running", "--ttl=3600", "m", "--", "sh", "-c", script]);
         let key = holder.line();
         let breaking = if revokes { vec!["lease", "revoke", &key[2..]] } else { vec!["del", &key] };
         assert_eq!(server.ctl(&breaking).0, Some(0));

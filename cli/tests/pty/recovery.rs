@@ -1,5 +1,6 @@
 //! What the tools say to an operator who has lost a quorum, or is looking for space.
 //!
+//! covers: etcdctl snapshot save --consistency
 //! covers: etcdutl recover --wal-dir
 //! covers: etcdutl export --wal-dir
 

@@ -56,14 +56,13 @@ fn lock_does_not_repeat_ctrl_c() {
     }
     let server = Server::start();
     let done = server.dir.path().join("done");
-    // In a session of its own, the command can get the signal only from etcdctl.
     let job = format!("echo $PPID; {JOB}");
-    let args = ["lock", "m", "--", "setsid", "sh", "-c", &job, done.to_str().unwrap()];
+    let args = ["lock", "m", "--", "sh", "-c", &job, done.to_str().unwrap()];
     let mut holder = Terminal::open(&server, &args);
     let etcdctl = rustix::process::Pid::from_raw(holder.line().parse().unwrap()).unwrap();
     holder.expect("started");
     holder.interrupt();
-    holder.expect("^C");
+    holder.expect("got INT");
     rustix::process::kill_process(etcdctl, Signal::TERM).unwrap();
     let before = holder.expect("got TERM");
     fs::write(done, "").unwrap();
@@ -72,24 +71,78 @@ fn lock_does_not_repeat_ctrl_c() {
 }
 
 #[test]
-fn lock_does_not_repeat_a_signal_that_its_group_has_received() {
+fn a_signal_to_the_group_reaches_the_command_once_even_if_it_has_left_the_group() {
     if !can_supervise() {
         return;
     }
     let server = Server::start();
+    for wrapper in ["env", "setsid"] {
+        let done = server.dir.path().join(wrapper);
+        let args = ["lock", "m", "--", wrapper, "sh", "-c", JOB, done.to_str().unwrap()];
+        let holder = supervised(server.endpoint(), "--default-signal", &args);
+        holder.wait_for_log("started");
+        signal_group(&holder, Signal::TERM);
+        // Of two pending signals, etcdctl handles SIGTERM first.
+        holder.signal(Signal::QUIT);
+        holder.wait_for_log("got QUIT");
+        fs::write(done, "").unwrap();
+        assert_eq!(holder.wait().code(), Some(7));
+        assert_eq!(holder.log().matches("got TERM").count(), 1, "{}", holder.log());
+    }
+}
+
+fn signal_group(leader: &Process, signal: Signal) {
+    let group = rustix::process::Pid::from_raw(leader.pid().cast_signed()).unwrap();
+    rustix::process::kill_process_group(group, signal).unwrap();
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn lock_waits_neither_for_an_inherited_child_nor_for_a_service_that_the_cleanup_starts() {
+    if !can_supervise() {
+        return;
+    }
+    restore_interrupt();
+    let server = Server::start();
     let done = server.dir.path().join("done");
-    // In a session of its own, the command can get a signal only from etcdctl.
-    let args = ["lock", "m", "--", "setsid", "sh", "-c", JOB, done.to_str().unwrap()];
-    let holder = supervised(server.endpoint(), "--default-signal", &args);
-    holder.wait_for_log("started");
-    let group = rustix::process::Pid::from_raw(holder.pid().cast_signed()).unwrap();
-    rustix::process::kill_process_group(group, Signal::TERM).unwrap();
-    // Of two pending signals, etcdctl handles SIGTERM first.
-    holder.signal(Signal::QUIT);
-    holder.wait_for_log("got QUIT");
+    let job = r#"trap 'sh -c "$1" "$0" & exit 3' TERM; echo working; while sleep 0.05; do :; done"#;
+    let entrypoint = r#"sh -c "$4" "$3" & exec "$0" --endpoints "$1" lock m -- sh -c "$2" "$3" "$4""#;
+    let mut command = Command::new("env");
+    command.args([
+        "--default-signal",
+        "sh",
+        "-c",
+        entrypoint,
+        ETCDCTL,
+        server.endpoint(),
+        job,
+        done.to_str().unwrap(),
+        JOB,
+    ]);
+    let holder = Process::spawn(command);
+    holder.wait_for_log("working");
+    holder.signal(Signal::TERM);
+    holder.wait_for_log("exit status 3");
+    server.wait_for_keys("m/", 0);
     fs::write(done, "").unwrap();
-    assert_eq!(holder.wait().code(), Some(7));
+    assert_eq!(holder.wait().code(), Some(3));
     assert!(!holder.log().contains("got TERM"), "{}", holder.log());
+}
+
+#[test]
+#[ignore = "full tier"]
+fn an_unattended_command_says_why_it_cannot_connect_and_keeps_waiting() {
+    if !can_supervise() {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let address = oxetcd_testkit::free_address().to_string();
+    let backup = supervised(
+        &address,
+        "--default-signal",
+        &["snapshot", "save", dir.path().join("db").to_str().unwrap()],
+    );
+    backup.wait_for_log(&format!("cannot reach {address}: connection refused; still trying"));
 }
 
 #[test]
@@ -99,17 +152,35 @@ fn lock_outlasts_the_step_that_a_terminated_script_leaves_running() {
         return;
     }
     let server = Server::start();
-    let done = server.dir.path().join("done");
-    let args =
-        ["lock", "m", "--ttl=600", "--", "sh", "-c", r#"sh -c "$1" "$0"; true"#, done.to_str().unwrap(), JOB];
-    let holder = supervised(server.endpoint(), "--default-signal", &args);
-    holder.wait_for_log("started");
-    holder.signal(Signal::TERM);
-    holder.wait_for_log("got TERM");
-    server.wait_for_keys("m/", 1);
-    fs::write(done, "").unwrap();
-    assert_eq!(holder.wait().code(), Some(255));
-    server.wait_for_keys("m/", 0);
+    for is_broadcast in [false, true] {
+        let done = server.dir.path().join(is_broadcast.to_string());
+        let args = [
+            "lock",
+            "m",
+            "--ttl=600",
+            "--",
+            "sh",
+            "-c",
+            r#"sh -c "$1" "$0"; true"#,
+            done.to_str().unwrap(),
+            JOB,
+        ];
+        let holder = supervised(server.endpoint(), "--default-signal", &args);
+        holder.wait_for_log("started");
+        if is_broadcast {
+            signal_group(&holder, Signal::TERM)
+        } else {
+            holder.signal(Signal::TERM)
+        }
+        // Two processes print these lines, in either order.
+        let has_both =
+            || ["got TERM", "waiting for its process"].iter().all(|line| holder.log().contains(line));
+        holder.wait_until(|| has_both().then_some(())).unwrap();
+        server.wait_for_keys("m/", 1);
+        fs::write(done, "").unwrap();
+        assert_eq!(holder.wait().code(), Some(255));
+        server.wait_for_keys("m/", 0);
+    }
 }
 
 #[test]

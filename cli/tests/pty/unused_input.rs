@@ -1,4 +1,4 @@
-//! Input that a command leaves unused draws a warning on standard error, and changes nothing else.
+//! Input that a command would leave unused makes a write fail, and draws a warning from a read.
 
 use super::{
     deadline::OutputInTime as _,
@@ -32,53 +32,66 @@ fn assert_warning(stderr: &str, warning: &str) {
     assert!(stderr.contains(warning), "{warning:?}: {stderr}");
 }
 
+/// Asserts that `script` fails with `message`.
+#[track_caller]
+fn assert_refused(server: &Server, script: &str, input: &str, message: &str) {
+    let (stdout, stderr) = run(server, &format!("if {script}; then exit 1; fi"), input);
+    assert!(stdout.is_empty() && stderr.contains(message), "{script}: {stdout}{stderr}");
+}
+
 #[test]
-fn txn_warns_of_unused_input_without_waiting_for_its_end() {
+fn txn_refuses_unused_input_without_waiting_for_its_end() {
     let server = Server::start();
     let beyond_the_first_read = format!("\nput k v\n\n\n{}put k w\n", "\n".repeat(10_000));
-    for (input, warning) in [
-        ("mod(\"x\") = \"0\" \r\n\nput k \"v w\"\n\nput k v\n\n\n \n", ""),
-        ("\nput k v w\n\n\n", "put \"k\" ignores 1 extra argument"),
+    for (input, message) in [
+        ("\nput k v w\n\n\n", "put \"k\" has 1 extra argument"),
         ("\nput k \"v\n\n\n", "the quote in column 7"),
         ("mod(\"x\") = \"0\" && mod(\"x\") = \"1\"\n\nput k v\n\n\n", "after the comparison of \"x\""),
         ("\nput k v\n\n\nput k w\n", "after the third blank line"),
         (&beyond_the_first_read, "after the third blank line"),
     ] {
-        let (stdout, stderr) = run(&server, "ctl txn", input);
-        assert_eq!(stdout, "SUCCESS\n\nOK\n");
-        assert_warning(&stderr, warning);
+        assert_refused(&server, "ctl txn", input, message);
     }
+    assert_eq!(run(&server, "ctl get k", "").0, "");
+    let complete = "mod(\"x\") = \"0\" \n\nput k \"v w\"\n\nput k v\n\n\n \n";
+    assert_eq!(run(&server, "ctl txn", complete), ("SUCCESS\n\nOK\n".into(), String::new()));
 }
 
 #[test]
-fn extra_arguments_and_altered_values_draw_a_warning() {
+fn extra_arguments_fail_a_write_and_draw_a_warning_from_a_read() {
     let server = Server::start();
+    run(&server, "ctl put k one; v2 set k one", "");
+    for (script, message) in [
+        ("ctl put k two words", "put \"k\" has 1 extra argument"),
+        ("v2 set k two words", "set \"k\" has 1 extra argument"),
+        ("v2 rm k l", "rm \"k\" has 1 extra argument"),
+        ("printf '\\377' | v2 set k", "not UTF-8"),
+    ] {
+        assert_refused(&server, script, "", message);
+    }
     for (script, expected, warning) in [
-        ("ctl put k two words", "OK\n", "put \"k\" ignores 1 extra argument"),
-        ("ctl get k l", "k\ntwo\n", ""),
-        ("ctl get k l m n", "k\ntwo\n", "get \"k\" ignores 2 extra arguments"),
-        ("v2 set k one", "one\n", ""),
-        ("v2 set k two words", "two\n", "set \"k\" ignores 1 extra argument"),
-        ("v2 get k l", "two\n", "get \"k\" ignores 1 extra argument"),
-        ("printf '\\377' | v2 set k", "\u{fffd}\n", "not UTF-8"),
+        ("ctl get k l", "k\none\n", ""),
+        ("ctl get k l m n", "k\none\n", "get \"k\" has 2 extra arguments"),
+        ("v2 get k l", "one\n", "get \"k\" has 1 extra argument"),
     ] {
         let (stdout, stderr) = run(&server, script, "");
         assert_eq!(stdout, expected, "{script}");
         assert_warning(&stderr, warning);
     }
     let (_, stderr) = run(&server, "echo 'watch a b c' | ctl watch -i || true", "");
-    assert!(stderr.contains("watch \"a\" ignores 2 extra arguments"), "{stderr}");
+    assert!(stderr.contains("watch \"a\" has 2 extra arguments"), "{stderr}");
 }
 
 #[test]
-fn a_piped_password_that_is_cut_or_empty_draws_a_warning() {
+fn a_piped_password_that_would_be_cut_or_empty_is_refused() {
     let server = Server::start_with("http", &["--bcrypt-cost=4"]);
+    assert_refused(&server, "ctl user add root --interactive=false", "one two\n", "with spaces");
+    run(&server, "ctl user add root --interactive=false", "one\n");
+    for (input, message) in [(" one\n", "with spaces"), ("\n", "empty password")] {
+        assert_refused(&server, "ctl user passwd root --interactive=false", input, message);
+    }
+    assert_refused(&server, "ctl user passwd root --interactive=false </dev/null", "", "empty password");
     for (script, input, warning) in [
-        ("ctl user add root --interactive=false", "one two\n", "only the first word"),
-        ("ctl user passwd root --interactive=false", " one\n", "only the first word"),
-        ("ctl user passwd root --interactive=false", "one\ntwo\n", "only the first line"),
-        ("ctl user passwd root --interactive=false", "\n", "the password is empty"),
-        ("ctl user passwd root --interactive=false </dev/null", "", "the password is empty"),
         ("ctl user passwd root --interactive=false", "one\r\n\r\n", ""),
         ("ctl get k --user root </dev/null", "", "standard input has ended"),
         ("v2 user add ann", "one two\n", ""),

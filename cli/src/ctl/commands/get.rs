@@ -165,7 +165,7 @@ pub(super) fn range_request(matches: &Matches) -> Result<RangeRequest, Failure> 
             "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
         ));
     }
-    crate::input::warn_of_extra_arguments("get", &matches.args, 2);
+    crate::input::warn(crate::input::extra_arguments("get", &matches.args, 2));
     let (key, range_end) = key_range(key, end.map(Vec::as_slice), prefix, from_key);
     let (sort_order, sort_target) = sorting(matches)?;
     let positive = |flag| matches.int(flag).max(0);

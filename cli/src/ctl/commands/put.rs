@@ -59,7 +59,9 @@ pub(super) fn put_request(
         None if ignore_value => Vec::new(),
         None => read().ok_or_else(|| bad_args(USAGE))?,
     };
-    input::warn_of_extra_arguments("put", &matches.args, 2);
+    if let Some(extra) = input::extra_arguments("put", &matches.args, 2) {
+        return Err(bad_args(extra));
+    }
     let lease = parse_lease_id(&matches.bytes(&LEASE)).map_err(|error| {
         bad_args(format!("bad lease ID ({error}), expecting ID in Hex")).with_hint(crate::remedy::LEASE_ID)
     })?;

@@ -1,8 +1,8 @@
 //! `snapshot`: saves a member's database to a file.
 
-use super::{deprecated, expect_args};
+use super::{deprecated, expect_args, is_serializable};
 use crate::{
-    args::{Command, Failure, Invocation},
+    args::{Command, Failure, Flag, Invocation},
     ctl::{MAINTENANCE, Session, discovery::Targets, global},
     exit,
     go::{duration::GoDuration, os_error, size::human_bytes},
@@ -12,8 +12,8 @@ use crate::{
     },
     progress, waiting,
 };
-use oxetcd_api::etcdserverpb::StatusRequest;
-use oxetcd_client::{Client, Error as ClientError};
+use oxetcd_api::etcdserverpb::{MemberListRequest, StatusRequest};
+use oxetcd_client::{Client, Error as ClientError, internal::Endpoint};
 use oxetcd_datadir::{ReplaceError, Replacement};
 use oxetcd_pace::SyncPace;
 use oxetcd_storage_bolt::internal::checksum::{TRAILER_BYTES, Verdict, Verifier};
@@ -27,8 +27,16 @@ use std::{
 };
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// How long a finished download waits to learn whether the member has a leader.
+/// How long a member gets to say whether it has a leader, and to finish an election.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+const STATUS_INTERVAL: Duration = Duration::from_millis(200);
+
+static CONSISTENCY: Flag = Flag::text(
+    "consistency",
+    "l",
+    "l: refuse a member that is cut off from its cluster; s: save its data, which may be stale",
+)
+.choices(&["l", "s"]);
 
 const EXAMPLES: &str = "  etcdctl snapshot save backup.db
   etcdctl snapshot save --endpoints http://10.0.0.2:2379 etcd-$(date +%Y%m%d-%H%M%S).db";
@@ -43,6 +51,7 @@ pub(super) static SNAPSHOT: Command = Command {
 static SAVE: Command = Command {
     usage: "<filename>",
     example: EXAMPLES,
+    flags: &[&CONSISTENCY],
     run: Some(|invocation| Box::pin(save(invocation))),
     ..Command::new("save", "Saves a snapshot of a member's database to a file")
 };
@@ -91,6 +100,12 @@ enum SaveError {
     MissingChecksum { size: u64 },
     #[error("the received snapshot differs from its sha256 checksum")]
     WrongChecksum,
+    #[error(
+        "this member has no leader, so its data may be older than {0}; save it to a new file, or pass --consistency=s"
+    )]
+    WouldReplace(PathBuf),
+    #[error("this member has no leader, but {0} has one; save the snapshot there, or pass --consistency=s")]
+    CutOff(String),
     #[error(transparent)]
     Replace(#[from] ReplaceError),
 }
@@ -102,15 +117,15 @@ async fn save(invocation: &mut Invocation) -> Result<(), Failure> {
     // A download may take long, so only an explicit timeout applies.
     let limited = invocation.matches.is_set(&global::COMMAND_TIMEOUT);
     let deadline = session.deadline();
-    let fetch = fetch(&session, limited, &path);
+    let accepts_stale = is_serializable(&invocation.matches.text(&CONSISTENCY))?;
+    let fetch = fetch(&session, limited, accepts_stale, &path);
     let fetched = match limited {
         true => {
             timeout_at(deadline, fetch).await.unwrap_or_else(|_| Err(ClientError::DeadlineExceeded.into()))
         }
         false => fetch.await,
     };
-    let (version, client) = fetched.map_err(|message| Failure::new(exit::INTERRUPTED, message))?;
-    warn_if_leaderless(&client).await;
+    let version = fetched.map_err(|message| Failure::new(exit::INTERRUPTED, message))?;
     if is_stream(&path) {
         // Standard output may be that very stream.
         tracing::info!(path = %path.display(), version, "snapshot written");
@@ -123,16 +138,48 @@ async fn save(invocation: &mut Invocation) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warns that the snapshot may be stale. That is no error, because a survivor without a quorum must be able
-/// to give a backup.
-async fn warn_if_leaderless(client: &Client) {
-    let status = timeout(STATUS_TIMEOUT, client.status(StatusRequest::default())).await;
-    if matches!(status, Ok(Ok(status)) if status.leader == 0) {
-        errln!(
-            "Warning: this member has no leader, so the snapshot may lack acknowledged writes. If other members have a \
-             quorum, save one from them."
-        );
+/// Refuses a member without a leader if a better copy of the data may exist: in the file at `path`, or at a member
+/// that has a leader. Otherwise the member may be the last survivor, which must be able to give a backup.
+async fn refuse_stale(session: &Session, client: &Client, path: &Path) -> Result<(), SaveError> {
+    // The download waits for a connection too, and reports what else is wrong with the member.
+    let has_leader = async |client: &Client| {
+        client.status(StatusRequest::default()).await.ok().map(|status| status.leader != 0)
+    };
+    if has_leader(client).await != Some(false) {
+        return Ok(());
     }
+    let elected = async {
+        while has_leader(client).await != Some(true) {
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+    };
+    if timeout(STATUS_TIMEOUT, elected).await.is_ok() {
+        return Ok(());
+    }
+    if !is_stream(path) && fs::metadata(path).is_ok_and(|file| file.len() > 0) {
+        return Err(SaveError::WouldReplace(path.to_owned()));
+    }
+    let list =
+        client.with_timeout(STATUS_TIMEOUT).member_list(MemberListRequest { linearizable: false }).await;
+    let own_id = list.as_ref().ok().and_then(|list| list.header).map(|header| header.member_id);
+    let others = list.into_iter().flat_map(|list| list.members).filter(|member| Some(member.id) != own_id);
+    let urls = others.flat_map(|member| member.client_ur_ls).collect();
+    let urls = Endpoint::keep_encryption(session.endpoints(), urls, session.config().tls.is_some());
+    let ask = async |url: String| {
+        // Not through `connectivity`: that the others are down is expected, and no news for the user.
+        let mut config = session.config().clone();
+        config.endpoints = vec![url.clone()];
+        let asked = async { has_leader(&Client::connect(config).await.ok()?).await };
+        (timeout(STATUS_TIMEOUT, asked).await == Ok(Some(true))).then_some(url)
+    };
+    if let Some(url) = futures::future::join_all(urls.into_iter().map(ask)).await.into_iter().flatten().next()
+    {
+        return Err(SaveError::CutOff(url));
+    }
+    errln!(
+        "Warning: no member that answers has a leader, so the snapshot may lack the last acknowledged writes"
+    );
+    Ok(())
 }
 
 /// Whether `path` is a pipe or a device, which is written in place instead of being replaced. That includes
@@ -145,14 +192,23 @@ fn is_stream(path: &Path) -> bool {
 }
 
 /// Downloads to `PATH.part`, and renames that once it is complete and synced. A [stream](is_stream) is
-/// written directly. Returns the server's version, and the client.
-async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<(String, Client), SaveError> {
+/// written directly. Returns the server's version.
+async fn fetch(
+    session: &Session,
+    limited: bool,
+    accepts_stale: bool,
+    path: &Path,
+) -> Result<String, SaveError> {
     let [endpoint] = session.endpoints() else {
         return Err(SaveError::MultipleEndpoints(session.endpoints().to_vec()));
     };
     let client = session.connect_to(endpoint).await?;
     let downloader = if limited { client.with_deadline(session.deadline()) } else { client.clone() };
     let destination = Destination::open(path)?;
+    if !accepts_stale {
+        let what = format!("{endpoint} to send a snapshot; only --command-timeout limits this");
+        waiting::explain(&what, refuse_stale(session, &downloader, path)).await?;
+    }
     let start = Instant::now();
     tracing::info!(endpoint, "fetching snapshot");
     let (size, version) = download(&downloader, &destination).await?;
@@ -163,7 +219,7 @@ async fn fetch(session: &Session, limited: bool, path: &Path) -> Result<(String,
         part.commit()?;
     }
     tracing::info!(path = %path.display(), "saved");
-    Ok((version, client))
+    Ok(version)
 }
 
 async fn download(client: &Client, destination: &Destination) -> Result<(u64, String), SaveError> {

@@ -75,16 +75,13 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     }
     let mut stdin = BufReader::with_capacity(BUFFER_BYTES, io::stdin().lock());
     let request = read_txn(&mut stdin, &session.out, interactive).await?;
-    let response = client.txn(request).await;
-    // Checked after the call, to give a slow writer time. But the response is not shown yet, since a caller
-    // may react to it with input for the next command.
     if has_more_text(stdin) {
-        errln!(
-            "Warning: txn ignores the input after the third blank line; exactly one blank line ends each of the \
-             comparisons, the success requests and the failure requests"
-        );
+        return Err(invalid(
+            "txn has input after the third blank line; exactly one blank line ends each of the comparisons, the \
+             success requests and the failure requests",
+        ));
     }
-    session.show(&response.map_err(failed)?)
+    session.show(&client.txn(request).await.map_err(failed)?)
 }
 
 /// Whether anything but white space has arrived on standard input. Never waits, as the caller may keep its
@@ -166,9 +163,9 @@ fn parse_comparison(line: &[u8]) -> Result<Compare, Failure> {
     };
     if !rest.trim_ascii().is_empty() {
         let key = quote(&fields.key);
-        errln!(
-            "Warning: txn ignores the text after the comparison of {key}; put each comparison on its own line"
-        );
+        return Err(invalid(format!(
+            "txn has text after the comparison of {key}; put each comparison on its own line"
+        )));
     }
     let key = fields.key.clone().into();
     let result = result.into();
@@ -180,7 +177,10 @@ fn parse_comparison(line: &[u8]) -> Result<Compare, Failure> {
 async fn parse_operation(line: &[u8]) -> Result<RequestOp, Failure> {
     let shown = String::from_utf8_lossy(line);
     let wrong = || invalid(format!("invalid txn request: {shown}"));
-    let words = input::words(line).map_err(invalid)?;
+    let (words, unclosed) = input::words(line).map_err(invalid)?;
+    if let Some(unclosed) = unclosed {
+        return Err(invalid(unclosed));
+    }
     if words.len() < 2 {
         return Err(invalid(format!("invalid txn compare request: {shown}")));
     }

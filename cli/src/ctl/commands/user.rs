@@ -86,7 +86,6 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
     let name = text(&*matches.args[0])?;
     let no_password = matches.bool(&NO_PASSWORD);
     let given = text(matches.bytes(&NEW_USER_PASSWORD))?;
-    let is_piped = !no_password && given.is_empty() && !name.contains(':') && !matches.bool(&INTERACTIVE);
     let (name, password) = if no_password {
         (name, String::new())
     } else if !given.is_empty() {
@@ -106,9 +105,6 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
         AuthUserAddRequest { name: name.clone(), password, options, ..AuthUserAddRequest::default() };
     let session = Session::begin(invocation)?;
     let response = session.connect_patiently().await?.user_add(request).await.map_err(failed)?;
-    if is_piped {
-        warn_of_more_lines();
-    }
     session.show(&UserNamed { user: name, done: "created", response })
 }
 
@@ -155,9 +151,6 @@ async fn passwd(invocation: &mut Invocation) -> Result<(), Failure> {
     let request =
         AuthUserChangePasswordRequest { name, password, ..AuthUserChangePasswordRequest::default() };
     let response = session.connect_patiently().await?.user_change_password(request).await.map_err(failed)?;
-    if !invocation.matches.bool(&INTERACTIVE) {
-        warn_of_more_lines();
-    }
     session.show(&PasswordChanged { response })
 }
 
@@ -181,23 +174,24 @@ async fn revoke_role(invocation: &mut Invocation) -> Result<(), Failure> {
     session.show(&UserRole { user, role, done: "revoked from", response })
 }
 
-/// Prompts for a password twice, or reads the first word of standard input.
+/// Prompts for a password twice, or reads one line of standard input. Further lines stay unread, because they may
+/// be meant for the next command of a script.
 fn new_password(matches: &Matches, out: &Output, user: &str) -> Result<String, Failure> {
     if !matches.bool(&INTERACTIVE) {
         crate::waiting::for_input("type the password, which is shown, and press Enter");
         let line =
             password::read_line().map_err(|error| bad_args(format!("failed to read password: {error}")))?;
-        // Using the whole line would give a script another password than it gets from etcd's etcdctl.
-        let word = line.split_whitespace().next().unwrap_or_default();
-        if word.is_empty() {
-            errln!("Warning: the first line of standard input is blank or missing, so the password is empty");
-        } else if word != line {
-            errln!(
-                "Warning: the password is only the first word of the line, without any spaces; to keep them, leave \
-                 out --interactive=false and give the line twice"
-            );
+        if line.trim().is_empty() {
+            return Err(bad_args("empty password: the first line of standard input is blank or missing"));
         }
-        return Ok(word.to_owned());
+        // etcd's etcdctl takes the first word. Taking the whole line would silently set another password.
+        if line.contains(char::is_whitespace) {
+            return Err(bad_args(
+                "a password with spaces cannot be given with --interactive=false; leave that flag out, and give the \
+                 line twice",
+            ));
+        }
+        return Ok(line);
     }
     let ask = |prompt: String| {
         password::ask(out, &prompt).map_err(|error| bad_args(format!("failed to ask password: {error}")))
@@ -208,12 +202,4 @@ fn new_password(matches: &Matches, out: &Output, user: &str) -> Result<String, F
     }
     let second = ask(format!("Type password of {user} again for confirmation: "))?;
     if first == second { Ok(first) } else { Err(bad_args("given passwords are different")) }
-}
-
-/// Warns if more than a blank line follows the passwords on standard input. That input stays unread, because
-/// it may be meant for the script's next command.
-fn warn_of_more_lines() {
-    if crate::input::pending_bytes() > "\r\n".len() as u64 {
-        errln!("Warning: the password is only the first line of standard input, which has more lines");
-    }
 }

@@ -9,6 +9,7 @@ use super::{
 use crate::{
     args::{Command, Failure, Invocation},
     ctl::KEY_VALUE,
+    ctl::Session,
     exit,
     go::quote::quote,
     print::{Decoder, Output, Style, WatchShown, show},
@@ -18,9 +19,9 @@ use futures::FutureExt as _;
 use oxetcd_api::mvccpb::{Event, event::EventType};
 use oxetcd_client::{Watch, WatchUpdate};
 use std::{
-    ffi::OsString,
     io::{self, BufRead as _},
     os::unix::ffi::OsStringExt as _,
+    rc::Rc,
 };
 use tokio::sync::mpsc;
 
@@ -51,14 +52,14 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let client = session.connect().await?;
     let request = line.request().map_err(bad_args)?;
     let watch = client.require_leader().watch(request);
-    show_changes(watch, line, session.out.clone(), session.style, false).await?;
+    show_changes(watch, line, &session, false).await?;
     Err(Failure::new(exit::INTERRUPTED, "watch is canceled by the server"))
 }
 
 /// Starts watches from lines of standard input. They share one stream, so a progress request covers all of
 /// them.
 async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironment) -> Result<(), Failure> {
-    let session = super::get::begin(invocation)?;
+    let session = Rc::new(super::get::begin(invocation)?);
     let watcher = session.connect().await?.require_leader().watcher();
     waiting::for_input("type a line such as `watch KEY` for each watch, or `progress`");
     let mut lines = read_lines();
@@ -72,11 +73,10 @@ async fn interactive(invocation: &mut Invocation, environment: KeysFromEnvironme
             InteractiveLine::Watch(mut line) => {
                 line.decode |= invocation.matches.bool(&DECODE);
                 let watch = watcher.watch(line.request().map_err(bad_args)?);
-                let out = session.out.clone();
-                let style = session.style;
+                let session = session.clone();
                 tokio::task::spawn_local(async move {
-                    if let Err(failure) = show_changes(watch, line, out.clone(), style, true).await {
-                        out.flush();
+                    if let Err(failure) = show_changes(watch, line, &session, true).await {
+                        session.out.flush();
                         if let Some(message) = failure.message {
                             errln!("Error: {message}");
                         }
@@ -121,10 +121,11 @@ fn read_lines() -> mpsc::Receiver<Result<Vec<u8>, InputError>> {
 async fn show_changes(
     mut watch: Watch,
     WatchLine { exec, decode, .. }: WatchLine,
-    out: Output,
-    style: Style,
+    session: &Session,
     is_interactive: bool,
 ) -> Result<(), Failure> {
+    let out = session.out.clone();
+    let style = session.style;
     let mut decoder = decode.then(|| Decoder::new(&out, style)).transpose()?;
     let first = next_update(&mut watch, &out);
     // A notice would break into the next line that is being typed.
@@ -139,7 +140,7 @@ async fn show_changes(
             out.flush();
             let revision = update.response.header.map_or(0, |header| header.revision);
             for event in &update.response.events {
-                run_command(&exec, revision, event).await?;
+                run_command(session, &exec, revision, event).await?;
             }
         }
         next = next_update(&mut watch, &out).await;
@@ -180,17 +181,20 @@ fn show_update(
 }
 
 /// Runs the command with the event in its environment.
-async fn run_command(exec: &[Vec<u8>], revision: i64, event: &Event) -> Result<(), Failure> {
+async fn run_command(
+    session: &Session,
+    exec: &[Vec<u8>],
+    revision: i64,
+    event: &Event,
+) -> Result<(), Failure> {
     let kind = if event.r#type() == EventType::Put { "PUT" } else { "DELETE" };
     let kv = event.kv.clone().unwrap_or_default();
-    let words: Vec<_> = exec.iter().map(|word| OsString::from_vec(word.clone())).collect();
-    let status = tokio::process::Command::new(&words[0])
-        .args(&words[1..])
+    let status = session
+        .child_command(exec)
         .env("ETCD_WATCH_REVISION", revision.to_string())
         .env("ETCD_WATCH_EVENT_TYPE", quote(kind))
         .env("ETCD_WATCH_KEY", quote(&kv.key))
         .env("ETCD_WATCH_VALUE", quote(&kv.value))
-        .stdin(std::process::Stdio::null())
         .status()
         .await;
     let problem = match status {

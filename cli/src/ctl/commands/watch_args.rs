@@ -78,7 +78,7 @@ impl WatchLine {
         }
         if keys.len() > 2 {
             // As in etcd, not even the second argument counts then.
-            input::warn_of_extra_arguments("watch", keys, 1);
+            input::warn(input::extra_arguments("watch", keys, 1));
         }
         let mut keys = keys.to_vec();
         if !environment.key.is_empty() {
@@ -128,7 +128,8 @@ pub(super) fn parse_interactive(
     environment: &KeysFromEnvironment,
 ) -> Result<InteractiveLine, WatchArgsError> {
     let shown = String::from_utf8_lossy(line);
-    let words = input::words(line)?;
+    let (words, unclosed) = input::words(line)?;
+    input::warn(unclosed);
     Ok(match words.first().map(Vec::as_slice) {
         None => InteractiveLine::Invalid(format!("Invalid command: {shown} (watch and progress supported)")),
         Some(b"progress") => {

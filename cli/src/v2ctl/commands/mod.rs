@@ -55,7 +55,13 @@ fn key_among(invocation: &Invocation, used: usize) -> Result<String, Failure> {
     if invocation.matches.args.is_empty() {
         return Err(super::failed(exit::BAD_ARGS, "key required"));
     }
-    crate::input::warn_of_extra_arguments(invocation.command().name, &invocation.matches.args, used);
+    let name = invocation.command().name;
+    match crate::input::extra_arguments(name, &invocation.matches.args, used) {
+        Some(extra) if !["get", "ls", "watch"].contains(&name) => {
+            return Err(super::failed(exit::BAD_ARGS, extra));
+        }
+        extra => crate::input::warn(extra),
+    }
     Ok(invocation.matches.arg(0))
 }
 

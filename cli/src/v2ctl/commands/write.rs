@@ -63,7 +63,7 @@ pub(super) static UPDATEDIR: Command = Command {
 async fn write(invocation: &mut Invocation, exists: Exists) -> Result<(), Failure> {
     let cluster = cluster(invocation).await?;
     let key = key_among(invocation, 2)?;
-    let value = value(invocation).ok_or_else(|| failed(exit::BAD_ARGS, "value required"))?;
+    let value = value(invocation)?;
     let matches = &invocation.matches;
     // Flags that a command does not have are not set.
     let ttl = matches.int(&TTL);
@@ -95,10 +95,12 @@ async fn write_directory(invocation: &mut Invocation, exists: Exists) -> Result<
 }
 
 /// The second argument, or else standard input.
-fn value(invocation: &Invocation) -> Option<String> {
-    let bytes = invocation.matches.args.get(1).cloned().or_else(input::read_value)?;
-    if str::from_utf8(&bytes).is_err() {
-        errln!("Warning: the v2 API stores only text, so the value's bytes that are not UTF-8 become U+FFFD");
-    }
-    Some(String::from_utf8_lossy(&bytes).into_owned())
+fn value(invocation: &Invocation) -> Result<String, Failure> {
+    let bytes = invocation.matches.args.get(1).cloned().or_else(input::read_value);
+    String::from_utf8(bytes.ok_or_else(|| failed(exit::BAD_ARGS, "value required"))?).map_err(|_| {
+        failed(
+            exit::BAD_ARGS,
+            "the value is not UTF-8, and the v2 API stores only text; encode it, such as with base64",
+        )
+    })
 }
