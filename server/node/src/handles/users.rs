@@ -140,7 +140,7 @@ impl Users<'_> {
         Ok(pb::AuthUserChangePasswordResponse { header: self.writes.complete_header(None) })
     }
 
-    /// As [`Users::authenticate`], for a caller that may be redirected. Its credentials are ignored.
+    /// Checks a user's password, and returns a token. The credentials in `context` are ignored.
     pub async fn log_in(
         self,
         context: &Context,
