@@ -93,6 +93,7 @@ fn a_piped_password_that_would_be_cut_or_empty_is_refused() {
     assert_refused(&server, "ctl user passwd root --interactive=false </dev/null", "", "empty password");
     for (script, input, warning) in [
         ("ctl user passwd root --interactive=false", "one\r\n\r\n", ""),
+        ("ctl user add eve --interactive=false", "\n", "the password is empty"),
         ("ctl get k --user root </dev/null", "", "standard input has ended"),
         ("v2 user add ann", "one two\n", ""),
         ("v2 user passwd ann", "\n", "the old one stays valid"),

@@ -95,7 +95,7 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
             Some(("", _)) => return Err(bad_args("empty user name is not allowed")),
             Some((name, password)) => (name.to_owned(), password.to_owned()),
             None => {
-                let password = new_password(matches, &invocation.out, &name)?;
+                let password = new_password(matches, &invocation.out, &name, true)?;
                 (name, password)
             }
         }
@@ -146,7 +146,7 @@ async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
 async fn passwd(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "user passwd command requires user name as its argument")?;
     let name = text(&*invocation.matches.args[0])?;
-    let password = new_password(&invocation.matches, &invocation.out, &name)?;
+    let password = new_password(&invocation.matches, &invocation.out, &name, false)?;
     let session = Session::begin(invocation)?;
     let request =
         AuthUserChangePasswordRequest { name, password, ..AuthUserChangePasswordRequest::default() };
@@ -176,13 +176,18 @@ async fn revoke_role(invocation: &mut Invocation) -> Result<(), Failure> {
 
 /// Prompts for a password twice, or reads one line of standard input. Further lines stay unread, because they may
 /// be meant for the next command of a script.
-fn new_password(matches: &Matches, out: &Output, user: &str) -> Result<String, Failure> {
+fn new_password(matches: &Matches, out: &Output, user: &str, is_new_user: bool) -> Result<String, Failure> {
     if !matches.bool(&INTERACTIVE) {
         crate::waiting::for_input("type the password, which is shown, and press Enter");
         let line =
             password::read_line().map_err(|error| bad_args(format!("failed to read password: {error}")))?;
         if line.trim().is_empty() {
-            return Err(bad_args("empty password: the first line of standard input is blank or missing"));
+            // Scripts add the users of client certificates this way. An existing user would lose its password.
+            if !is_new_user {
+                return Err(bad_args("empty password: the first line of standard input is blank or missing"));
+            }
+            errln!("Warning: the first line of standard input is blank or missing, so the password is empty");
+            return Ok(String::new());
         }
         // etcd's etcdctl takes the first word. Taking the whole line would silently set another password.
         if line.contains(char::is_whitespace) {
