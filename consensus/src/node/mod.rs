@@ -113,6 +113,11 @@ impl Node {
             if self.may_be_elected() {
                 self.raw.tick();
             }
+            // A voter forgets a silent leader when it campaigns. A learner never campaigns.
+            let raft = &self.raw.raft;
+            if raft.state == StateRole::Follower && !raft.promotable() && raft.pass_election_timeout() {
+                self.forget_leader();
+            }
         }
         self.probe_lagging_followers();
     }

@@ -239,3 +239,17 @@ fn sole_voter_sends_nothing_before_vote_is_persisted() {
     node.tick();
     assert!(!node.ready().unwrap().messages.is_empty());
 }
+
+#[test]
+fn a_learner_forgets_a_silent_leader() {
+    let mut node = started(log(ConfState { voters: vec![2], learners: vec![1], ..ConfState::default() }));
+    for _ in 0..3 * ELECTION_TICKS {
+        node.step(message(MessageType::MsgHeartbeat, 2, 1)).unwrap();
+        node.tick();
+        assert_eq!(node.status().leader, 2);
+    }
+    for _ in 0..2 * ELECTION_TICKS {
+        node.tick();
+    }
+    assert_eq!(node.status().leader, 0);
+}
