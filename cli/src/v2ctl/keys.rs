@@ -50,6 +50,9 @@ pub(crate) struct KeysResponse {
     /// The store's current index.
     #[serde(skip)]
     pub(super) index: u64,
+    /// Whether the server has obeyed [`Get::hidden`].
+    #[serde(skip)]
+    pub(crate) lists_hidden: bool,
 }
 
 /// The `prevExist` precondition of a write.
@@ -91,6 +94,8 @@ pub(crate) struct Get {
     pub(crate) sorted: bool,
     /// A linearizable read.
     pub(crate) quorum: bool,
+    /// Asks for the names that begin with an underscore too, which only oxetcd lists.
+    pub(crate) hidden: bool,
 }
 
 /// Reads and writes keys.
@@ -101,7 +106,8 @@ impl Keys<'_> {
     pub(crate) async fn get(&self, key: &str, options: Get) -> Result<KeysResponse, RequestError> {
         let flags =
             [("recursive", options.recursive), ("sorted", options.sorted), ("quorum", options.quorum)];
-        let query = flags.map(|(name, value)| (name, value.to_string()));
+        let flags = flags.into_iter().chain(options.hidden.then_some(("hidden", true)));
+        let query: Vec<_> = flags.map(|(name, value)| (name, value.to_string())).collect();
         self.call(&Call::get(path(key, &query)), Some(self.0.deadline())).await
     }
 
@@ -210,6 +216,7 @@ fn decode_response(response: &Response<Bytes>) -> Result<KeysResponse, RequestEr
         200 | 201 => {
             let mut decoded: KeysResponse = serde_json::from_slice(body).map_err(RequestError::KeysJson)?;
             decoded.index = store_index(response.headers()).unwrap_or(0);
+            decoded.lists_hidden = response.headers().contains_key("x-oxetcd-lists-hidden");
             Ok(decoded)
         }
         _ => Err(RequestError::Keys(serde_json::from_slice(body).map_err(RequestError::KeysJson)?)),

@@ -70,9 +70,14 @@ impl Node {
         self.children().into_iter().flatten()
     }
 
-    /// Its children that are not hidden; none unless `open`.
-    pub(crate) fn visible_children(&self, open: bool) -> impl Iterator<Item = (&String, &Node)> {
-        self.each().filter(move |(name, _)| open && !name.starts_with('_'))
+    /// Its children that are not hidden.
+    pub(crate) fn visible_children(&self) -> impl Iterator<Item = (&String, &Node)> {
+        self.listed_children(true, false)
+    }
+
+    /// Its children, if `open`; the hidden ones only with `hidden`.
+    fn listed_children(&self, open: bool, hidden: bool) -> impl Iterator<Item = (&String, &Node)> {
+        self.each().filter(move |(name, _)| open && (hidden || !name.starts_with('_')))
     }
 
     /// The client's view of this node at `path`, without children.
@@ -89,10 +94,10 @@ impl Node {
         }
     }
 
-    /// The client's view with children, and with `all` also their descendants; hidden nodes are omitted.
+    /// The client's view with children, and with `all` also their descendants; hidden nodes only with `hidden`.
     /// `None` if the nesting exceeds the limit of a response.
-    pub(crate) fn listing(&self, path: &str, all: bool, now: i64) -> Option<NodeView> {
-        let mut open = vec![(self.view(path, now), self.visible_children(true))];
+    pub(crate) fn listing(&self, path: &str, all: bool, hidden: bool, now: i64) -> Option<NodeView> {
+        let mut open = vec![(self.view(path, now), self.listed_children(true, hidden))];
         loop {
             let levels = open.len();
             let (view, children) = open.last_mut()?;
@@ -101,7 +106,7 @@ impl Node {
                     return None;
                 }
                 let below = child.view(&path::join(&view.key, name), now);
-                open.push((below, child.visible_children(all)));
+                open.push((below, child.listed_children(all, hidden)));
                 continue;
             }
             let (done, _) = open.pop()?;

@@ -9,15 +9,22 @@ pub struct Subtree {
     pub(crate) node: Node,
     pub(crate) path: String,
     pub(crate) index: u64,
+    pub(crate) lists_hidden: bool,
 }
 
 impl Subtree {
+    /// Makes [`Subtree::get`] include the names that begin with an underscore.
+    #[must_use]
+    pub fn with_hidden(self) -> Self {
+        Subtree { lists_hidden: true, ..self }
+    }
+
     /// The response to a read of it.
     ///
     /// # Errors
     /// When it is nested too deeply.
     pub fn get(&self, recursive: bool, now: i64) -> Result<Event, V2Error> {
-        let node = self.node.listing(&self.path, recursive, now).ok_or_else(|| {
+        let node = self.node.listing(&self.path, recursive, self.lists_hidden, now).ok_or_else(|| {
             let cause = format!("recursive: more than {} nested directories", limits::V2_LEVELS);
             V2Error::new(Code::InvalidField, cause, self.index)
         })?;

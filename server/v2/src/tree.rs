@@ -137,7 +137,7 @@ impl Tree {
 
     fn subtree(&self, path: &str) -> Result<Subtree, V2Error> {
         let path = path::clean(path);
-        Ok(Subtree { node: self.find(&path)?.clone(), path, index: self.index })
+        Ok(Subtree { node: self.find(&path)?.clone(), path, index: self.index, lists_hidden: false })
     }
 
     /// Whether the response of [`Tree::get`] would be larger than about `limit_bytes`. The cost is bounded by

@@ -9,11 +9,13 @@ use crate::{
     reply::{V2Response, to_v2},
     watch,
 };
+use bytes::Bytes;
 use http::{Method, header};
 use hyper::{Request, Response};
 use oxetcd_node::{Node, RequestNames, unix_nanos};
 use oxetcd_transport::server::Account;
 use oxetcd_v2::{Action, Code, Event, V2Error};
+use percent_encoding::percent_decode;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -49,10 +51,20 @@ async fn answered(
     let names = request.extensions().get::<RequestNames>().filter(|_| method == Method::POST).cloned();
 
     let query = request.uri().query().unwrap_or_default().to_owned();
+    let uri = request.uri().clone();
     let body = body_form(request).map_err(invalid_form)?;
-    let form = Form::parse(&[&body, &query]).map_err(invalid_form)?;
+    let is_read = [Method::GET, Method::HEAD].contains(&method);
+    // The v2 store holds only text, and would replace other bytes.
+    for part in [uri.path().as_bytes(), query.as_bytes(), &body].into_iter().filter(|_| !is_read) {
+        percent_decode(part).decode_utf8().map_err(invalid_form)?;
+    }
+    let form = Form::parse(&[&String::from_utf8_lossy(&body), &query]).map_err(invalid_form)?;
+    // Our extension, for `etcdutl migrate-v2`. A name may be hidden to keep it secret, so only root lists them.
+    let lists_hidden = is_read && form.flag("hidden") == Some(true);
     let KeyRequest { request, no_value } = KeyRequest::parse(&method, key, &form, unix_nanos())?;
-    if !caller.may_use_key(member, key, request.recursive()).await {
+    if !caller.may_use_key(member, key, request.recursive()).await
+        || lists_hidden && !caller.may_use_auth(member, false).await
+    {
         return Err(V2Error::request(Code::Unauthorized, DENIED));
     }
     let (response, charge) = match method {
@@ -67,7 +79,9 @@ async fn answered(
             }
             let path = request.path();
             let recursive = request.recursive();
-            let read = || member.v2().get_encoded(path, recursive, |event| event_response(event, false));
+            let read = || {
+                member.v2().get_encoded(path, recursive, lists_hidden, |event| event_response(event, false))
+            };
             build_charged(account.as_ref(), read, V2Response::body_bytes).await.map_err(to_v2)?
         }
         _ => {
@@ -81,6 +95,7 @@ async fn answered(
     };
     let progress = member.progress();
     let body_bytes = response.body_bytes();
+    let response = if lists_hidden { response.with("x-oxetcd-lists-hidden", 1) } else { response };
     let response = response
         .of_cluster(member.cluster_id())
         .with("x-raft-index", progress.committed)
@@ -93,14 +108,14 @@ async fn answered(
 }
 
 /// A form in the body of a request that may have one; empty for any other body.
-fn body_form(request: Request<body::Received>) -> Result<String, body::BodyError> {
+fn body_form(request: Request<body::Received>) -> Result<Bytes, body::BodyError> {
     let kind = request.headers().get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or("");
     let kind = kind.split(';').next().unwrap_or_default().trim();
     let may = [Method::PUT, Method::POST].contains(request.method());
     if !may || !kind.eq_ignore_ascii_case(FORM) {
-        return Ok(String::new());
+        return Ok(Bytes::new());
     }
-    Ok(oxetcd_gotext::utf8::replace_invalid(&request.into_body()?))
+    request.into_body()
 }
 
 /// The response for an event.

@@ -36,6 +36,8 @@ static KEY: Flag = Flag::text("key", "", "key file of that client certificate");
 static PREFIX: Flag = Flag::text("prefix", "/", "v2 directory to copy");
 static DEST_PREFIX: Flag =
     Flag::text("dest-prefix", "", "prefix that replaces --prefix in the v3 keys (default: the same)");
+static SKIP_HIDDEN: Flag =
+    Flag::switch("skip-hidden", "with --from, leave out the keys whose names begin with _");
 static DRY_RUN: Flag = Flag::switch("dry-run", "only show what would be written");
 static OVERWRITE: Flag = Flag::switch("overwrite", "overwrite existing keys");
 static COMMAND_TIMEOUT: Flag = Flag::new("command-timeout", Kind::Duration, "60s", "timeout for one request");
@@ -49,7 +51,7 @@ Keys keep their names, including the leading slash, unless --dest-prefix is give
 the remaining time; the keys of a directory with a TTL share one. Directories are not copied, because v3 has none.
 Existing keys are skipped, so a run can be repeated.
 
-A running server does not list hidden keys (names that begin with _); --data-dir includes them.",
+Hidden keys, whose names begin with _, are copied too. A running etcd does not list them, so it needs --skip-hidden.",
     flags: &[
         &CACERT,
         &CERT,
@@ -66,6 +68,7 @@ A running server does not list hidden keys (names that begin with _); --data-dir
         &KEY,
         &OVERWRITE,
         &PREFIX,
+        &SKIP_HIDDEN,
         &USER,
         &WAL_DIR,
     ],
@@ -89,7 +92,15 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     } else {
         let tls = tls(invocation, [&FROM_CACERT, &FROM_CERT, &FROM_KEY], &matches.list(&FROM))?;
         let user = user(invocation, &FROM_USER, "Password of the source: ")?;
-        source::served(matches.list(&FROM), tls, user, timeout(invocation), &prefix).await.map_err(failed)?
+        let hidden = !matches.bool(&SKIP_HIDDEN);
+        let found =
+            source::served(matches.list(&FROM), tls, user, timeout(invocation), &prefix, hidden).await;
+        found.map_err(failed)?.ok_or_else(|| {
+            failed(
+                "the source does not list hidden keys, whose names begin with _. Read a stopped member with --data-dir, \
+                 or leave them out with --skip-hidden",
+            )
+        })?
     };
     let dest_prefix = matches.is_set(&DEST_PREFIX).then(|| matches.text(&DEST_PREFIX));
     let plan = Plan::new(found, &prefix, dest_prefix.as_deref());

@@ -44,24 +44,26 @@ pub(super) fn in_data_dir(
     Ok(found.collect())
 }
 
-/// Reads from a server that has the v2 API.
+/// Reads from a server that has the v2 API. Returns `None` if it does not list the `hidden` keys that are wanted.
 pub(super) async fn served(
     endpoints: Vec<String>,
     tls: Option<Arc<dyn TlsConnector>>,
     user: Option<(String, String)>,
     timeout: Duration,
     prefix: &str,
-) -> Result<Vec<Found>, RequestError> {
+    hidden: bool,
+) -> Result<Option<Vec<Found>>, RequestError> {
     let endpoints = endpoints.iter().map(|endpoint| endpoint.trim().trim_end_matches('/').to_owned());
     let mut cluster = Cluster::of(endpoints.collect(), tls, timeout);
     if let Some((user, password)) = user {
         cluster = cluster.with_user(&user, &password);
     }
-    let how = Get { recursive: true, quorum: true, ..Get::default() };
+    let how = Get { recursive: true, quorum: true, hidden, ..Get::default() };
     let answer = Keys(&cluster).get(prefix, how).await?;
+    let is_complete = answer.lists_hidden || !hidden || !answer.node.dir;
     let mut found = Vec::new();
     collect(answer.node, None, &mut found);
-    Ok(found)
+    Ok(is_complete.then_some(found))
 }
 
 fn collect(node: Node, above_ttl_s: Option<i64>, found: &mut Vec<Found>) {

@@ -33,6 +33,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         recursive: matches.bool(&RECURSIVE),
         sorted: matches.bool(&SORT),
         quorum: matches.bool(&QUORUM),
+        hidden: false,
     };
     let response = Keys(&cluster).get(&key, options).await.map_err(key_failure)?;
     if !is_simple(invocation) {

@@ -25,7 +25,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let cluster = cluster(invocation).await?;
     let key = key(invocation)?;
     let matches = &invocation.matches;
-    let options = Get { recursive: false, sorted: matches.bool(&SORT), quorum: matches.bool(&QUORUM) };
+    let options = Get { sorted: matches.bool(&SORT), quorum: matches.bool(&QUORUM), ..Get::default() };
     let response = Keys(&cluster).get(&key, options).await.map_err(key_failure)?;
     if response.node.dir {
         return Err(Failure::new(exit::ERROR, format!("{}: is a directory", response.node.key)));

@@ -1,4 +1,6 @@
 //! `/v2/keys`: what the notes of etcd's users say, line by line.
+//!
+//! covers: etcdutl migrate-v2 --skip-hidden
 
 use crate::{
     operator::v2::ask::{ask, json},
@@ -123,5 +125,32 @@ fn writes_and_waits_show_in_the_metrics() {
         "watchers 1",
     ] {
         assert!(shown.contains(&series), "{series}: {shown:?}");
+    }
+}
+
+#[test]
+fn bytes_that_are_not_text_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = server(dir.path());
+    for (path, form) in
+        [("/v2/keys/%ff", "value=v"), ("/v2/keys/k", "value=%ff"), ("/v2/keys/k?value=%ff", "")]
+    {
+        assert_eq!(json(&server, "PUT", path, form).0, 400, "{path} {form}");
+    }
+    assert_eq!(json(&server, "PUT", "/v2/keys/k", "value=%ef%bf%bd").0, 201);
+}
+
+#[test]
+fn migrate_v2_copies_hidden_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = server(dir.path());
+    for path in ["/v2/keys/app/name", "/v2/keys/app/_secret", "/v2/keys/_dir/key"] {
+        assert_eq!(json(&server, "PUT", path, "value=v").0, 201);
+    }
+    for (flag, count) in [("--skip-hidden=false", "3 keys"), ("--skip-hidden", "1 keys")] {
+        let mut command = std::process::Command::new(oxetcd_testkit::beside("oxetcd-cli", "etcdutl"));
+        let output =
+            command.args(["migrate-v2", "--dry-run", "--from", &server.url(), flag]).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains(count), "{output:?}");
     }
 }
