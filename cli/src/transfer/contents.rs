@@ -96,7 +96,6 @@ impl Contents {
                 format!("the file was edited: its last line counts {count} keys, but it has {keys}")
             }),
             self.is_limited.then(|| "the file is incomplete: it was written by `get --limit`".to_owned()),
-            self.lacks_values().then(|| "all values are empty in a response, as after `get --keys-only`".to_owned()),
             (flagged > 0)
                 .then(|| format!("etcd has no place for Consul's flags; keys that lose theirs: {flagged}")),
         ];

@@ -1,6 +1,5 @@
 //! The first pass: parses the file, selects and renames its keys, and spools them.
 
-use super::plan::{Existing, Policy};
 use crate::{
     args::Failure,
     exit,
@@ -48,12 +47,7 @@ pub(super) fn is_stdin(path: &[u8]) -> bool {
 }
 
 /// Reads the file at `path`, and prints its warnings.
-pub(super) fn load(
-    path: &[u8],
-    options: Options,
-    prefixes: &Prefixes,
-    policy: Policy,
-) -> Result<(Spool, Contents), Failure> {
+pub(super) fn load(path: &[u8], options: Options, prefixes: &Prefixes) -> Result<(Spool, Contents), Failure> {
     let name = if path == b"-" { "standard input".to_owned() } else { one_line(path) };
     let refuse = |code, problem: &dyn std::fmt::Display| {
         Failure::new(code, format!("{name}: {problem}\nNothing was imported."))
@@ -71,10 +65,10 @@ pub(super) fn load(
             format!("the prefix {} matches none of its {}", quote(prefix), counted(contents.keys, "key"));
         return Err(refuse(exit::INVALID_INPUT, &problem));
     }
-    if contents.lacks_values() && policy.existing == Existing::Overwrite {
+    if contents.lacks_values() {
         return Err(refuse(
             exit::INVALID_INPUT,
-            &"a response in it has no values, as after `get --keys-only`; --overwrite would empty the keys",
+            &"a response in it has no values, as after `get --keys-only`. To copy keys whose values are empty, use `etcdctl export`",
         ));
     }
     Ok((spool, contents))

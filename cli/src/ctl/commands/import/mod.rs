@@ -76,7 +76,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let is_dry_run = matches.bool(&DRY_RUN);
     let given = |flag| matches.is_set(flag).then(|| matches.bytes(flag).into());
     let prefixes = input::Prefixes { source: given(&PREFIX), destination: given(&DEST_PREFIX) };
-    let (mut spool, contents) = input::load(&path, options(matches, &session)?, &prefixes, policy)?;
+    let (mut spool, contents) = input::load(&path, options(matches, &session)?, &prefixes)?;
     // Only now, so that in `export | import -` the two prompts do not compete for the terminal.
     let prompt = if input::is_stdin(&path) { Prompt::BesideInput } else { Prompt::BesideOutput };
     session.read_credentials(matches, prompt)?;
